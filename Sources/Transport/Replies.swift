@@ -106,6 +106,6 @@ final class Replies: Sendable {
     }
 
     private func scheduleDrain() {
-        self.eventLoop.execute { self.handler.value.drainReplies() }
+        self.eventLoop.hop { self.handler.value.drainReplies() }
     }
 }

@@ -1,4 +1,5 @@
 import NIOCore
+import Transport
 
 /// Runs a task's jobs on an event loop. `Task.immediate` with this executor answers a request without a switch of threads if
 /// it waits for nothing.
@@ -16,6 +17,6 @@ package final class EventLoopExecutor: TaskExecutor {
 extension EventLoop {
     /// Runs `body` immediately if this is already the loop's thread.
     package func run(_ body: @escaping @Sendable () -> Void) {
-        if self.inEventLoop { body() } else { self.execute(body) }
+        if self.inEventLoop { body() } else { self.hop(body) }
     }
 }

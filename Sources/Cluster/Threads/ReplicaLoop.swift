@@ -6,6 +6,7 @@ import Raft
 import Registry
 import Replica
 import Synchronization
+import Transport
 import Units
 
 /// The thread around the replica. It takes all events, lets the replica process them, writes once, and carries out the
@@ -183,11 +184,14 @@ final class ReplicaLoop: Sendable {
             case .publish, .leadership, .answer, .refuse, .readable, .readRefused, .sessionRenewed, .administered: break
             }
         }
-        if !messages.isEmpty { outlets.send(messages) }
+        let hops = state.hops
+        if !messages.isEmpty { hops.gather { outlets.send(messages) } }
         Self.flush(&batches, to: outlets)
-        state.audience.tell(
-            directives, of: state.replica, published: self.published, watches: self.watches,
-            leadershipChanged: outlets.leadershipChanged)
+        hops.gather {
+            state.audience.tell(
+                directives, of: state.replica, published: self.published, watches: self.watches,
+                leadershipChanged: outlets.leadershipChanged)
+        }
         directives.removeAll(keepingCapacity: true)
     }
 
@@ -229,4 +233,5 @@ final class ReplicaLoop: Sendable {
 struct LoopState {
     var replica: Replica
     var audience = Audience()
+    let hops = GatheredHops()
 }
