@@ -13,9 +13,9 @@ struct Room {
     var testProducts: [Target.Dependency] = []
     /// Its tests run through millions of steps of their own, and are worth optimizing.
     var testsCompute = false
-    /// One thread that touches its objects' properties millions of times a second: checking at run time that no two
-    /// accesses overlap would take a fifth of it.
-    var runsAlone = false
+    /// No check at run time that two accesses to a property don't overlap. It would take a fifth of the simulator's time, which
+    /// has one thread. Generated messages need none either, because their objects are never shared while they change.
+    var skipsAccessChecks = false
     var optimized = Optimized.together
     var kind: Kind = .library
     enum Kind { case library, executable, c, system }
@@ -51,7 +51,7 @@ let rooms: [Room] = [
     Room(name: "Pattern"),
     Room(name: "Filter", rooms: ["Pattern"]),
     Room(name: "HCL", optimized: .no),
-    Room(name: "Protocol", rooms: ["Units"], products: [protobuf], tested: false),
+    Room(name: "Protocol", rooms: ["Units"], products: [protobuf], tested: false, skipsAccessChecks: true),
     Room(name: "EnvoyProtocol", products: [protobuf], tested: false, optimized: .no),
     Room(name: "DNSCodec", rooms: ["Units"]),
     Room(name: "Raft", rooms: ["Units"], products: [deque], testsCompute: true),
@@ -170,7 +170,7 @@ let rooms: [Room] = [
             "FaultDisk",
             "Cluster", "LocalAgent", "HTTPAPI",
         ],
-        products: [protobuf, nioCore, nioHTTP1, logging], testsCompute: true, runsAlone: true),
+        products: [protobuf, nioCore, nioHTTP1, logging], testsCompute: true, skipsAccessChecks: true),
     Room(name: "simulate", rooms: ["Simulation"], products: [arguments], tested: false, kind: .executable),
     Room(name: "judge", rooms: ["Linearizability"], products: [arguments], tested: false, kind: .executable),
     Room(
@@ -211,7 +211,7 @@ func optimization(of room: Room) -> [SwiftSetting] {
 }
 
 func settings(of room: Room) -> [SwiftSetting] {
-    settings + (room.runsAlone ? [.unsafeFlags(["-enforce-exclusivity=unchecked"])] : [])
+    settings + (room.skipsAccessChecks ? [.unsafeFlags(["-enforce-exclusivity=unchecked"])] : [])
         + optimization(of: room)
 }
 

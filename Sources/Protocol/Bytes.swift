@@ -1,6 +1,22 @@
+import FoundationEssentials
 import SwiftProtobuf
 
-extension SwiftProtobufContiguousBytes {
-    /// The bytes of a field, copied at once. An array made of the collection goes through its iterator first.
-    package var array: [UInt8] { self.withUnsafeBytes { Array($0) } }
+// The initializers for all sequences first find out what kind of sequence they have, or go through its iterator. These copy
+// at once.
+
+extension Data {
+    package init(copying bytes: UnsafeRawBufferPointer) {
+        self = bytes.baseAddress.map { Data(bytes: $0, count: bytes.count) } ?? Data()
+    }
+
+    package var array: [UInt8] { self.withUnsafeBytes { [UInt8](copying: $0) } }
+}
+
+extension [UInt8] {
+    package init(copying bytes: UnsafeRawBufferPointer) {
+        self.init(unsafeUninitializedCapacity: bytes.count) { memory, count in
+            UnsafeMutableRawBufferPointer(memory).copyMemory(from: bytes)
+            count = bytes.count
+        }
+    }
 }

@@ -2,7 +2,6 @@ import DequeModule
 import Protocol
 import Raft
 import Registry
-import SwiftProtobuf
 import Units
 
 extension Replica {
@@ -24,7 +23,7 @@ extension Replica {
         var stamped = envelope
         stamped.format = Self.envelopeFormat
         stamped.wallTimeNs = self.clock.stamp(at: now, wallTime: wallTime)
-        guard let bytes: [UInt8] = try? stamped.serializedBytes() else {
+        guard let bytes = stamped.wireBytes else {
             directives.append(.refuse(token: token, .invalid("the command cannot be encoded"), mayApply: false))
             return
         }
@@ -84,7 +83,7 @@ extension Replica {
         _ bytes: [UInt8], of entry: Entry, pending: PendingProposal?, into directives: inout [ReplicaDirective]
     ) -> Applied? {
         do {
-            let envelope = try pending?.envelope ?? LogEnvelope(serializedBytes: bytes)
+            let envelope = try pending?.envelope ?? bytes.withUnsafeBytes { try LogEnvelope(wire: $0) }
             guard envelope.format <= Self.envelopeFormat else {
                 self.halt(
                     "log entry \(entry.index) has format \(envelope.format), this version knows up to "

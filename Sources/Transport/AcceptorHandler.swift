@@ -334,7 +334,7 @@ final class AcceptorHandler: ChannelInboundHandler {
         self.isDraining = true
         defer { self.isDraining = false }
         while context.channel.isWritable {
-            var buffer = context.channel.allocator.buffer(capacity: 4096)
+            var buffer = context.channel.allocator.buffer(capacity: FrameWriter.firstCapacity)
             while buffer.readableBytes < Self.batchBytes, let (call, response) = replies.next() {
                 FrameWriter.write(.response, call: call, payload: self.bounded(response), into: &buffer)
             }
@@ -345,9 +345,9 @@ final class AcceptorHandler: ChannelInboundHandler {
 
     private func bounded(_ response: PeerResponse) -> [UInt8] {
         let limit = self.surroundings.settings.frameBytes.rawValue - FrameWriter.overhead
-        if let bytes = response.encoded(), bytes.count <= limit { return bytes }
+        if let bytes = response.wireBytes, bytes.count <= limit { return bytes }
         let text = "the answer is larger than the \(limit) bytes that a frame can carry"
-        return PeerResponse.failure(500, text).encoded() ?? []
+        return PeerResponse.failure(500, text).wireBytes ?? []
     }
 
     private func echoKeepAlive(_ context: ChannelHandlerContext) {

@@ -39,6 +39,8 @@ package struct FrameReader: Sendable {
 
     /// The next complete frame; nil when more bytes are needed.
     package mutating func next() throws(FrameError) -> Frame? {
+        // The TLS handler uses its buffer again. It would first copy all of it if this still referred to it.
+        if self.buffer.readableBytes == 0 { self.buffer = ByteBuffer() }
         guard let length = self.buffer.getInteger(at: self.buffer.readerIndex, as: UInt32.self) else { return nil }
         guard Int(length) <= self.limit else { throw .tooLarge(bytes: Int(length), limit: self.limit) }
         guard self.buffer.readableBytes >= 4 + Int(length) else {
@@ -50,7 +52,7 @@ package struct FrameReader: Sendable {
         if length == 0 { return .keepAlive }
         guard let body = self.buffer.readSlice(length: Int(length)) else { return nil }
         do {
-            return .message(try body.withUnsafeReadableBytes { try PeerFrame(serializedBytes: $0.bytes) })
+            return .message(try body.withUnsafeReadableBytes { try PeerFrame(wire: $0) })
         } catch {
             throw .malformed
         }
@@ -73,28 +75,35 @@ package enum FrameWriter {
 
     /// `call` is 0 for one-way frames.
     package static func write(_ kind: Kind, call: UInt64, payload: [UInt8], into buffer: inout ByteBuffer) {
-        let start = buffer.writerIndex
-        buffer.writeInteger(UInt32(0))
-        if call != 0 {
-            buffer.writeInteger(UInt8(0x08))
-            Self.writeVarint(call, into: &buffer)
+        let count = payload.count
+        buffer.writeWithUnsafeMutableBytes(minimumWritableBytes: Self.overhead + count) { room in
+            var end = 4
+            if call != 0 { end = Self.write(call, tag: 0x08, into: room, at: end) }
+            end = Self.write(UInt64(count), tag: kind.rawValue, into: room, at: end)
+            payload.withUnsafeBytes { UnsafeMutableRawBufferPointer(rebasing: room[end...]).copyMemory(from: $0) }
+            room.storeBytes(of: UInt32(end + count - 4).bigEndian, as: UInt32.self)
+            return end + count
         }
-        buffer.writeInteger(kind.rawValue)
-        Self.writeVarint(UInt64(payload.count), into: &buffer)
-        buffer.writeBytes(payload)
-        buffer.setInteger(UInt32(buffer.writerIndex - start - 4), at: start)
     }
 
     /// The largest number of bytes that a frame adds to its payload: length 4, call 1 + 10, tag 1, payload length 10.
     package static let overhead = 26
+    /// The size at which a buffer for several frames begins. From 1 KiB on, malloc would first merge all small free blocks.
+    static let firstCapacity = 512
 
-    private static func writeVarint(_ value: UInt64, into buffer: inout ByteBuffer) {
-        var rest = value
+    /// Writes a tag and a varint.
+    /// - Returns: the position after them.
+    private static func write(_ value: UInt64, tag: UInt8, into room: UnsafeMutableRawBufferPointer, at start: Int)
+        -> Int
+    {
+        room[start] = tag
+        var (rest, position) = (value, start + 1)
         while rest >= 0x80 {
-            buffer.writeInteger(UInt8(truncatingIfNeeded: rest) | 0x80)
-            rest >>= 7
+            room[position] = UInt8(truncatingIfNeeded: rest) | 0x80
+            (rest, position) = (rest >> 7, position + 1)
         }
-        buffer.writeInteger(UInt8(truncatingIfNeeded: rest))
+        room[position] = UInt8(truncatingIfNeeded: rest)
+        return position + 1
     }
 }
 

@@ -225,7 +225,7 @@ final class InitiatorHandler: ChannelInboundHandler {
         while context.channel.isWritable {
             let batch = self.connection.nextBatch(for: peer)
             if batch.isEmpty { return }
-            var buffer = context.channel.allocator.buffer(capacity: 4096)
+            var buffer = context.channel.allocator.buffer(capacity: FrameWriter.firstCapacity)
             self.write(batch, to: peer, into: &buffer)
             self.liveness.write(buffer, to: context)
         }
@@ -235,7 +235,7 @@ final class InitiatorHandler: ChannelInboundHandler {
         let limit = self.settings.frameBytes.rawValue - FrameWriter.overhead
         // Drop messages for a node that had this address before.
         for message in batch.raft where message.to == peer.identity.nodeID {
-            guard let bytes = RaftWire.encode(message).encoded(), bytes.count <= limit else {
+            guard let bytes = RaftWire.encode(message).wireBytes, bytes.count <= limit else {
                 self.connection.surroundings.logger.error("a Raft message is too large to send")
                 continue
             }

@@ -147,7 +147,7 @@ public final class PeerConnection: Sendable {
         var request = request
         if request.timeoutMs == 0 { request.timeoutMs = UInt32(clamping: timeout.nanoseconds / 1_000_000) }
         let limit = self.surroundings.settings.frameBytes.rawValue - FrameWriter.overhead
-        guard let bytes = request.encoded() else { throw .requestTooLarge(bytes: Int(Int32.max), limit: limit) }
+        guard let bytes = request.wireBytes else { throw .requestTooLarge(bytes: Int(Int32.max), limit: limit) }
         guard bytes.count <= limit else { throw .requestTooLarge(bytes: bytes.count, limit: limit) }
         return bytes
     }
@@ -213,7 +213,7 @@ public final class PeerConnection: Sendable {
     }
 
     private func scheduleDrain() {
-        self.eventLoop.execute { self.drain() }
+        self.eventLoop.hop { self.drain() }
     }
 
     private func drain() {

@@ -111,7 +111,7 @@ public enum RaftWire {
         case .noop: wire.kind = EntryKind.noop
         case .command(let bytes):
             wire.kind = EntryKind.command
-            wire.data = Data(bytes)
+            wire.data = bytes.withUnsafeBytes { Data(copying: $0) }
         case .configuration(let configuration):
             wire.kind = EntryKind.configuration
             // Encoding fails only for missing required fields (proto3 has none) and above 2 GiB (member lists are limited).

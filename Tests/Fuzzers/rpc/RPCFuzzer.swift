@@ -8,8 +8,13 @@ import Units
 
 /// Input: the bytes of a connection, split into two pieces at the position in the first byte. The frames or the error
 /// must not depend on the split. A Raft message in a frame must be refused, or be encoded to the same message.
+/// Our decoder must agree with SwiftProtobuf's about the whole input as one message.
 private func check(_ input: [UInt8]) {
     guard let first = input.first else { return }
+    let ours = try? input.withUnsafeBytes { try PeerFrame(wire: $0) }
+    let theirs = try? PeerFrame(serializedBytes: input)
+    // As text, because a number may be NaN.
+    invariant(ours == theirs || ours?.textFormatString() == theirs?.textFormatString(), "SwiftProtobuf differs")
     let stream = Array(input.dropFirst())
     let whole = read([stream])
     let cut = min(Int(first), stream.count)
