@@ -127,7 +127,7 @@ let rooms: [Room] = [
             "PreparedQueries", "MeshPolicy", "AccessPolicy", "CZlib", "Certificates", "Cluster", "LocalAgent", "WebUI",
         ],
         products: [nioCore, nioPosix, nioHTTP1, nioSSL, nioTLS, logging],
-        testRooms: ["Compatibility", "Processes"]),
+        testRooms: ["Compatibility", "Processes"], testProducts: [product("NIOEmbedded", "swift-nio")]),
     Room(
         name: "DNSServer",
         rooms: [

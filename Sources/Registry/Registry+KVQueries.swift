@@ -9,6 +9,9 @@ extension Registry {
             value: entry, index: entry?.modifyIndex ?? self.tableIndexes.kv, watch: [WatchKey(table: .kv, key: key)])
     }
 
+    /// Nil for a missing key.
+    public func modifyIndex(ofKey key: ByteKey) -> UInt64? { self.kv.rows.get(key)?.row.modifyIndex }
+
     /// `?recurse`, in bytewise order. The index is the highest of all keys and tombstones below the prefix. If there
     /// are none, or if the prefix is empty, it is the index of the whole KV store.
     public func kvEntries(prefix: ByteKey) -> Answer<[KVEntry]> {

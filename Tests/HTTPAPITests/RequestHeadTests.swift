@@ -40,6 +40,28 @@ import Testing
         #expect(await desk.get("/v1/kv/a?raw").body == "ab")
     }
 
+    /// The body of the second request looks like a plain request, and may arrive in a piece of its own.
+    @Test func plainAndOtherRequestsMayFollowEachOtherWithEveryCut() async throws {
+        let inner = "DELETE /v1/kv/a HTTP/1.1\r\nHost: x\r\n\r\n"
+        let first = "PUT /v1/kv/a HTTP/1.1\r\nHost: x\r\nContent-Length: 1\r\n\r\n1"
+        let second = "PUT /v1/kv/b HTTP/1.1\r\nHost: x\r\nContent-Length: \(inner.utf8.count)\r\n\r\n\(inner)"
+        let bytes = Array((first + second + "GET /v1/kv/a?raw HTTP/1.1\r\nHost: x\r\n\r\n").utf8)
+        let desk = self.desk
+        try await desk.serving { port in
+            for cut in first.utf8.count..<bytes.count {
+                let client = try await Client(port: port)
+                try await client.send(String(decoding: bytes[..<cut], as: UTF8.self))
+                // After this answer, the agent has read the first piece.
+                #expect(try await client.response().body == "true")
+                try await client.send(String(decoding: bytes[cut...], as: UTF8.self))
+                #expect(try await client.response().body == "true")
+                #expect(try await client.response().body == "1")
+                try await client.close()
+            }
+        }
+        #expect(await desk.get("/v1/kv/b?raw").body == inner)
+    }
+
     /// RFC 9112 §3.2 and §6.3.
     @Test(
         arguments: [

@@ -108,11 +108,8 @@ enum KVHandlers {
         try ReadOptions.check(request.query, api.settings)
         if request.rest.isEmpty { throw .missingKey }
         var put = LogKVPut()
-        put.key = .init(request.rest)
-        // The initializer for all sequences would first find out what kind of sequence this is.
-        put.value = request.body.withUnsafeReadableBytes { bytes in
-            bytes.baseAddress.map { Data(bytes: $0, count: bytes.count) } ?? Data()
-        }
+        put.key = request.rest.withUnsafeBytes { Data(copying: $0) }
+        put.value = request.body.withUnsafeReadableBytes { Data(copying: $0) }
         if !request.query.isEmpty { try self.readMode(request.query, into: &put) }
         var command = LogCommand()
         command.kind = .kvPut(put)
@@ -154,8 +151,7 @@ enum KVHandlers {
         _ server: any ServerAccess, _ request: APIRequest, _ result: LogResult
     ) -> UInt64? {
         let key = ByteKey(Array(request.rest))
-        let entry = server.currentView?.reading { $0.kvEntry(key).value }
-        return entry?.modifyIndex == result.index ? result.index : nil
+        return server.currentView?.reading { $0.modifyIndex(ofKey: key) } == result.index ? result.index : nil
     }
 
     static func delete(_ api: HTTPAPI, _ request: APIRequest) async throws(APIError) -> APIResponse {

@@ -94,7 +94,9 @@ extension HTTPAPI {
         }
         try view.reading { registry throws(APIError) in
             try request.requireRights(for: command, in: registry)
-            self.note(AccessNeeds.of(command, in: registry), request)
+            // A closure for `note` would copy the registry.
+            if self.uses == nil { return }
+            for question in AccessNeeds.of(command, in: registry) { request.note(question) }
         }
     }
 

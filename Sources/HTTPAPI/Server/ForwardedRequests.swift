@@ -1,4 +1,5 @@
 import Cluster
+import FoundationEssentials
 import NIOCore
 import Protocol
 import Units
@@ -55,7 +56,7 @@ extension HTTPAPI {
             token: agent.isAgent ? self.callers.forwarded(token) : token,
             client: ClientStanding(address: peer.last(ForwardedHeader.client) ?? ""), agent: agent,
             began: self.surroundings.now())
-        var request = APIRequest(received, body: ByteBuffer(bytes: peer.body))
+        var request = APIRequest(received, body: ByteBuffer(peer.body))
         request.number = RequestNumber(peer)
         if request.path.hasPrefix("/v1/snapshot") { request.stream = BodyStream(whole: request.body) }
         return .success(request)
@@ -97,7 +98,8 @@ extension HTTPAPI {
     private func encode(_ response: APIResponse) -> PeerHTTPResponse {
         var peer = PeerHTTPResponse()
         peer.status = UInt32(response.status)
-        peer.body = .init(response.body.readableBytesView)
+        peer.headers.reserveCapacity(8)
+        peer.body = response.body.withUnsafeReadableBytes { Data(copying: $0) }
         response.eachHeader(defaultPolicy: self.settings.defaultPolicy) { constant, name, value in
             var header = PeerHeader()
             header.name = constant?.description ?? name
@@ -113,7 +115,7 @@ extension HTTPAPI {
         var peer = PeerHTTPRequest()
         peer.method = request.method.name
         peer.target = request.target
-        peer.body = .init(body.readableBytesView)
+        peer.body = body.withUnsafeReadableBytes { Data(copying: $0) }
         peer.headers = [PeerHeader(Self.originHeader, self.cluster.identity.nodeName)]
         let token = self.usedToken(of: request)
         if !token.isEmpty { peer.headers.append(.init("X-Consul-Token", token)) }
@@ -230,11 +232,11 @@ extension HTTPAPI {
     }
 
     private func decode(_ answer: PeerHTTPResponse) -> APIResponse {
-        var response = APIResponse(status: Int(answer.status), body: ByteBuffer(bytes: answer.body))
+        var response = APIResponse(status: Int(answer.status), body: ByteBuffer(answer.body))
         for header in answer.headers {
-            // These two are added to every answer anyway.
-            if ["X-Consul-Default-Acl-Policy", "Vary"].contains(header.name) { continue }
             switch header.name {
+            // These two are added to every answer anyway.
+            case "X-Consul-Default-Acl-Policy", "Vary": break
             case ForwardedHeader.notPlaced: response.isNotPlaced = true
             case ForwardedHeader.audit: response.audited = AuditedChange(text: header.value)
             case "Content-Type": response.content = .forwarded(header.value)
@@ -259,6 +261,13 @@ extension BodyStream {
             defer { self.buffer = nil }
             return self.buffer
         }
+    }
+}
+
+extension ByteBuffer {
+    /// The initializer for all sequences would copy byte by byte.
+    fileprivate init(_ data: Data) {
+        self = data.isEmpty ? ByteBuffer() : data.withUnsafeBytes { ByteBuffer(bytes: $0) }
     }
 }
 

@@ -4,6 +4,7 @@ import NIOHTTP1
 extension HTTPConnection {
     func handlerAdded(context: ChannelHandlerContext) {
         self.sweep.add(self, context)
+        self.heads.takePlain = { self.receive($0, context: context) }
     }
 
     func channelActive(context: ChannelHandlerContext) {
@@ -32,6 +33,7 @@ extension HTTPConnection {
 
     private func forget() {
         self.sweep.remove(self)
+        self.heads.takePlain = nil
         self.parting?.cancel()
         self.isAnswering = false
         self.waiting.removeAll()

@@ -116,6 +116,19 @@ final class HTTPConnection: ChannelInboundHandler, ChannelOutboundHandler {
         }
     }
 
+    func receive(_ request: PlainRequest, context: ChannelHandlerContext) {
+        self.lastActivity = .now()
+        self.awaitsInput = false
+        if case .idle = self.state, request.head.hostComplaint == nil,
+            case .collect(let limit) = self.api.bodyRule(for: request.head), request.body.readableBytes <= limit
+        {
+            return self.take(.request(request.head, request.body), context: context)
+        }
+        self.receive(head: request.head, context: context)
+        if request.body.readableBytes > 0 { self.receive(piece: request.body, context: context) }
+        self.receiveEnd(context: context)
+    }
+
     private func receive(head: HTTPRequestHead, context: ChannelHandlerContext) {
         if case .discarding = self.state { return }
         if let complaint = head.hostComplaint {

@@ -4,6 +4,8 @@ import NIOCore
 /// Corrects requests that SwiftNIO's parser refuses but Consul accepts: non-ASCII bytes in the request line, as curl
 /// sends them in a query; lines that end with a bare LF (RFC 9112 §2.2); and a repeated identical `Content-Length` (RFC
 /// 9112 §6.3). Headers that arrive in one piece with the end of the previous request's body are not corrected.
+///
+/// Plain requests go past the parser, until it is needed for the first time. After that, it may hold a part of a request.
 final class RequestHeads: ChannelInboundHandler {
     typealias InboundIn = ByteBuffer
     typealias InboundOut = ByteBuffer
@@ -16,11 +18,19 @@ final class RequestHeads: ChannelInboundHandler {
     /// The maximum length. For longer headers, the parser reports the error.
     private let longest: Int
 
+    /// Takes the plain requests. Nil once any bytes have gone another way.
+    var takePlain: ((PlainRequest) -> Void)?
+
     init(longest: Int) { self.longest = longest }
 
     func channelRead(context: ChannelHandlerContext, data: NIOAny) {
         guard self.isExpected else { return context.fireChannelRead(data) }
         var rest = self.unwrapInboundIn(data)
+        while let take = self.takePlain, let request = PlainRequest(from: &rest, longest: self.longest) {
+            take(request)
+            if rest.readableBytes == 0 { return }
+        }
+        self.takePlain = nil
         if var held = self.held {
             // With a second reference to the buffer, the append would copy it. Then headers that arrive byte by byte
             // would take quadratic time.
