@@ -44,6 +44,33 @@ private final class Written: Sendable {
         #expect(await self.wakes(self.key("a/b")) { $0.publish([touch], at: LogIndex(11), everything: false) })
     }
 
+    /// Short keys of three letters, so that many watches are equal or prefixes of each other.
+    @Test func exactlyTheTouchedWatchesWakeWhileOthersComeAndGo() {
+        var random = SplitMix64(seed: 24)
+        func key() -> ByteKey { ByteKey((0..<random.below(5)).map { _ in UInt8(random.below(3)) }) }
+        var waiting: [(watch: WatchKey, isWoken: Written, end: @Sendable () -> Void)] = []
+        var woken = 0
+        for index in UInt64(1)...5000 {
+            let watch = WatchKey(table: index % 3 == 0 ? .nodes : .kv, key: key(), isPrefix: random.below(3) == 0)
+            let flag = Written()
+            let end = self.hub.watch([watch], after: LogIndex(index - 1), timeout: .seconds(60)) {
+                flag.index.withLock { $0 = 1 }
+            }
+            if let end { waiting.append((watch, flag, end)) }
+            if waiting.count > 30 { waiting.remove(at: random.below(30)).end() }
+            let touch = Touch(table: random.below(3) == 0 ? .nodes : .kv, key: key())
+            self.hub.publish([touch], at: LogIndex(index), everything: false)
+            waiting.removeAll { one in
+                let isWoken = one.isWoken.index.withLock { $0 == 1 }
+                #expect(isWoken == one.watch.isTouched(by: touch), "\(one.watch) and \(touch)")
+                if isWoken { woken += 1 }
+                return isWoken
+            }
+        }
+        for one in waiting { one.end() }
+        #expect(woken > 1000)
+    }
+
     @Test func aTouchOfAnotherKeyDoesNot() async {
         let touch = self.touch("a/c")
         #expect(await !self.wakes(self.key("a/b")) { $0.publish([touch], at: LogIndex(11), everything: false) })

@@ -36,15 +36,26 @@ struct JournalDigest: Sendable {
     mutating func take(_ changes: [LoggedChanges]) -> [JournalRow] {
         var rows: [JournalRow] = []
         var counted: Set<JournalRow.Kind> = []
+        // Under load, nearly all changes only raise the count of further keys. They are added up here first.
+        var (keys, countsKeys): (UInt64, Bool) = (0, false)
         for entry in changes where entry.index > self.through {
             self.through = entry.index
             if entry.wallTime / Self.secondNanoseconds != self.newest / Self.secondNanoseconds {
+                self.rests[.key]?.count += keys
                 rows += self.endSecond(counted)
-                counted = []
+                (counted, keys, countsKeys) = ([], 0, false)
             }
             self.newest = max(self.newest, entry.wallTime)
-            for change in entry.changes { self.take(change, of: entry, into: &rows, &counted) }
+            for change in entry.changes {
+                if case .key = change, countsKeys {
+                    keys += 1
+                    continue
+                }
+                self.take(change, of: entry, into: &rows, &counted)
+                countsKeys = counted.contains(.key)
+            }
         }
+        self.rests[.key]?.count += keys
         return rows + counted.compactMap { self.rests[$0] }
     }
 

@@ -23,8 +23,7 @@ package final class WatchHub: Sendable {
         var watchers: [UInt64: Watcher] = [:]
         var exact: [Target: Set<UInt64>] = [:]
         var prefixes: [Target: Set<UInt64>] = [:]
-        /// The number of prefix watches of each length. A change then looks up only the lengths in use.
-        var prefixLengths: [Int: Int] = [:]
+        var sieve = WatchSieve()
         var recent: [(index: LogIndex, touch: Touch)] = []
         /// `recent` contains all changes after this index.
         var recentSince = LogIndex.zero
@@ -142,9 +141,9 @@ package final class WatchHub: Sendable {
 extension WatchHub.State {
     fileprivate mutating func add(_ watch: WatchKey, _ id: UInt64) {
         let target = WatchHub.Target(table: watch.table, key: watch.key)
+        self.sieve.add(watch)
         if watch.isPrefix {
             self.prefixes[target, default: []].insert(id)
-            self.prefixLengths[watch.key.count, default: 0] += 1
         } else {
             self.exact[target, default: []].insert(id)
         }
@@ -154,11 +153,10 @@ extension WatchHub.State {
         guard let watcher = self.watchers.removeValue(forKey: id) else { return nil }
         for watch in watcher.watches {
             let target = WatchHub.Target(table: watch.table, key: watch.key)
+            self.sieve.remove(watch)
             if watch.isPrefix {
                 self.prefixes[target]?.remove(id)
                 if self.prefixes[target]?.isEmpty ?? false { self.prefixes[target] = nil }
-                self.prefixLengths[watch.key.count, default: 1] -= 1
-                if self.prefixLengths[watch.key.count] == 0 { self.prefixLengths[watch.key.count] = nil }
             } else {
                 self.exact[target]?.remove(id)
                 if self.exact[target]?.isEmpty ?? false { self.exact[target] = nil }
@@ -177,10 +175,12 @@ extension WatchHub.State {
 
     fileprivate func collect(_ touch: Touch, into ids: inout Set<UInt64>) {
         if touch.isPrefix { self.collectBelow(touch, into: &ids) }
-        if let found = self.exact[WatchHub.Target(table: touch.table, key: touch.key)] { ids.formUnion(found) }
-        for length in self.prefixLengths.keys where length <= touch.key.count {
+        let mayBeWatched = self.sieve.sift(touch) { length in
             let prefix = ByteKey(Array(touch.key.bytes[..<length]))
             if let found = self.prefixes[WatchHub.Target(table: touch.table, key: prefix)] { ids.formUnion(found) }
+        }
+        if mayBeWatched, let found = self.exact[WatchHub.Target(table: touch.table, key: touch.key)] {
+            ids.formUnion(found)
         }
     }
 
