@@ -46,6 +46,8 @@ public struct Configuration: Sendable, Equatable {
     public func isVoter(_ id: NodeID) -> Bool {
         self.voters.contains { $0.id == id } || (self.outgoing ?? []).contains { $0.id == id }
     }
-    public func contains(_ id: NodeID) -> Bool { self.allMembers.contains { $0.id == id } }
-    public func member(_ id: NodeID) -> Member? { self.allMembers.first { $0.id == id } }
+    public func contains(_ id: NodeID) -> Bool { self.member(id) != nil }
+    public func member(_ id: NodeID) -> Member? {
+        self.voters.first { $0.id == id } ?? self.outgoing?.first { $0.id == id } ?? self.learners.first { $0.id == id }
+    }
 }

@@ -112,9 +112,11 @@ package struct Log: Sendable {
         self.cachedBytes = 0
     }
 
-    /// Removes the oldest cached entries while the cache exceeds `limit` bytes, but never entries above `needed`.
-    package mutating func trimCache(limit: Int, needed: LogIndex) {
-        while self.cachedBytes > limit, let first = self.cache.first, first.index <= needed {
+    /// Removes the oldest cached entries while the cache exceeds `limit` bytes or `count` entries, but never entries
+    /// above `needed`.
+    package mutating func trimCache(limit: Int, count: Int = .max, needed: LogIndex) {
+        while self.cachedBytes > limit || self.cache.count > count, let first = self.cache.first, first.index <= needed
+        {
             self.cachedBytes -= first.payload.byteCount
             self.cache.removeFirst()
         }

@@ -47,6 +47,8 @@ public struct Progress: Sendable, Equatable {
     var ignoredThrough: UInt64 = 0
     var readPosition: UInt64 = 0
     var commitSent = LogIndex.zero
+    /// The highest index that reads at this server were told to wait for.
+    var commitAwaited = LogIndex.zero
     var readPositionSent: UInt64 = 0
 
     struct Inflight: Sendable, Equatable {
@@ -74,8 +76,11 @@ public struct Progress: Sendable, Equatable {
     }
 
     /// True when an append without entries is useful: the commit index has moved, or reads need a confirmation.
-    func hasNews(commit: LogIndex, readPosition: UInt64) -> Bool {
+    /// - Parameter isLast: false while later entries wait for a quorum. The next append or the next commit then brings this
+    ///   commit index, too, so only reads at the server are worth a message.
+    func hasNews(commit: LogIndex, isLast: Bool, readPosition: UInt64) -> Bool {
         if readPosition > self.readPositionSent { return true }
+        guard isLast || self.commitAwaited > self.commitSent else { return false }
         return self.state == .replicate && commit > self.commitSent && self.commitSent < self.nextIndex.previous
     }
 

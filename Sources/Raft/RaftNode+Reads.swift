@@ -36,12 +36,14 @@ extension RaftNode {
 
     mutating func readIndex(token: UInt64, at now: Instant) {
         switch self.state {
-        case .leader(let leader):
-            guard leader.reads.count < self.settings.readsPendingMax else {
-                self.out.append(.readRefused(tokens: [token], .overloaded))
-                return
+        case .leader:
+            // With a copy of the leader's state at hand, each read would copy the tokens of all others.
+            var isTaken = false
+            self.withLeader { [limit = self.settings.readsPendingMax] leader in
+                isTaken = leader.reads.count < limit
+                if isTaken { leader.reads.tokens.append(token) }
             }
-            self.withLeader { $0.reads.tokens.append(token) }
+            if !isTaken { self.out.append(.readRefused(tokens: [token], .overloaded)) }
         case .follower(var follower):
             guard self.leader != nil else {
                 self.out.append(.readRefused(tokens: [token], .notLeader(nil)))
@@ -51,6 +53,7 @@ extension RaftNode {
                 self.out.append(.readRefused(tokens: [token], .overloaded))
                 return
             }
+            self.state = .follower(FollowerState())
             follower.waitingReads.append(token)
             self.state = .follower(follower)
             if follower.askedReads == nil { self.askReads(at: now) }
@@ -136,12 +139,14 @@ extension RaftNode {
         }
         for batch in ready {
             if !batch.tokens.isEmpty { self.out.append(.readReady(tokens: batch.tokens, index: batch.index)) }
-            for remote in batch.remotes {
-                self.send(
-                    .readIndexResponse(context: remote.context, index: batch.index, refused: false), to: remote.peer,
-                    after: .nothing)
-            }
+            for remote in batch.remotes { self.answer(remote, index: batch.index) }
         }
+    }
+
+    private mutating func answer(_ remote: LeaderReads.Remote, index: LogIndex) {
+        self.withProgress(of: remote.peer) { $0.commitAwaited = max($0.commitAwaited, index) }
+        self.send(
+            .readIndexResponse(context: remote.context, index: index, refused: false), to: remote.peer, after: .nothing)
     }
 
     /// The request itself proves that its sender followed this leader after the reads had arrived, so it counts as one
@@ -155,9 +160,7 @@ extension RaftNode {
         if confirms, self.hasCommittedInTerm,
             Quorum.result(in: self.configuration, { $0 == self.id || $0 == peer ? true : nil }) == .won
         {
-            self.send(
-                .readIndexResponse(context: context, index: self.commitIndex, refused: false), to: peer,
-                after: .nothing)
+            self.answer(LeaderReads.Remote(peer: peer, context: context), index: self.commitIndex)
             return
         }
         self.withLeader { $0.reads.remotes.append(LeaderReads.Remote(peer: peer, context: context)) }

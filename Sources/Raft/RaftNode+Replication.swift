@@ -55,7 +55,7 @@ extension RaftNode {
             isInSnapshot: leader.peers[position].progress.isInSnapshot,
             mayCarry: leader.peers[position].progress.mayCarryEntries(self.settings),
             hasNews: leader.peers[position].progress.hasNews(
-                commit: self.commitIndex,
+                commit: self.commitIndex, isLast: self.commitIndex == self.log.lastIndex,
                 readPosition: leader.reads.witnesses.contains(peer) ? leader.reads.position : 0))
     }
 

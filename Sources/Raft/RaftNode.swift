@@ -206,7 +206,7 @@ public struct RaftNode: Sendable {
         self.emitApply()
         if case .leader = self.state { self.stepDownIfRemoved(at: now) }
         self.log.trimCache(
-            limit: self.settings.cachedBytes.rawValue,
+            limit: self.settings.cachedBytes.rawValue, count: self.settings.cachedEntriesMax,
             needed: min(self.handedIndex, self.durableIndex, self.commitIndex))
         self.handOut(into: &directives)
     }

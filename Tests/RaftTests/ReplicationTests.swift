@@ -148,6 +148,48 @@ import Units
         #expect(stage[1].commitIndex == LogIndex(3))
     }
 
+    @Test func aCommitNeedsNoMessageOfItsOwnWhileAnotherWillFollow() {
+        let stage = Stage(voters: [1, 2, 3])
+        stage.elect(1)
+        stage.propose(1, "a")
+        stage.deliver(from: 1)
+        let answers = stage.mail
+        stage.drop()
+        stage.propose(1, "b")
+        // The followers have the second entry, but their answers are late.
+        stage.deliver(from: 1)
+        let late = stage.mail
+        stage.drop()
+        for answer in answers { stage.hand(answer) }
+        #expect(stage[1].commitIndex == stage[1].lastIndex.previous)
+        #expect(stage.mail.isEmpty)
+        // A read at a follower does not wait for the later entry.
+        stage.read(2)
+        stage.settle()
+        #expect(stage[2].commitIndex == stage[1].commitIndex)
+        #expect(stage[3].commitIndex < stage[1].commitIndex)
+        // No heartbeat is needed for the last one.
+        for answer in late { stage.hand(answer) }
+        stage.settle()
+        for id in UInt64(1)...3 { #expect(stage[id].commitIndex == stage[1].lastIndex) }
+    }
+
+    @Test func entriesBeyondTheCachedNumberComeFromTheDisk() {
+        let stage = Stage()
+        stage.settings.cachedEntriesMax = 2
+        for id in UInt64(1)...3 { stage.start(id, Stage.Disk(Stage.voters([1, 2, 3]))) }
+        stage.elect(1)
+        stage.isolated = [3]
+        for _ in 0..<6 { stage.propose(1, "x") }
+        stage.settle()
+        stage.isolated = []
+        stage.forgetLines()
+        stage.beat(1)
+        stage.beat(1)
+        #expect(stage.lines.contains { $0.contains("fetch") })
+        #expect(stage[3].commitIndex == stage[1].lastIndex)
+    }
+
     @Test func theWindowIsBoundedByCountAndByBytes() {
         let stage = Stage()
         stage.settings.inflightMessagesMax = 3
