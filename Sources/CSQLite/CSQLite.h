@@ -21,4 +21,30 @@ static inline void csqlite_last_errnos(sqlite3 *connection, int *database, int *
     if (file && file->pMethods) file->pMethods->xFileControl(file, SQLITE_FCNTL_LAST_ERRNO, journal);
 }
 
+static inline void csqlite_bind_empty_text(sqlite3_stmt *statement, int position) {
+    sqlite3_bind_text(statement, position, "", 0, SQLITE_STATIC);
+}
+
+// The open file of the write-ahead log, or null.
+static inline sqlite3_file *csqlite_wal(sqlite3 *connection) {
+    sqlite3_file *file = 0;
+    sqlite3_file_control(connection, "main", SQLITE_FCNTL_JOURNAL_POINTER, &file);
+    return file && file->pMethods ? file : 0;
+}
+
+static inline int csqlite_sync(sqlite3_file *file) { return file->pMethods->xSync(file, SQLITE_SYNC_FULL); }
+
+static inline int csqlite_truncate(sqlite3_file *file) { return file->pMethods->xTruncate(file, 0); }
+
+// Overwrites the first `bytes` of the file. One write may have less than 128 KiB (seekAndWriteFd in SQLite's os_unix.c).
+static inline int csqlite_write_zeros(sqlite3_file *file, sqlite3_int64 bytes) {
+    static char zeros[65536];
+    int code = SQLITE_OK;
+    for (sqlite3_int64 at = 0; at < bytes && code == SQLITE_OK; at += sizeof zeros) {
+        sqlite3_int64 left = bytes - at;
+        code = file->pMethods->xWrite(file, zeros, left < (sqlite3_int64)sizeof zeros ? (int)left : (int)sizeof zeros, at);
+    }
+    return code;
+}
+
 #endif

@@ -1,4 +1,3 @@
-import CSQLite
 import Raft
 import Units
 
@@ -57,22 +56,5 @@ extension LogStorage {
         }
         self.position = empty
         self.commitHint = max(self.commitHint, snapshot.index)
-    }
-
-    /// Moves the write-ahead log into the database when it has reached the threshold. Call it after the responses have
-    /// been sent, because it blocks this thread for some milliseconds.
-    ///
-    /// - Returns: true when a checkpoint was made. After `.diskFull`, nothing is lost and the call may be repeated.
-    public func checkpointIfDue() throws(StorageError) -> Bool {
-        try self.ensureUsable()
-        if self.file.walPages < self.settings.checkpointPages + self.settings.checkpointPagesOffset { return false }
-        try self.checkpoint()
-        return true
-    }
-
-    func checkpoint() throws(StorageError) {
-        let code = sqlite3_wal_checkpoint_v2(self.file.connection, nil, SQLITE_CHECKPOINT_TRUNCATE, nil, nil)
-        if code != SQLITE_OK { throw self.fail(self.file.failure(code), "moving the write-ahead log into raft.db") }
-        self.file.walPages = 0
     }
 }

@@ -33,6 +33,7 @@ public final class LogStorage {
     var commitHint = LogIndex.zero
     /// The number of transactions that `commit` has written.
     public internal(set) var commits: UInt64 = 0
+    var commitsAtCheckpoint: UInt64 = 0
     public internal(set) var identity: Identity?
     public internal(set) var bootstrapPromise: BootstrapPromise?
     /// The last entry that `scrub` has checked.

@@ -131,6 +131,15 @@ package final class SQLiteFile {
             }, box)
     }
 
+    /// Calls a method of SQLite's own file object for the write-ahead log. No transaction may be open.
+    /// - Parameter body: returns SQLite's result code.
+    func onWAL(_ action: String, _ body: (UnsafeMutablePointer<sqlite3_file>) -> CInt) throws(SQLiteFailure) {
+        let code = csqlite_wal(self.connection).map(body) ?? SQLITE_MISUSE
+        if code == SQLITE_OK { return }
+        throw SQLiteFailure(
+            code: self.failure(code).code, message: "\(action): \(String(cString: sqlite3_errstr(code)))")
+    }
+
     /// Prevents the connection from being closed. Closing writes a checkpoint, but after a failed sync nothing more may
     /// be written. The process is about to end.
     func abandon() {
@@ -182,13 +191,21 @@ final class SQLiteStatement {
     func bind(_ position: CInt, _ value: Bool) { self.bind(position, Int64(value ? 1 : 0)) }
 
     /// Does not copy the bytes: they must stay in place until the statement is reset.
-    func bindPinned(_ position: CInt, _ bytes: UnsafeRawBufferPointer) {
-        if let base = bytes.baseAddress, bytes.count > 0 {
-            sqlite3_bind_blob64(self.handle, position, base, UInt64(bytes.count), nil)
+    /// - Parameter asText: the bytes must be valid UTF-8 then.
+    func bindPinned(_ position: CInt, _ bytes: UnsafeRawBufferPointer, asText: Bool = false) {
+        guard let base = bytes.baseAddress, bytes.count > 0 else {
+            if asText { self.bindEmptyText(position) } else { sqlite3_bind_zeroblob(self.handle, position, 0) }
+            return
+        }
+        if asText {
+            let text = base.assumingMemoryBound(to: CChar.self)
+            sqlite3_bind_text64(self.handle, position, text, UInt64(bytes.count), nil, UInt8(SQLITE_UTF8))
         } else {
-            sqlite3_bind_zeroblob(self.handle, position, 0)
+            sqlite3_bind_blob64(self.handle, position, base, UInt64(bytes.count), nil)
         }
     }
+
+    func bindEmptyText(_ position: CInt) { csqlite_bind_empty_text(self.handle, position) }
 
     func bind(_ position: CInt, _ bytes: [UInt8]) {
         if bytes.isEmpty {
@@ -217,7 +234,7 @@ final class SQLiteStatement {
                 _ = sqlite3_bind_text64(
                     self.handle, position, base, UInt64($0.count), Self.transient, UInt8(SQLITE_UTF8))
             } else {
-                _ = sqlite3_bind_text64(self.handle, position, "", 0, Self.transient, UInt8(SQLITE_UTF8))
+                self.bindEmptyText(position)
             }
         }
     }

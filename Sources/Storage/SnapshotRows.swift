@@ -58,7 +58,7 @@ final class SnapshotRowWriter {
             case .blob(let bytes): statement.bind(position, bytes)
             case .number(let number): statement.bind(position, number)
             case .bytes(let bytes):
-                if (try? UTF8Span(validating: bytes.span)) != nil {
+                if Self.isText(bytes) {
                     statement.bind(position, utf8: bytes)
                 } else {
                     statement.bind(position, bytes)
@@ -73,10 +73,25 @@ final class SnapshotRowWriter {
         .text(SmallJSON.object(map.pairs.map { .init(key: $0.key, value: .text($0.value)) }).encoded)
     }
 
+    private static func isText(_ bytes: [UInt8]) -> Bool { (try? UTF8Span(validating: bytes.span)) != nil }
+
+    /// Most rows are keys. Unlike `insert`, this allocates nothing.
     private func write(_ entry: KVEntry) throws(SQLiteFailure) {
-        try self.insert(
-            "kv", .bytes(entry.key.bytes), .bytes(entry.value), .number(entry.flags), .number(entry.lockIndex),
-            .text(entry.session), .number(entry.createIndex), .number(entry.modifyIndex))
+        guard let statement = self.insertions["kv"] else { return }
+        statement.bind(3, entry.flags)
+        statement.bind(4, entry.lockIndex)
+        if entry.session.isEmpty { statement.bindEmptyText(5) } else { statement.bind(5, entry.session) }
+        statement.bind(6, entry.createIndex)
+        statement.bind(7, entry.modifyIndex)
+        var outcome: Result<Void, SQLiteFailure> = .success(())
+        entry.key.bytes.withUnsafeBytes { key in
+            entry.value.withUnsafeBytes { value in
+                statement.bindPinned(1, key, asText: Self.isText(entry.key.bytes))
+                statement.bindPinned(2, value, asText: Self.isText(entry.value))
+                do throws(SQLiteFailure) { try statement.run() } catch { outcome = .failure(error) }
+            }
+        }
+        try outcome.get()
     }
 
     private func write(_ session: Session) throws(SQLiteFailure) {

@@ -76,7 +76,7 @@ public struct SnapshotStore: Sendable {
                 path: path, vfs: self.fileSystem.vfsName,
                 firstStatements: [
                     "PRAGMA page_size=4096", "PRAGMA locking_mode=EXCLUSIVE", "PRAGMA journal_mode=OFF",
-                    "PRAGMA synchronous=OFF", "PRAGMA cache_size=-8192", "PRAGMA temp_store=MEMORY",
+                    "PRAGMA synchronous=OFF", "PRAGMA cache_size=-512", "PRAGMA temp_store=MEMORY",
                 ])
             try file.execute("BEGIN IMMEDIATE")
             for sql in SnapshotSchema.tables { try file.execute(sql) }

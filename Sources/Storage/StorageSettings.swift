@@ -7,8 +7,8 @@ public struct StorageSettings: Sendable, Equatable {
     /// Added to `checkpointPages`. Use a different value on each server (for example -300 ... 300, derived from the node's id).
     /// A checkpoint blocks the disk for some milliseconds, and the servers of a quorum should not block at the same time.
     public var checkpointPagesOffset: Int = 0
-    /// The size of SQLite's page cache.
-    public var cacheBytes: ByteCount = .mebibytes(16)
+    /// The size of SQLite's page cache. Appends need only the last pages, and Raft has its own cache for recent entries.
+    public var cacheBytes: ByteCount = .mebibytes(1)
     /// The size to which the file of the write-ahead log shrinks after a checkpoint.
     public var walBytesMax: ByteCount = .mebibytes(16)
     /// The size of the file `reserve`. It is deleted when the disk is full, so that votes, truncation and compaction

@@ -21,7 +21,7 @@ struct WALCheck {
     }
 
     private static let headerBytes = 32
-    private static let frameHeaderBytes = 24
+    static let frameHeaderBytes = 24
     private static let magic: UInt32 = 0x377F_0682
     private static let framesPerRead = 128
 

@@ -201,7 +201,7 @@ import Units
         }
         #expect(try disk.size("/n1/raft.db-wal") ?? 0 > 64 * 4096)
         #expect(try log.checkpointIfDue())
-        #expect(try disk.size("/n1/raft.db-wal") == 0)
+        #expect(try disk.read("/n1/raft.db-wal", at: 0, count: 1 << 20).allSatisfy { $0 == 0 })
         #expect(log.walPages == 0)
         try log.commit([batch(entries(index...index, term: 1))])
         #expect(log.walPages > 0)

@@ -98,14 +98,14 @@ final class StorageLoop: @unchecked Sendable {
             try storage.commit(self.waiting)
             self.syncTimes.add(since: began, until: SystemClock.now())
             self.commits.store(storage.commits, ordering: .relaxed)
-            let done = self.waiting
+            let newest = self.waiting.last?.id
             self.waiting.removeAll()
             if self.isFull {
                 self.isFull = false
                 self.logger.notice("the disk has free space again")
                 self.report(.diskFull(false))
             }
-            for batch in done { self.report(.persisted(batch: batch.id)) }
+            if let newest { self.report(.persisted(batch: newest)) }
         } catch StorageError.diskFull {
             guard !self.isFull else { return }
             self.isFull = true
