@@ -18,7 +18,10 @@ struct DNSWriter {
         var isCut = false
     }
 
-    private init(compresses: Bool = true) { self.compresses = compresses }
+    private init(compresses: Bool = true) {
+        self.compresses = compresses
+        self.bytes.reserveCapacity(512)
+    }
 
     static func write(
         _ message: DNSMessage, limit: Int, compressing: Bool, marksChoice: Bool
@@ -50,7 +53,7 @@ struct DNSWriter {
             for record in section { least += record.data.leastSize }
             if least > room { return nil }
         }
-        self.bytes = Array(repeating: 0, count: 12)
+        self.bytes.append(contentsOf: repeatElement(0, count: 12))
         for question in message.questions {
             self.question(question)
             if self.bytes.count > room { return nil }

@@ -103,10 +103,13 @@ enum ReverseName: Equatable {
     case network
     case malformed
 
+    private static let zone = try? DNSName("arpa.")
+
     /// Nil if the name is in neither zone.
     init?(_ name: DNSName) {
+        guard let zone = Self.zone, name.isAtOrBelow(zone) else { return nil }
         let labels = name.labels.map { String(decoding: $0, as: UTF8.self).lowercased() }
-        guard labels.count >= 2, labels.last == "arpa" else { return nil }
+        guard labels.count >= 2 else { return nil }
         let digits = Array(labels.dropLast(2).reversed())
         switch labels[labels.count - 2] {
         case "in-addr": self = ReverseName.v4(digits)

@@ -44,27 +44,27 @@ extension ResponderWork {
     private mutating func answerAddresses(_ items: [PreparedAnswer.Item], timeToLive: UInt32) {
         let type = self.question.type
         let questions = AddressQuestions(type)
-        let wanted = items.filter { item in
-            guard item.questions.contains(questions) else { return false }
-            return switch item.data {
-            case .a: type == .a || type == .any
-            case .aaaa: type == .aaaa || type == .any
-            case .cname, .ns, .soa, .ptr, .txt, .srv, .other: false
-            }
+        let wanted = items.indices.filter { place in
+            guard items[place].questions.contains(questions) else { return false }
+            let own = items[place].data.type
+            return (own == .a || own == .aaaa) && (type == own || type == .any)
         }
         var limit = Int.max
         if self.settings.addressRecordLimit > 0 { limit = self.settings.addressRecordLimit }
-        self.take(wanted, limit: limit, timeToLive: timeToLive)
+        self.take(wanted, of: items, limit: limit, timeToLive: timeToLive)
         let areAliases = items.allSatisfy { $0.host != nil || !$0.questions.contains(questions) }
         if areAliases {
-            let aliases = items.filter { $0.questions.contains(questions) && $0.host != self.question.name }
-            self.take(aliases, limit: 1, timeToLive: timeToLive)
+            let aliases = items.indices.filter {
+                items[$0].questions.contains(questions) && items[$0].host != self.question.name
+            }
+            self.take(aliases, of: items, limit: 1, timeToLive: timeToLive)
         }
     }
 
     /// Adds one SRV record per target and port (RFC 2782), and the targets' addresses to the additional section.
     private mutating func answerLocations(_ items: [PreparedAnswer.Item], timeToLive: UInt32) {
-        for item in self.take(items, limit: .max, timeToLive: timeToLive) {
+        for place in self.take(Array(items.indices), of: items, limit: .max, timeToLive: timeToLive) {
+            let item = items[place]
             // Add an address for each location, even if several locations have the same address. Consul does this, too.
             // HAProxy assigns each address record to only one location, and the others would stay without an address.
             self.additional += item.additional
@@ -72,27 +72,25 @@ extension ResponderWork {
         }
     }
 
-    /// Appends as many items as allowed, in a random order for this answer.
+    /// Appends as many items as allowed, in a random order for this answer. It shuffles their positions, because copying a
+    /// hundred items takes longer than all other work for an answer with three.
+    /// - Returns: the positions of the appended items.
     @discardableResult private mutating func take(
-        _ items: [PreparedAnswer.Item], limit: Int, timeToLive: UInt32
-    ) -> ArraySlice<PreparedAnswer.Item> {
-        let chosen = (self.keepsOrder ? items : self.order.shuffle(items)).prefix(limit)
+        _ places: [Int], of items: [PreparedAnswer.Item], limit: Int, timeToLive: UInt32
+    ) -> ArraySlice<Int> {
+        let chosen = (self.keepsOrder ? places : self.order.shuffle(places)).prefix(limit)
         // Leave out items that certainly don't fit. The encoder cuts off the rest.
         var room = self.room
-        var taken = chosen.prefix { item in
+        let taken = chosen.prefix(self.isPlainUDP ? self.settings.udpAnswerLimit : .max).prefix { place in
             defer {
-                room -= item.data.leastSize
-                for record in item.additional where record.data.type != .txt { room -= record.data.leastSize }
+                room -= items[place].data.leastSize
+                for record in items[place].additional where record.data.type != .txt { room -= record.data.leastSize }
             }
             return room > 0
         }
         if taken.count < chosen.count { self.wasLimited = true }
-        if self.isPlainUDP, taken.count > self.settings.udpAnswerLimit {
-            taken = taken.prefix(self.settings.udpAnswerLimit)
-            self.wasLimited = true
-        }
         self.answers += taken.map {
-            DNSRecord(name: self.question.name, timeToLive: timeToLive, data: $0.data)
+            DNSRecord(name: self.question.name, timeToLive: timeToLive, data: items[$0].data)
         }
         return taken
     }
