@@ -9,6 +9,8 @@ import Units
 final class Liveness {
     private var lastSign = NIODeadline.now()
     private var lastKeepAlive = NIODeadline.now()
+    /// When this side has written last.
+    private var lastWrite = NIODeadline.distantPast
     private let settings: TransportSettings
 
     /// Longer writes are split into pieces of this size, so that progress is visible.
@@ -20,10 +22,11 @@ final class Liveness {
 
     var isDead: Bool { NIODeadline.now() - self.lastSign >= self.settings.idleTimeout.timeAmount }
 
-    /// Returns true once in each keep-alive interval.
+    /// Returns true once in each keep-alive interval, unless bytes have gone both ways in this time anyway.
     func keepAliveIsDue() -> Bool {
         let now = NIODeadline.now()
-        guard now - self.lastKeepAlive >= self.settings.keepAliveInterval.timeAmount else { return false }
+        let quietSince = max(self.lastKeepAlive, min(self.lastSign, self.lastWrite))
+        guard now - quietSince >= self.settings.keepAliveInterval.timeAmount else { return false }
         self.lastKeepAlive = now
         return true
     }
@@ -37,6 +40,7 @@ final class Liveness {
 
     /// Writes and flushes. Call it on the channel's event loop.
     func write(_ buffer: ByteBuffer, to context: ChannelHandlerContext, promise: EventLoopPromise<Void>? = nil) {
+        self.lastWrite = .now()
         var rest = buffer
         let channel = context.channel
         while rest.readableBytes > Self.sliceBytes, let slice = rest.readSlice(length: Self.sliceBytes) {

@@ -49,6 +49,9 @@ extension AgentCore {
         let checks = self.rows.checks
         if self.outputs.outbox.isTime(hasOutputs: checks.values.contains(where: \.hasNewerOutput)) {
             self.report(self.outputs.outbox.take().sorted()[...])
+        } else if self.settings.outputInterval == self.settings.reapInterval {
+            // An idle agent wakes up once for both.
+            self.outputs.nextRound = self.nextLook
         } else {
             self.outputs.nextRound = now + self.settings.outputInterval
         }
