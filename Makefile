@@ -18,7 +18,7 @@ PROXY ?= envoy
     needs-bench needs-chaos clean
 
 needs-build:
-	@.ci/need git libsqlite3-dev libssl-dev zlib1g-dev
+	@.ci/need git libsqlite3-dev libssl-dev zlib1g-dev libjemalloc-dev
 
 needs-test: needs-build
 	@.ci/need curl bind9-dnsutils openssl python3 python3-venv iproute2 util-linux mount nftables gcc libc6-dev binutils valgrind

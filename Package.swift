@@ -69,6 +69,7 @@ let rooms: [Room] = [
         products: [deque, protobuf], testsCompute: true),
     // I/O
     Room(name: "Processes", rooms: ["Units"], optimized: .no),
+    Room(name: "Allocator", tested: false, kind: .c),
     Room(name: "CFaultVFS", tested: false, kind: .c),
     Room(name: "CZlib", tested: false, kind: .system),
     Room(name: "CSQLite", tested: false, kind: .system),
@@ -154,6 +155,7 @@ let rooms: [Room] = [
         rooms: [
             "Units", "Pattern", "HCL", "Protocol", "Raft", "Registry", "MeshPolicy", "AccessPolicy", "Agent",
             "Certificates", "Storage", "Cluster", "Replica", "HTTPAPI", "SidecarProxy", "Processes", "WebClient",
+            "Allocator",
         ],
         products: [arguments, nioCore, nioPosix, nioHTTP1, nioSSL, protobuf, logging],
         testRooms: ["Compatibility"], optimized: .no, kind: .executable),
@@ -235,11 +237,15 @@ for room in rooms where wanted?.contains(room.name) ?? true {
             .executableTarget(
                 name: room.name, dependencies: below, path: path, exclude: excluded, swiftSettings: settings(of: room)))
     case .c:
-        let isInterface = room.name == "WebUI"
+        let libraries: [String: LinkerSetting] = [
+            "CFaultVFS": .linkedLibrary("sqlite3"),
+            // Sanitizers bring their own malloc, so use them with debug builds.
+            "Allocator": .linkedLibrary("jemalloc_pic", .when(configuration: .release)),
+        ]
         targets.append(
             .target(
-                name: room.name, path: path, exclude: isInterface ? ["files"] : [],
-                linkerSettings: isInterface ? [] : [.linkedLibrary("sqlite3")]))
+                name: room.name, path: path, exclude: room.name == "WebUI" ? ["files"] : [],
+                linkerSettings: libraries[room.name].map { [$0] }))
     case .system:
         targets.append(.systemLibrary(name: room.name, path: path))
     }

@@ -25,6 +25,7 @@ ARCHIVES = {
     "libsqlite3.a": "libsqlite3-dev",
     "libcrypto.a": "libssl-dev",
     "libz.a": "zlib1g-dev",
+    "libjemalloc_pic.a": "libjemalloc-dev",
     "libstdc++.a": "libstdc++-12-dev",
 }
 SWITCHED = ["hypot", "hypotf"]
@@ -100,15 +101,22 @@ def link(build: pathlib.Path, out: pathlib.Path) -> Binary:
             (folder / path.name).symlink_to(path.resolve())
         switch = folder / "older-glibc.o"
         run("clang", "-O2", "-c", ROOT / "packaging/files/older-glibc.c", "-o", switch)
+        # The C library must use the program's malloc, too, or each would free the other's blocks. Swift hides the symbols of
+        # all archives from it, so this one becomes an object first.
+        allocator = folder / "jemalloc.o"
+        run("ld", "-r", "--whole-archive", folder / "libjemalloc_pic.a", "-o", allocator)
         libraries = ["--start-group", *(f"-l{name}" for name in FOUNDATION), "--end-group"]
         options = [*libraries, "--gc-sections", "--no-export-dynamic", "--build-id=sha1"]
         options += [f"--wrap={name}" for name in SWITCHED]
         # SwiftPM gives the main function this name, because tests have their own.
         options.append("--defsym=main=serai_main")
         linker = [word for option in options for word in ("-Xlinker", option)]
-        command = ["swiftc", "-static-stdlib", "-use-ld=lld", f"-L{folder}", f"@{objects}", str(switch), *linker]
+        inputs = [f"@{objects}", str(switch), str(allocator)]
+        command = ["swiftc", "-static-stdlib", "-use-ld=lld", f"-L{folder}", *inputs, *linker]
         binary = out / "serai"
         run(*command, "-o", binary)
+        if not {"malloc", "free"} <= set(run("nm", "--dynamic", "--defined-only", binary, captured=True).split()):
+            raise Failure(f"{binary} hides its malloc from the C library, and would crash: use Swift 6.3's own lld")
         run("strip", binary)
         # Assertions in C contain the paths of source files. Remove the part that belongs to this machine.
         data = binary.read_bytes()

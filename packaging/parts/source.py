@@ -10,7 +10,7 @@ import subprocess
 
 ROOT = pathlib.Path(__file__).resolve().parents[2]
 # The Debian packages with the libraries that are linked statically.
-LINKED = ["libsqlite3-dev", "libssl-dev", "zlib1g-dev", "libstdc++-12-dev"]
+LINKED = ["libsqlite3-dev", "libssl-dev", "zlib1g-dev", "libjemalloc-dev", "libstdc++-12-dev"]
 
 
 class Failure(Exception):

@@ -19,7 +19,6 @@ struct AgentCommand: AsyncParsableCommand {
         } catch {
             throw CommandFailure("==> \(error)")
         }
-        Memory.prepare()
         do {
             let arguments = self.arguments
             try await runAgent(settings) { try AgentConfiguration.load(arguments: arguments) }
