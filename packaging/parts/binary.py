@@ -101,8 +101,8 @@ def link(build: pathlib.Path, out: pathlib.Path) -> Binary:
             (folder / path.name).symlink_to(path.resolve())
         switch = folder / "older-glibc.o"
         run("clang", "-O2", "-c", ROOT / "packaging/files/older-glibc.c", "-o", switch)
-        # The C library must use the program's malloc, too, or each would free the other's blocks. Swift hides the symbols of
-        # all archives from it, so this one becomes an object first.
+        # The C library must use the program's malloc, too, or each would free the other's blocks. Swift hides the
+        # symbols of all archives from it, so this one becomes an object first.
         allocator = folder / "jemalloc.o"
         run("ld", "-r", "--whole-archive", folder / "libjemalloc_pic.a", "-o", allocator)
         libraries = ["--start-group", *(f"-l{name}" for name in FOUNDATION), "--end-group"]
