@@ -12,7 +12,7 @@ import Transport
     private let loop = MultiThreadedEventLoopGroup.singleton.next()
     private let done = Done()
 
-    /// What has run when the loop has finished all that it was given.
+    /// Waits for the loop, and returns the numbers of the tasks that have run.
     private func finished() throws -> [Int] {
         try self.loop.submit { [done] in done.numbers.withLock { $0 } }.wait()
     }
