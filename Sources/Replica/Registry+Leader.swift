@@ -4,10 +4,6 @@ import Units
 
 // The questions about the registry that a leader's duties need.
 extension Registry {
-    func check(_ id: String, onNode node: String) -> HealthCheck? {
-        self.checks(onNode: node).value.first { $0.id == id }
-    }
-
     func hasCheck(_ id: String, onNode node: String) -> Bool { self.check(id, onNode: node) != nil }
 
     func hasCriticalCheck(_ id: String, onNode node: String) -> Bool {

@@ -24,18 +24,41 @@ extension Replica {
         }
     }
 
+    /// Prepares the registration of a node by its own agent. Other commands stay as they are.
+    ///
+    /// A new node gets its check in the same entry. Without the check, the node would look like one that was registered
+    /// by hand. If its agent died then, its services would be passing forever.
+    mutating func admitOwnNode(of envelope: inout LogEnvelope, at now: Instant) {
+        guard let node = envelope.command.firstRegistration?.node, !node.id.isEmpty,
+            Self.folded(node.id) == Self.folded(NodeID(envelope.originNode).uuid)
+        else { return }
+        if let owner = self.registry.node(named: node.name).value {
+            if Self.folded(owner.id) != Self.folded(node.id) {
+                self.noteClaim(against: owner, at: now)
+            } else if self.registry.hasCheck(Self.serfHealth, onNode: node.name) {
+                return
+            }
+        }
+        envelope.command.add(Self.healthCheck(of: node.name, alive: true), to: node)
+    }
+
+    /// Gives a full lease to a node whose check the applied entry has created. The lease of the name's previous owner may
+    /// have ended.
+    mutating func grantFirstLease(after envelope: LogEnvelope, at now: Instant) {
+        guard let register = envelope.command.firstRegistration, register.checks.last?.id == Self.serfHealth,
+            let check = self.registry.check(Self.serfHealth, onNode: register.node.name),
+            check.createIndex == self.registry.appliedIndex.rawValue
+        else { return }
+        self.duties?.nodes.set(Self.folded(check.node), deadline: now + self.settings.nodeLease)
+    }
+
     /// Handles a machine that was reinstalled and registers under its old name with a new id. Its certificate proves
     /// that it belongs to the cluster, and the request proves that it is alive. The old node keeps the name while its
     /// own agent is alive. Otherwise its lease ends now, and the name is free after the next sweep.
-    mutating func noteClaim(of envelope: LogEnvelope, at now: Instant) {
-        guard let claimant = envelope.command.registeredNode, !claimant.id.isEmpty,
-            Self.folded(claimant.id) == Self.folded(NodeID(envelope.originNode).uuid),
-            let owner = self.registry.node(named: claimant.name).value, !owner.id.isEmpty,
-            Self.folded(owner.id) != Self.folded(claimant.id)
-        else { return }
+    private mutating func noteClaim(against owner: Node, at now: Instant) {
         let name = Self.folded(owner.name)
         // The deadline minus a full lease is the time of the last sign of life.
-        guard let deadline = self.duties?.nodes.deadline(of: name),
+        guard !owner.id.isEmpty, let deadline = self.duties?.nodes.deadline(of: name),
             now + self.settings.nodeLease >= deadline + self.settings.nameLease
         else { return }
         self.duties?.nodes.set(name, deadline: now)
@@ -146,14 +169,24 @@ extension Replica {
 }
 
 extension LogCommand {
-    /// The node in a registration, or in the first registration of a batch.
-    fileprivate var registeredNode: LogNode? {
+    /// The registration itself, or the first one of a batch.
+    fileprivate var firstRegistration: LogRegister? {
         switch self.kind {
-        case .register(let register): register.node
-        case .batch(let batch): batch.commands.lazy.compactMap(\.registeredNode).first
+        case .register(let register): register
+        case .batch(let batch): batch.commands.lazy.compactMap(\.firstRegistration).first
         case .deregister, .kvPut, .kvDelete, .txn, .sessionCreate, .sessionDestroy, .stateHash, .restoreBegin,
             .restoreChunk, .restoreCommit, .setFeatureLevel, .revokeNode, .documentPut, .documentDelete, nil:
             nil
+        }
+    }
+
+    /// Adds the check to each registration that stores this node, because each part of a batch can fail alone.
+    fileprivate mutating func add(_ check: LogCheck, to node: LogNode) {
+        if case .register(let register) = self.kind {
+            guard register.node.id == node.id, register.node.name == node.name, !register.skipNodeUpdate else { return }
+            self.register.checks.append(check)
+        } else if case .batch(let batch) = self.kind {
+            for index in batch.commands.indices { self.batch.commands[index].add(check, to: node) }
         }
     }
 }

@@ -19,8 +19,8 @@ extension Replica {
             self.proposalRefused(token: token, .notLeader(nil), into: &directives)
             return
         }
-        self.noteClaim(of: envelope, at: now)
         var stamped = envelope
+        self.admitOwnNode(of: &stamped, at: now)
         stamped.format = Self.envelopeFormat
         stamped.wallTimeNs = self.clock.stamp(at: now, wallTime: wallTime)
         guard let bytes = stamped.wireBytes else {
@@ -119,7 +119,10 @@ extension Replica {
         } else {
             self.touched += applied.touched
         }
-        if self.duties != nil { self.noteApplied(applied, at: now) }
+        if self.duties != nil {
+            self.noteApplied(applied, at: now)
+            if let envelope { self.grantFirstLease(after: envelope, at: now) }
+        }
         if let token, token & Self.internalBit == 0 {
             directives.append(.answer(token: token, applied.result))
         }
