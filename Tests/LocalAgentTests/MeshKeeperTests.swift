@@ -231,6 +231,22 @@ private final class MeshWorld: MeshStore {
         await keeper.stop()
     }
 
+    @Test func leavesAreRenewedAgainAfterATimeWithoutAny() async throws {
+        let world = try MeshWorld()
+        world.refuse("not yet")
+        let keeper = world.keeper()
+        _ = try? await keeper.leaf(of: "web", after: 0, timeout: self.long)
+        try await Task.sleep(for: .milliseconds(100))
+        world.refuse(nil)
+        _ = try await keeper.leaf(of: "web", after: 0, timeout: self.long)
+        // Nobody waits for the leaf.
+        let before = world.signed.count
+        world.pass(hours: 37)
+        for _ in 0..<3000 where world.signed.count == before { try await Task.sleep(for: .milliseconds(10)) }
+        #expect(world.signed.count > before)
+        await keeper.stop()
+    }
+
     @Test func beyondTheBoundTheLeafGoesThatNobodyAskedForTheLongest() async throws {
         let world = try MeshWorld()
         let keeper = world.keeper(mostLeaves: 2)

@@ -10,9 +10,10 @@ import Foundation
 #endif
 
 extension MeshKeeper {
-    /// Runs until cancelled.
+    /// Runs until it is cancelled or no entry is left.
     func renewInTime() async {
-        while !Task.isCancelled {
+        defer { self.renewing = nil }
+        while !Task.isCancelled, !self.entries.isEmpty {
             self.askForDue()
             self.warn()
             // Check more often if a service has no leaf yet, because someone waits for it.

@@ -40,7 +40,9 @@ public actor MeshKeeper: MeshCredentials {
     /// The index of the newest leaf.
     var lastIndex: UInt64 = 0
     private var lastUse: UInt64 = 0
-    private var loops: [Task<Void, Never>] = []
+    private var following: Task<Void, Never>?
+    /// Runs only while there are entries, so that an agent without services in the mesh does not wake up for it.
+    var renewing: Task<Void, Never>?
     private var isStopped = false
     var isUnsaved = false
     var saving: Task<Void, Never>?
@@ -82,27 +84,30 @@ public actor MeshKeeper: MeshCredentials {
             self.logger.warning(
                 "the saved mesh certificates can't be used: requesting new ones", metadata: ["reason": "\(error)"])
         }
-        if !self.entries.isEmpty { self.beUsed() }
+        guard !self.entries.isEmpty else { return }
+        self.beUsed()
+        self.startRenewing()
     }
 
     /// The saved certificates stay on disk.
     public func stop() async {
         self.isStopped = true
-        let loops = self.loops
-        self.loops = []
+        let loops = [self.following, self.renewing].compactMap { $0 }
         for loop in loops { loop.cancel() }
         self.wakeAll()
         for loop in loops { await loop.value }
         await self.saving?.value
     }
 
-    /// Called at the first use. From then on, the keeper follows the roots and renews leaves.
+    /// Called at each use. From the first one on, the keeper follows the roots.
     func beUsed() {
-        guard self.loops.isEmpty, !self.isStopped else { return }
-        self.loops = [
-            Task { [weak self] in await self?.followRoots() },
-            Task { [weak self] in await self?.renewInTime() },
-        ]
+        guard self.following == nil, !self.isStopped else { return }
+        self.following = Task { [weak self] in await self?.followRoots() }
+    }
+
+    private func startRenewing() {
+        guard self.renewing == nil, !self.isStopped else { return }
+        self.renewing = Task { [weak self] in await self?.renewInTime() }
     }
 
     // MARK: - MeshCredentials
@@ -184,6 +189,7 @@ public actor MeshKeeper: MeshCredentials {
             self.entries[oldest.key] = nil
         }
         self.entries[name] = Entry(lastUse: self.lastUse)
+        self.startRenewing()
     }
 
     /// True if the servers have refused the request for several seconds. Even a service that was registered just now
