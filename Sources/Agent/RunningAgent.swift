@@ -182,7 +182,7 @@ package final class RunningAgent: Sendable {
                 listener: Self.dnsListener(self.configuration, address, port),
                 cluster: self.role.cluster, callers: self.access.callers, audit: self.audit,
                 token: self.access.tokenForNames, group: group,
-                logger: self.logger, seed: { .random(in: .min ... .max) },
+                logger: self.logger, seed: DNSServer.countingSeeds(),
                 wallTime: { UInt32(truncatingIfNeeded: SystemClock.wallTime() / 1_000_000_000) }, times: self.nameTimes)
             try await names.start()
             self.faces.withLock { $0.names.append(names) }
@@ -261,7 +261,7 @@ package final class RunningAgent: Sendable {
                 settings: Self.dnsSettings(self.configuration),
                 listener: Self.dnsListener(self.configuration, "127.0.0.1", 0), cluster: server,
                 callers: self.access.callers, audit: self.audit, token: self.access.tokenForNames, group: group,
-                logger: self.logger, seed: { .random(in: .min ... .max) },
+                logger: self.logger, seed: DNSServer.countingSeeds(),
                 wallTime: { UInt32(truncatingIfNeeded: SystemClock.wallTime() / 1_000_000_000) }, times: self.nameTimes)
         // This DNS server does not listen, but it must be in the list so that reloads reach it.
         if listening == nil { self.faces.withLock { $0.names.append(names) } }

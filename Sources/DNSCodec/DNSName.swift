@@ -82,6 +82,19 @@ public struct DNSName: Hashable, Sendable, CustomStringConvertible {
         return labels
     }
 
+    /// The labels to the left of `zone`, as texts. This name must be at or below it.
+    public func labels(before zone: DNSName) -> [String] {
+        var labels: [String] = []
+        labels.reserveCapacity(4)
+        var position = 0
+        while position < self.wire.count - zone.wire.count {
+            let end = position + 1 + Int(self.wire[position])
+            labels.append(String(decoding: self.wire[position + 1..<end], as: UTF8.self))
+            position = end
+        }
+        return labels
+    }
+
     public var isRoot: Bool { self.wire.isEmpty }
 
     /// The size of the name in bytes without compression, including the final zero.

@@ -23,8 +23,7 @@ final class DatagramAnswerer: ChannelInboundHandler {
     private var pending = 0
     /// The questions that have arrived together.
     private var burst = 0
-    /// Until then, questions are answered elsewhere, because the last one took long.
-    private var slowUntil = NIODeadline.distantPast
+    private var slowAnswers = SlowAnswers()
     private var leaving = CircularBuffer<Reply>()
 
     /// - Parameter socket: the socket of the channel.
@@ -56,14 +55,13 @@ final class DatagramAnswerer: ChannelInboundHandler {
         }
         self.burst += 1
         let began = NIODeadline.now()
-        guard self.burst <= Self.ownShare, began >= self.slowUntil else {
+        guard self.burst <= Self.ownShare, !self.slowAnswers.areExpected(at: began) else {
             Task(operation: work)
             return
         }
         // Most questions wait for nothing, so they are answered when this returns.
         Task.immediate(executorPreference: EventLoopExecutor(loop), operation: work)
-        let end = NIODeadline.now()
-        if end - began > Self.slowAnswer { self.slowUntil = end + Self.slowTime }
+        self.slowAnswers.note(from: began, until: .now())
     }
 
     func channelReadComplete(context: ChannelHandlerContext) {
@@ -74,9 +72,6 @@ final class DatagramAnswerer: ChannelInboundHandler {
     /// How many questions of a burst are answered on the event loop. Other processors answer the rest, if there are any
     /// besides those for the event loop and for consensus.
     private static let ownShare = System.coreCount > 2 ? 2 : Int.max
-    /// An event loop has other connections, which must not wait for longer than this too often.
-    private static let slowAnswer = TimeAmount.milliseconds(1)
-    private static let slowTime = TimeAmount.milliseconds(100)
 
     private func send(_ context: ChannelHandlerContext) {
         while let reply = self.leaving.first {

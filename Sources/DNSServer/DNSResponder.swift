@@ -96,9 +96,7 @@ public struct DNSResponder: Sendable {
         guard let name = self.question(in: packet)?.questions[0].name, ReverseName(name) == nil,
             let domain = self.settings.zone(of: name)
         else { return nil }
-        let labels = name.labels.prefix(name.labels.count - domain.labels.count)
-        let texts = labels.map { String(decoding: $0, as: UTF8.self) }
-        return switch DNSTarget(labels: texts, datacenter: self.settings.datacenter) {
+        return switch DNSTarget(labels: name.labels(before: domain), datacenter: self.settings.datacenter) {
         case .node(let name): .node(named: name)
         case .service(let name, _): .service(named: name)
         case .apex: .service(named: "consul")

@@ -40,7 +40,7 @@ public final class DNSServer: Sendable {
 
     /// - Parameters:
     ///   - token: the token for questions that arrive here. "" for the one that all requests without a token have.
-    ///   - seed: called for each answer's order.
+    ///   - seed: called for each answer's order; see `countingSeeds`.
     ///   - times: records how long each question took.
     ///   - wallTime: seconds since 1970.
     public init(
@@ -56,7 +56,7 @@ public final class DNSServer: Sendable {
         settings.offersRecursion = !listener.recursion.recursors.isEmpty
         self.present = Mutex(DNSResponder(settings: settings))
         self.recursors =
-            settings.offersRecursion ? Recursors(settings: listener.recursion, group: group, seed: seed) : nil
+            settings.offersRecursion ? Recursors(settings: listener.recursion, group: group) : nil
         self.listener = listener
         self.cluster = cluster
         self.callers = callers
@@ -67,6 +67,12 @@ public final class DNSServer: Sendable {
         self.seed = seed
         self.wallTime = wallTime
         self.connections = Connections(limit: listener.maximumConnections)
+    }
+
+    /// Seeds that count up from a random start. Asking the system for each one would take 4 % of an answer's time.
+    public static func countingSeeds() -> @Sendable () -> UInt64 {
+        let next = Atomic(UInt64.random(in: .min ... .max))
+        return { next.wrappingAdd(1, ordering: .relaxed).oldValue }
     }
 
     /// Uses other settings from now on. The recursors stay as they were at the start.

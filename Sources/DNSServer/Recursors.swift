@@ -9,13 +9,11 @@ import Units
 final class Recursors: Sendable {
     private let settings: DNSRecursionSettings
     private let group: any EventLoopGroup
-    private let seed: @Sendable () -> UInt64
     private let pending = Mutex(0)
 
-    init(settings: DNSRecursionSettings, group: any EventLoopGroup, seed: @escaping @Sendable () -> UInt64) {
+    init(settings: DNSRecursionSettings, group: any EventLoopGroup) {
         self.settings = settings
         self.group = group
-        self.seed = seed
     }
 
     /// Returns the answer of the first recursor that knows one, with the query's id. NXDOMAIN counts as an answer, but
@@ -28,11 +26,7 @@ final class Recursors: Sendable {
         }
         guard mayAsk else { return nil }
         defer { self.pending.withLock { $0 -= 1 } }
-        var order = self.settings.recursors
-        if self.settings.strategy == .random {
-            var shuffle = SplitMix64(seed: self.seed())
-            order = shuffle.shuffle(order)
-        }
+        let order = self.settings.strategy == .random ? self.settings.recursors.shuffled() : self.settings.recursors
         for recursor in order {
             guard let answer = await self.ask(query, recursor, overTCP: overTCP) else { continue }
             let code = answer.message.responseCode
@@ -56,7 +50,8 @@ final class Recursors: Sendable {
 
     private func ask(_ query: DNSMessage, _ recursor: DNSRecursor, overTCP: Bool) async -> DNSRecursorAnswer? {
         var question = query
-        question.id = UInt16(truncatingIfNeeded: self.seed())
+        // From the system, because whoever can guess the id can forge the answer.
+        question.id = .random(in: .min ... .max)
         guard let packet = try? question.encoded(),
             let address = try? SocketAddress(
                 ipAddress: recursor.host, port: recursor.port)

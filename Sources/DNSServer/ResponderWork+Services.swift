@@ -78,17 +78,18 @@ extension ResponderWork {
     @discardableResult private mutating func take(
         _ places: [Int], of items: [PreparedAnswer.Item], limit: Int, timeToLive: UInt32
     ) -> ArraySlice<Int> {
-        let chosen = (self.keepsOrder ? places : self.order.shuffle(places)).prefix(limit)
+        let most = min(limit, self.isPlainUDP ? self.settings.udpAnswerLimit : .max)
+        let chosen = self.keepsOrder ? places.prefix(most) : self.order.choose(most, of: places)
         // Leave out items that certainly don't fit. The encoder cuts off the rest.
         var room = self.room
-        let taken = chosen.prefix(self.isPlainUDP ? self.settings.udpAnswerLimit : .max).prefix { place in
+        let taken = chosen.prefix { place in
             defer {
                 room -= items[place].data.leastSize
                 for record in items[place].additional where record.data.type != .txt { room -= record.data.leastSize }
             }
             return room > 0
         }
-        if taken.count < chosen.count { self.wasLimited = true }
+        if taken.count < min(limit, places.count) { self.wasLimited = true }
         self.answers += taken.map {
             DNSRecord(name: self.question.name, timeToLive: timeToLive, data: items[$0].data)
         }

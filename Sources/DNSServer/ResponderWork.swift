@@ -76,9 +76,7 @@ struct ResponderWork {
             return
         }
         self.domain = domain
-        let own = self.question.name.labels.count - domain.labels.count
-        let labels = self.question.name.labels.prefix(own).map { String(decoding: $0, as: UTF8.self) }
-        let target = DNSTarget(labels: labels, datacenter: self.settings.datacenter)
+        let target = DNSTarget(labels: self.question.name.labels(before: domain), datacenter: self.settings.datacenter)
         switch target {
         case .apex(let isNameServer): self.answerApex(isNameServer: isNameServer)
         case .node(let name): self.answerNode(name)

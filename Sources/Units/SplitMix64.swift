@@ -37,6 +37,15 @@ public struct SplitMix64: RandomNumberGenerator, Sendable {
         return elements
     }
 
+    /// At most `count` of the elements, in random order. This draws only `count` numbers.
+    @inlinable public mutating func choose<Element>(_ count: Int, of elements: [Element]) -> ArraySlice<Element> {
+        var elements = elements
+        for position in elements.indices.prefix(count) {
+            elements.swapAt(position, position + self.below(elements.count - position))
+        }
+        return elements.prefix(count)
+    }
+
     /// The first number that a seed produces. Similar seeds give very different numbers.
     @inlinable public static func scrambled(_ seed: UInt64) -> UInt64 {
         var generator = SplitMix64(seed: seed)

@@ -34,4 +34,17 @@ import Units
         #expect(shuffled != Array(0..<50) && shuffled.sorted() == Array(0..<50))
         #expect(generator.shuffle([Int]()).isEmpty)
     }
+
+    /// DNS counts its seeds up.
+    @Test func everyChoiceIsAsLikelyAsAnyOtherWithConsecutiveSeeds() {
+        var counts: [[Int]: Int] = [:]
+        for seed: UInt64 in 0..<20_000 {
+            var generator = SplitMix64(seed: seed)
+            counts[Array(generator.choose(2, of: [1, 2, 3, 4, 5])), default: 0] += 1
+        }
+        #expect(counts.count == 20 && counts.values.allSatisfy { (880...1120).contains($0) })
+        var generator = SplitMix64(seed: 3)
+        #expect(generator.choose(.max, of: [1, 2, 3]).sorted() == [1, 2, 3])
+        #expect(generator.choose(3, of: [Int]()).isEmpty)
+    }
 }
