@@ -2,8 +2,7 @@ import NIOCore
 
 /// Decides when questions must be answered outside the event loop, because its other connections would wait too long.
 ///
-/// One slow answer is not enough: on a busy machine, the kernel interrupts the thread for a millisecond or more about twice
-/// a second.
+/// One slow answer is not enough: on a busy machine, the kernel often interrupts the thread for a millisecond or more.
 package struct SlowAnswers {
     private static let slow = TimeAmount.milliseconds(1)
     private static let memory = TimeAmount.milliseconds(100)

@@ -235,11 +235,14 @@ private final class MeshWorld: MeshStore {
         let world = try MeshWorld()
         world.refuse("not yet")
         let keeper = world.keeper()
-        _ = try? await keeper.leaf(of: "web", after: 0, timeout: self.long)
+        await #expect(throws: ClusterError.refused(status: 403, text: "not yet")) {
+            try await keeper.leaf(of: "web", after: 0, timeout: self.long)
+        }
+        // The refusal removes the only entry, so the renewal task ends.
         try await Task.sleep(for: .milliseconds(100))
         world.refuse(nil)
         _ = try await keeper.leaf(of: "web", after: 0, timeout: self.long)
-        // Nobody waits for the leaf.
+        // The keeper must renew the leaf by itself, without a request for it.
         let before = world.signed.count
         world.pass(hours: 37)
         for _ in 0..<3000 where world.signed.count == before { try await Task.sleep(for: .milliseconds(10)) }
