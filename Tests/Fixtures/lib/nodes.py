@@ -61,17 +61,21 @@ def eventually(seconds: float, condition: Callable[[], object], what: Callable[[
 
 
 class Node:
-    def __init__(self, name: str) -> None:
+    def __init__(self, name: str, token: str = "") -> None:
         kind, number = name.split("-")
-        self.name = name
+        self.name, self.token = name, token
         self.host = f"127.0.0.{int(number) + (10 if kind == 'agent' else 0)}"
         self.address = f"{self.host}:{PORT}"
+
+    def with_token(self, token: str) -> "Node":
+        return Node(self.name, token)
 
     def ask(self, method: str, path: str, body: bytes | str | object = None) -> Answer:
         data = body if isinstance(body, bytes) else body.encode() if isinstance(body, str) else None
         if data is None and body is not None:
             data = json.dumps(body).encode()
-        request = urllib.request.Request(f"http://{self.address}{path}", data, method=method)
+        headers = {"X-Consul-Token": self.token} if self.token else {}
+        request = urllib.request.Request(f"http://{self.address}{path}", data, headers, method=method)
         try:
             with urllib.request.urlopen(request, timeout=20) as answer:
                 return Answer(answer.status, answer.read(), int(answer.headers.get("X-Consul-Index", "0")))
@@ -118,15 +122,19 @@ class Cluster:
         return run(ROOT / "cluster/local", *words, "--dir", self.folder, BASEPORT=str(PORT), SERAI=self.program,
                    SERAI_EXTRA=self.extra)
 
-    def up(self) -> None:
-        self.local("up", "--keep", "--servers", str(len(self.servers)), "--agents", str(len(self.agents)))
+    def up(self, *flags: str) -> None:
+        """With `--acl`, the nodes are asked with the management token."""
+        self.local("up", "--keep", "--servers", str(len(self.servers)), "--agents", str(len(self.agents)), *flags)
+        for node in self.servers + self.agents if "--acl" in flags else []:
+            node.token = (self.folder / "keys/management.token").read_text().strip()
 
     def down(self) -> None:
         """The folder stays."""
         self.local("down")
 
     def serai(self, *words: object) -> str:
-        return run(self.program, *words, CONSUL_HTTP_ADDR=self.servers[0].address)
+        server = self.servers[0]
+        return run(self.program, *words, CONSUL_HTTP_ADDR=server.address, CONSUL_HTTP_TOKEN=server.token)
 
     def leader(self) -> Node:
         found = self.servers[0].get("/v1/status/leader").split(":")[0]
