@@ -8,7 +8,8 @@ extension ViewTopic {
         switch self {
         case .service, .node, .nodes, .services, .checks, .meshNames: true
         case .keys: false
-        case .documents(let kinds): kinds.allSatisfy { ConfigEntry.Kind(rawValue: $0) != nil }
+        case .documents(let kinds):
+            kinds.allSatisfy { $0 == VirtualAddress.kind || ConfigEntry.Kind(rawValue: $0) != nil }
         }
     }
 }
