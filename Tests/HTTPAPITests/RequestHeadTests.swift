@@ -62,6 +62,33 @@ import Testing
         #expect(await desk.get("/v1/kv/b?raw").body == inner)
     }
 
+    /// The value has all that is corrected in headers: other letters than ASCII, bare line feeds and an empty line.
+    @Test(
+        arguments: [
+            "POST /v1/discovery-chain/x HTTP/1.1\r\nHost: x\r\nContent-Length: 2\r\n\r\n{}",
+            "PUT /v1/kv/a HTTP/1.1\r\nHost: x\r\nTransfer-Encoding: chunked\r\n\r\n4\r\n\r\n\r\n\r\n0\r\n\r\n",
+            "GET /v1/status/leader HTTP/1.1\nHost: x\n\n",
+        ], ["\r\n", "\n"])
+    func aBodyArrivesUnchangedWhereverItsRequestIsCut(_ first: String, _ lineEnd: String) async throws {
+        let value = "één\ntwo\n\nrest"
+        let head = ["PUT /v1/kv/b HTTP/1.1", "Host: x", "Content-Length: \(value.utf8.count)", "", ""]
+        let second = Array((head.joined(separator: lineEnd) + value).unicodeScalars)
+        let desk = self.desk
+        try await desk.serving { port in
+            for cut in second.indices {
+                let client = try await Client(port: port)
+                try await client.send(first + String(String.UnicodeScalarView(second[..<cut])))
+                // After this answer, the agent has read the first piece.
+                _ = try await client.response()
+                try await client.send(
+                    String(String.UnicodeScalarView(second[cut...])) + "GET /v1/kv/b?raw HTTP/1.1\nHost: x\n\n")
+                #expect(try await client.response().body == "true", "cut at \(cut)")
+                #expect(try await client.response().body == value, "cut at \(cut)")
+                try await client.close()
+            }
+        }
+    }
+
     /// RFC 9112 §3.2 and §6.3.
     @Test(
         arguments: [

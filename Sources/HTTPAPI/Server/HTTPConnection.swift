@@ -107,11 +107,11 @@ final class HTTPConnection: ChannelInboundHandler, ChannelOutboundHandler {
         self.awaitsInput = false
         switch self.unwrapInboundIn(data) {
         case .head(let head):
-            self.heads.isExpected = false
+            self.heads.parserHasRead(head)
             self.receive(head: head, context: context)
         case .body(let piece): self.receive(piece: piece, context: context)
         case .end:
-            self.heads.isExpected = true
+            self.heads.parserHasEndedRequest()
             self.receiveEnd(context: context)
         }
     }

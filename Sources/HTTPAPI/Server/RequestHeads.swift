@@ -1,17 +1,31 @@
 import Glibc
 import NIOCore
+import NIOHTTP1
 
 /// Corrects requests that SwiftNIO's parser refuses but Consul accepts: non-ASCII bytes in the request line, as curl
 /// sends them in a query; lines that end with a bare LF (RFC 9112 §2.2); and a repeated identical `Content-Length` (RFC
-/// 9112 §6.3). Headers that arrive in one piece with the end of the previous request's body are not corrected.
+/// 9112 §6.3).
 ///
-/// Plain requests go past the parser, until it is needed for the first time. After that, it may hold a part of a request.
+/// Only headers may be corrected, so this handler must know where each request begins. It never gives the parser bytes of
+/// two requests at once, and the parser tells it what follows. Plain requests go past the parser, until it is needed for
+/// the first time.
 final class RequestHeads: ChannelInboundHandler {
     typealias InboundIn = ByteBuffer
     typealias InboundOut = ByteBuffer
 
-    /// True when the next bytes belong to a request's headers.
-    var isExpected = true
+    /// What the next bytes of the connection are.
+    private enum Expected {
+        case head
+        /// The rest of a body with a known length, in bytes.
+        case body(Int)
+        case chunks
+        /// The parser has not told. It refuses what it has got, or it reads no further request.
+        case unknown
+    }
+
+    private var expected = Expected.head
+    /// True once the parser has got bytes whose place in a request was unknown. Nothing is corrected after that.
+    private var isOutOfStep = false
     /// Headers that are not complete yet.
     private var held: ByteBuffer?
     private var scan = HeadScan()
@@ -23,8 +37,13 @@ final class RequestHeads: ChannelInboundHandler {
 
     init(longest: Int) { self.longest = longest }
 
+    func parserHasRead(_ head: HTTPRequestHead) {
+        self.expected = head.headers.contains(name: "transfer-encoding") ? .chunks : .body(head.contentLength ?? 0)
+    }
+
+    func parserHasEndedRequest() { self.expected = .head }
+
     func channelRead(context: ChannelHandlerContext, data: NIOAny) {
-        guard self.isExpected else { return context.fireChannelRead(data) }
         var rest = self.unwrapInboundIn(data)
         while let take = self.takePlain, let request = PlainRequest(from: &rest, longest: self.longest) {
             take(request)
@@ -39,25 +58,47 @@ final class RequestHeads: ChannelInboundHandler {
             rest = held
         }
         while rest.readableBytes > 0 {
-            let end = rest.withUnsafeReadableBytes { self.scan.end(in: $0) }
-            guard let end else {
-                if rest.readableBytes < self.longest, Self.mayBeRequest(rest) {
-                    self.held = rest
-                    return
-                }
-                self.isExpected = false
-                break
+            guard let piece = self.nextPiece(&rest) else {
+                self.held = rest
+                return
             }
-            let isClean = self.scan.isClean
-            self.scan = HeadScan()
-            self.isExpected = false
-            if isClean { break }
-            guard let head = rest.readSlice(length: end) else { break }
-            context.fireChannelRead(self.wrapInboundOut(Self.tidied(head)))
-            // The parser has now determined whether a body follows.
-            if !self.isExpected { break }
+            context.fireChannelRead(self.wrapInboundOut(piece))
         }
-        if rest.readableBytes > 0 { context.fireChannelRead(self.wrapInboundOut(rest)) }
+    }
+
+    /// Takes the next bytes for the parser. Nil while headers are incomplete.
+    private func nextPiece(_ rest: inout ByteBuffer) -> ByteBuffer? {
+        switch self.isOutOfStep ? .unknown : self.expected {
+        case .head:
+            if let end = rest.withUnsafeReadableBytes({ self.scan.end(in: $0) }) {
+                let isClean = self.scan.isClean
+                self.scan = HeadScan()
+                self.expected = .unknown
+                return rest.readSlice(length: end).map { isClean ? $0 : Self.tidied($0) }
+            }
+            if rest.readableBytes < self.longest, Self.mayBeRequest(rest) { return nil }
+        case .body(let left) where left > 0:
+            let count = min(left, rest.readableBytes)
+            self.expected = .body(left - count)
+            return rest.readSlice(length: count)
+        case .chunks: return rest.readSlice(length: rest.withUnsafeReadableBytes(Self.possibleEndOfChunks))
+        case .body, .unknown: break
+        }
+        self.isOutOfStep = true
+        return rest.readSlice(length: rest.readableBytes)
+    }
+
+    /// The first position at which a chunked body may end, which it does with an empty line. A line break in the first two
+    /// bytes may belong to one that began in the previous piece.
+    private static func possibleEndOfChunks(_ bytes: UnsafeRawBufferPointer) -> Int {
+        let feed = UInt8(ascii: "\n")
+        var place = 0
+        while let base = bytes.baseAddress, let found = memchr(base + place, Int32(feed), bytes.count - place) {
+            let end = UnsafeRawPointer(found) - base
+            if end - place < 2 { return end + 1 }
+            place = end + 1
+        }
+        return bytes.count
     }
 
     /// Incomplete headers are passed to the parser, which refuses them.
