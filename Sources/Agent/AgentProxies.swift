@@ -50,22 +50,29 @@ final class AgentProxies: Sendable {
         http.take(proxies: { xds.streams })
     }
 
-    private var listeners: [(key: String, XdsListener)] {
+    private func listeners(_ node: @escaping @Sendable () -> NodeCredentials?) throws -> [(key: String, XdsListener)] {
         var listeners: [(key: String, XdsListener)] = []
         if let port = self.configuration.ports.grpc {
             listeners += self.configuration.grpcAddresses.map { ("ports.grpc", XdsListener(address: $0, port: port)) }
         }
-        if let port = self.configuration.ports.grpcTLS, let tls = self.configuration.xdsTLS {
+        if let port = self.configuration.ports.grpcTLS, let settings = self.configuration.xdsTLS {
+            let tls: ServerTLS
+            do {
+                tls = try ServerTLS(settings, node: node)
+            } catch {
+                throw AgentFailure("ports.grpc_tls: xDS can't be served over TLS: \(error)")
+            }
             listeners += self.configuration.grpcTLSAddresses.map {
-                ("ports.grpc_tls", XdsListener(address: $0, port: port, tls: tls))
+                ("ports.grpc_tls", XdsListener(address: $0, port: port) { try tls.addHandlers(to: $0) })
             }
         }
         return listeners
     }
 
     /// Call this after the node's services are registered. When it returns, all addresses accept connections.
-    func start() async throws {
-        let listeners = self.listeners
+    /// - Parameter node: returns the node's certificate, for TLS without another one.
+    func start(node: @escaping @Sendable () -> NodeCredentials?) async throws {
+        let listeners = try self.listeners(node)
         if listeners.isEmpty { return }
         await self.xds.start()
         for (key, listener) in listeners {

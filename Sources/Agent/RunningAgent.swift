@@ -71,7 +71,7 @@ package final class RunningAgent: Sendable {
                 try await agent.register(configuration)
                 agent.access.start(agent.local)
                 await agent.mesh.start()
-                try await agent.proxies.start()
+                try await agent.proxies.start { [role = agent.role] in role.credentials }
                 agent.traffic.start()
                 agent.watches.set(configuration.watches)
                 agent.entries?.write(configuration.configEntries)

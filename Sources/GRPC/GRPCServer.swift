@@ -2,7 +2,6 @@ import Logging
 import NIOCore
 import NIOHTTP2
 import NIOPosix
-import NIOSSL
 import Synchronization
 
 /// Answers gRPC calls over HTTP/2 on any number of addresses.
@@ -11,6 +10,9 @@ import Synchronization
 /// settings and priority frames, within 30 s; two empty data frames in a row; six continuation frames; 16 KiB of
 /// headers. It also limits the control frames that a client does not read.
 public final class GRPCServer: Sendable {
+    /// Adds the handlers for TLS to a new connection.
+    public typealias AddTLS = @Sendable (any Channel) throws -> Void
+
     /// Answers one call. Returning means success.
     public typealias Handler = @Sendable (ServerCall) async throws(GRPCError) -> Void
 
@@ -50,22 +52,16 @@ public final class GRPCServer: Sendable {
     }
 
     /// Returns the address on which the server listens. If the port was 0, it contains the port chosen by the system.
-    /// - Parameters:
-    ///   - tls: nil for plain text. The server always offers `h2` by ALPN, whatever this configuration says.
+    /// - Parameter secure: nil for plain text. It must offer `h2` by ALPN.
     @discardableResult
     public func listen(
-        on address: SocketAddress, tls: TLSConfiguration? = nil, group: any EventLoopGroup
+        on address: SocketAddress, secure: AddTLS? = nil, group: any EventLoopGroup
     ) async throws -> SocketAddress? {
-        let context = try tls.map { tls in
-            var tls = tls
-            tls.applicationProtocols = ["h2"]
-            return try NIOSSLContext(configuration: tls)
-        }
         let bootstrap = ServerBootstrap(group: group)
             .serverChannelOption(.backlog, value: 1024)
             .serverChannelOption(.socketOption(.so_reuseaddr), value: 1)
             .childChannelInitializer { channel in
-                channel.eventLoop.makeCompletedFuture { try self.open(channel, context) }
+                channel.eventLoop.makeCompletedFuture { try self.open(channel, secure) }
             }
         let listener: any Channel
         if case .unixDomainSocket = address, let path = address.pathname {
@@ -81,10 +77,10 @@ public final class GRPCServer: Sendable {
         return listener.localAddress
     }
 
-    private func open(_ channel: any Channel, _ tls: NIOSSLContext?) throws {
+    private func open(_ channel: any Channel, _ secure: AddTLS?) throws {
         try self.admit(channel)
         let pipeline = channel.pipeline.syncOperations
-        if let tls { try pipeline.addHandler(NIOSSLServerHandler(context: tls)) }
+        try secure?(channel)
         let connection = ServerConnection(
             self.methods, self.settings, eventLoop: channel.eventLoop, logger: self.logger)
         let bound = NIOLoopBound(connection, eventLoop: channel.eventLoop)

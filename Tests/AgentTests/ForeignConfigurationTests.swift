@@ -14,15 +14,11 @@ struct ForeignConfigurationTests {
         "skip_leave_on_interrupt":true,"peering":{"enabled":true}}
         """
 
-    private static let withoutCertificate = [
-        "ports.grpc_tls: accepts no connection without a certificate: set tls.grpc.cert_file and key_file"
-    ]
-
     @Test func consulsTestServerStarts() throws {
         let made = try withFiles(["config.json": Self.testServer]) { try load("-config-file", $0 + "/config.json") }
         #expect(made.ports.https == 26503 && made.https?.identity == nil)
         #expect(made.ports.grpcTLS == 26508 && made.xdsTLS?.identity == nil)
-        #expect(made.warnings.filter { $0.contains("accepts no connection") }.sorted() == Self.withoutCertificate)
+        #expect(!made.warnings.contains { $0.contains("grpc") })
         #expect(made.warnings.contains { $0.contains("node_id has no effect") })
         #expect(made.meshClusterID == "11111111-2222-3333-4444-555555555555")
     }
@@ -37,7 +33,7 @@ struct ForeignConfigurationTests {
             """
         let made = try withFiles(["a.hcl": text]) { try load("-config-dir", $0) }
         #expect(!made.server && made.ports.https == 8501 && made.ports.grpcTLS == 8503)
-        #expect(made.warnings.filter { $0.contains("accepts no connection") }.sorted() == Self.withoutCertificate)
+        #expect(!made.warnings.contains { $0.contains("grpc") })
         #expect(made.warnings.contains { $0.contains("enable_syslog has no effect: it logs to standard output") })
         #expect(try load("-syslog", "-node-id", "x", "-data-dir", "/d", "-join", "10.0.0.1").warnings.count == 2)
     }

@@ -109,8 +109,15 @@ import Units
 /// answer for 5 s.
 private func withHealthServer(_ tls: TLSConfiguration? = nil, _ body: (Int) async throws -> Void) async throws {
     let server = GRPCServer(["/grpc.health.v1.Health/Check": answer], logger: quietLogger())
+    var secure: GRPCServer.AddTLS?
+    if var tls {
+        tls.applicationProtocols = ["h2"]
+        let context = try NIOSSLContext(configuration: tls)
+        secure = { try $0.pipeline.syncOperations.addHandler(NIOSSLServerHandler(context: context)) }
+    }
     let address = try await server.listen(
-        on: SocketAddress(ipAddress: "127.0.0.1", port: 0), tls: tls, group: MultiThreadedEventLoopGroup.singleton)
+        on: SocketAddress(ipAddress: "127.0.0.1", port: 0), secure: secure, group: MultiThreadedEventLoopGroup.singleton
+    )
     do {
         try await body(address?.port ?? 0)
         await server.stop(within: .milliseconds(100))

@@ -52,7 +52,7 @@ enum ConfigurationKeys {
             "port for HTTPS, usually 8501; without a certificate in `tls.https`, the cluster's CA signs one"),
         .used(
             "ports.grpc_tls", .count, default: "off",
-            "port for xDS with TLS, usually 8503; accepts no client until `tls.grpc` has a certificate"),
+            "port for xDS with TLS, usually 8503; without a certificate in `tls.grpc`, the cluster's CA signs one"),
         .ignored("ports.serf_lan", noGossip), .ignored("ports.serf_wan", noGossip),
         .used(
             "ports.sidecar_min_port", .count, default: "21000",

@@ -1,5 +1,4 @@
 import HTTPAPI
-import Xds
 
 // The settings for HTTPS, xDS over TLS, and Unix sockets. RPC has its own certificates and uses none of these keys.
 extension AgentConfiguration {
@@ -21,14 +20,7 @@ extension AgentConfiguration {
             }
             return
         }
-        var settings = TLSListenerSettings()
-        if let certificate, let key {
-            settings = TLSListenerSettings(certificateFile: certificate, keyFile: key)
-        } else if certificate != nil || key != nil {
-            self.warnings.append(
-                "tls.https: cert_file and key_file belong together: HTTPS uses the node's certificate from the cluster's CA"
-            )
-        }
+        var settings = self.listener(of: "tls.https", certificate: certificate, key: key)
         settings.authorityFile = text("ca_file")
         settings.authorityFolder = text("ca_path")
         settings.verifiesClients = verifies
@@ -46,15 +38,8 @@ extension AgentConfiguration {
         func text(_ key: String) -> String? {
             ["tls.grpc.\(key)", "tls.defaults.\(key)"].lazy.compactMap { reader.text($0) }.first { !$0.isEmpty }
         }
-        var identity: XdsTLS.Identity?
-        if let certificate = text("cert_file"), let key = text("key_file") {
-            identity = .init(certificate: certificate, key: key)
-        } else {
-            // This is only a warning, because Consul also listens without a certificate, and its test server and many
-            // configurations specify only the port.
-            self.warnings.append(
-                "ports.grpc_tls: accepts no connection without a certificate: set tls.grpc.cert_file and key_file")
-        }
+        var settings = self.listener(of: "tls.grpc", certificate: text("cert_file"), key: text("key_file"))
+        settings.applicationProtocol = "h2"
         let verifies =
             reader.flag("tls.grpc.verify_incoming") ?? reader.flag("tls.defaults.verify_incoming") ?? false
         let authority = text("ca_file")
@@ -64,7 +49,20 @@ extension AgentConfiguration {
                 why: "needs tls.grpc.ca_file with the CAs of the clients' certificates",
                 place: nil)
         }
-        self.xdsTLS = XdsTLS(identity: identity, clientAuthority: verifies ? authority : nil)
+        settings.authorityFile = authority
+        settings.verifiesClients = verifies
+        self.xdsTLS = settings
+    }
+
+    /// Without both files, the listener has the node's certificate.
+    private mutating func listener(of block: String, certificate: String?, key: String?) -> TLSListenerSettings {
+        if let certificate, let key { return TLSListenerSettings(certificateFile: certificate, keyFile: key) }
+        if certificate != nil || key != nil {
+            self.warnings.append(
+                "\(block): cert_file and key_file belong together: the node's certificate from the cluster's CA is used"
+            )
+        }
+        return TLSListenerSettings()
     }
 
     /// Accepts both of Consul's spellings. Versions before 1.2 are accepted but mean 1.2.

@@ -7,7 +7,6 @@ import MeshPolicy
 import NIOCore
 import Registry
 import Units
-import Xds
 
 /// All settings of an agent, from flags, files and defaults. `AgentConfiguration.load` creates and validates them, so
 /// `complaint` is nil for every loaded value.
@@ -75,7 +74,7 @@ public struct AgentConfiguration: Sendable, Equatable {
     /// Not nil if `ports.https` is set.
     public var https: TLSListenerSettings?
     /// Not nil if `ports.grpc_tls` is set.
-    public var xdsTLS: XdsTLS?
+    public var xdsTLS: TLSListenerSettings?
     /// Nil if the web interface is off.
     public var webUI: WebUISettings?
     /// Nil without an audit file.

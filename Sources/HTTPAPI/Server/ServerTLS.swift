@@ -5,7 +5,7 @@ import NIOSSL
 import NIOTLS
 import Synchronization
 
-/// The certificate of the HTTPS listener and the clients that it accepts. The values come from `tls.https`, or else
+/// The certificate of a listener and the clients that it accepts. The values come from `tls.https` or `tls.grpc`, or else
 /// from `tls.defaults`.
 public struct TLSListenerSettings: Sendable, Equatable {
     /// `tls_min_version`. Versions before 1.2 are not supported (RFC 8996).
@@ -23,6 +23,8 @@ public struct TLSListenerSettings: Sendable, Equatable {
     /// True to accept only clients with a certificate from these CAs.
     public var verifiesClients = false
     public var minimumVersion = Version.tls12
+    /// The protocol that the listener offers by ALPN.
+    public var applicationProtocol = "http/1.1"
     /// The maximum time for a handshake.
     public var handshakeTimeout = TimeAmount.seconds(5)
 
@@ -91,7 +93,7 @@ public final class ServerTLS: Sendable {
     }
 
     /// Adds the first handlers of a connection.
-    func addHandlers(to channel: any Channel) throws {
+    public func addHandlers(to channel: any Channel) throws {
         let node = self.node
         let (context, timeout) = try self.current.withLock { state in
             if state.settings.identity == nil, let credentials = node() { try Self.use(credentials, in: &state) }
@@ -127,7 +129,7 @@ public final class ServerTLS: Sendable {
             configuration.privateKey = .privateKey(try self.key(in: identity.keyFile))
         }
         configuration.minimumTLSVersion = settings.minimumVersion == .tls13 ? .tlsv13 : .tlsv12
-        configuration.applicationProtocols = ["http/1.1"]
+        configuration.applicationProtocols = [settings.applicationProtocol]
         if settings.verifiesClients {
             let authorities = try self.authorities(file: settings.authorityFile, folder: settings.authorityFolder)
             if authorities.isEmpty { throw .noAuthorities }

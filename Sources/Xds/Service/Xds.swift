@@ -5,7 +5,6 @@ import Logging
 import MeshPolicy
 import NIOCore
 import NIOPosix
-import NIOSSL
 import Units
 
 #if canImport(Glibc)
@@ -20,36 +19,12 @@ public struct XdsListener: Sendable {
     public var address: String
     public var port: Int
     /// Nil for plain text.
-    public var tls: XdsTLS?
+    public var secure: GRPCServer.AddTLS?
 
-    public init(address: String, port: Int, tls: XdsTLS? = nil) {
+    public init(address: String, port: Int, secure: GRPCServer.AddTLS? = nil) {
         self.address = address
         self.port = port
-        self.tls = tls
-    }
-}
-
-/// PEM files.
-public struct XdsTLS: Sendable, Equatable {
-    public struct Identity: Sendable, Equatable {
-        public var certificate: String
-        public var key: String
-
-        public init(certificate: String, key: String) {
-            self.certificate = certificate
-            self.key = key
-        }
-    }
-
-    /// If this is nil, each handshake fails.
-    public var identity: Identity?
-    /// A file with CA certificates. Clients must present a certificate that one of these has signed. Nil means that
-    /// clients need no certificate.
-    public var clientAuthority: String?
-
-    public init(identity: Identity?, clientAuthority: String? = nil) {
-        self.identity = identity
-        self.clientAuthority = clientAuthority
+        self.secure = secure
     }
 }
 
@@ -99,7 +74,7 @@ public final class Xds: Sendable {
     public func listen(_ listener: XdsListener, group: MultiThreadedEventLoopGroup = .singleton) async throws -> Int {
         do {
             let address = try await self.server.listen(
-                on: Self.address(listener), tls: listener.tls.map(Self.configuration), group: group)
+                on: Self.address(listener), secure: listener.secure, group: group)
             return address?.port ?? 0
         } catch let error as IOError {
             throw XdsError.badRequest(String(cString: strerror(error.errnoCode)).lowercased())
@@ -131,24 +106,5 @@ public final class Xds: Sendable {
             return try SocketAddress(unixDomainSocketPath: String(listener.address.dropFirst(socket.count)))
         }
         return try SocketAddress(ipAddress: listener.address, port: listener.port)
-    }
-
-    private static func configuration(_ tls: XdsTLS) throws -> TLSConfiguration {
-        // Use a client configuration, because a server configuration can't be made without a certificate. The two
-        // differ only in the verification.
-        var configuration = TLSConfiguration.makeClientConfiguration()
-        configuration.certificateVerification = .none
-        if let identity = tls.identity {
-            configuration.certificateChain = try NIOSSLCertificate.fromPEMFile(identity.certificate)
-                .map { .certificate($0) }
-            configuration.privateKey = .privateKey(try NIOSSLPrivateKey(file: identity.key, format: .pem))
-        }
-        configuration.minimumTLSVersion = .tlsv12
-        if let authority = tls.clientAuthority {
-            // Accept any client with a certificate of this CA, regardless of its address.
-            configuration.certificateVerification = .noHostnameVerification
-            configuration.trustRoots = .certificates(try NIOSSLCertificate.fromPEMFile(authority))
-        }
-        return configuration
     }
 }
