@@ -1,0 +1,26 @@
+"""Starts Serai, proxies and services as real processes on this machine. For tests, the demo and measurements.
+
+    with Cluster(folder) as cluster, Mesh(cluster, find_envoy()) as mesh:
+        api = mesh.service("api", cluster.agents[1])
+        web = mesh.service("web", cluster.agents[0], upstreams=["api"])
+        mesh.allow("web", "api")
+        eventually(lambda: web.call("api").text == "api")
+
+A cluster has the setting of production unless you choose another one. A step that fails raises `Failed`.
+`Tests/conftest.py` offers the same as fixtures of pytest.
+"""
+
+from .clusters import OPEN, PRODUCTION, Cluster, Setting
+from .meshes import Instance, Mesh
+from .nodes import Node, Token
+from .processes import ROOT, SERAI, Process, free_port, run
+from .proxies import Envoy, Proxy, find_envoy
+from .waiting import Failed, Load, eventually, stays
+from .web import Answer, request, tls_context
+from .workloads import Request, Workload
+
+__all__ = [
+    "OPEN", "PRODUCTION", "ROOT", "SERAI", "Answer", "Cluster", "Envoy", "Failed", "Instance", "Load", "Mesh", "Node",
+    "Process", "Proxy", "Request", "Setting", "Token", "Workload", "eventually", "find_envoy", "free_port", "request",
+    "run", "stays", "tls_context",
+]  # fmt: skip

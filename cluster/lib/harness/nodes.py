@@ -1,0 +1,174 @@
+"""One server or client agent: its process, HTTP API, command line and DNS."""
+
+import dataclasses
+import json
+import pathlib
+import signal
+import ssl
+import subprocess
+from collections.abc import Mapping, Sequence
+from typing import Any
+
+from .processes import SERAI, Process, run
+from .waiting import Failed, eventually
+from .web import Answer, request, tls_context
+
+
+@dataclasses.dataclass(frozen=True)
+class Token:
+    """An empty one sends nothing: it is the anonymous token, or the cluster has no access control."""
+
+    secret: str = dataclasses.field(default="", repr=False)
+    accessor: str = ""
+    #: A file with the secret.
+    file: pathlib.Path | None = None
+
+
+class Node:
+    """Requests and commands have the operator's token, which has all rights, unless they name another one."""
+
+    def __init__(self, folder: pathlib.Path, config: dict[str, Any], operator: Token) -> None:
+        self.folder, self.operator = folder, operator
+        #: A change counts from the next `start` or `reload`.
+        self.config = config
+        #: The command before `agent`. Change it for another version, or to enter a namespace.
+        self.program: Sequence[object] = [SERAI]
+        self.process: Process | None = None
+        self.name: str = config["node_name"]
+        self.log, self.data = folder / "log", pathlib.Path(config["data_dir"])
+        self.ca_file = self.data / "ca.pem"
+        self.tls: ssl.SSLContext | None = None
+
+    def __repr__(self) -> str:
+        return self.name
+
+    @property
+    def host(self) -> str:
+        return str(self.config["bind_addr"])
+
+    def port(self, name: str) -> int:
+        """From the block `ports`; -1 if it is off."""
+        return int(self.config["ports"].get(name, -1))
+
+    @property
+    def url(self) -> str:
+        scheme = "https" if self.port("https") > 0 else "http"
+        return f"{scheme}://{self.host}:{self.port(scheme)}"
+
+    @property
+    def xds_url(self) -> str:
+        is_secure = self.port("grpc_tls") > 0
+        return f"https://{self.host}:{self.port('grpc_tls')}" if is_secure else f"{self.host}:{self.port('grpc')}"
+
+    # The process
+
+    @property
+    def is_running(self) -> bool:
+        return self.process is not None and self.process.is_running
+
+    def write_config(self) -> pathlib.Path:
+        self.folder.mkdir(mode=0o700, parents=True, exist_ok=True)
+        file = self.folder / "config.json"
+        file.write_text(json.dumps(self.config, indent=1))
+        return file
+
+    def start(self, *, wait: bool = True) -> None:
+        """With `wait`, returns when the node knows a leader."""
+        if not self.is_running:
+            self.tls = None
+            self.process = Process([*self.program, "agent", "-config-file", self.write_config()], self.log)
+        if wait:
+            self.wait_for_leader()
+
+    def wait_for_leader(self) -> None:
+        def is_settled(answer: Answer) -> bool:
+            return not self.is_running or (answer.ok and ":" in answer.text)
+
+        eventually(lambda: self.ask("/v1/status/leader"), is_settled, what=f"{self} knows a leader", seconds=60)
+        if not self.is_running:
+            raise Failed(f"{self} has stopped; see {self.log}")
+
+    def reload(self) -> None:
+        self.write_config()
+        self.serai("reload")
+
+    def stop(self) -> None:
+        """A client agent leaves the cluster when it is stopped so."""
+        if self.process:
+            self.process.stop()
+
+    def kill(self) -> None:
+        if self.process:
+            self.process.kill()
+
+    def send(self, number: signal.Signals) -> None:
+        if self.process:
+            self.process.send(number)
+
+    def logged(self, text: str) -> list[str]:
+        """The lines of the log that contain the text."""
+        return [line for line in self.log.read_text(errors="replace").splitlines() if text in line]
+
+    # HTTP
+
+    def ask(
+        self,
+        path: str,
+        method: str = "GET",
+        body: object = None,
+        *,
+        token: Token | None = None,
+        headers: Mapping[str, str] | None = None,
+        timeout: float = 20,
+    ) -> Answer:
+        """Returns any answer. `get`, `put`, `post` and `delete` demand the status 200."""
+        if not self.tls and self.url.startswith("https"):
+            try:
+                self.tls = tls_context(self.ca_file.read_text())
+            except (OSError, ValueError) as error:
+                return Answer(0, f"{self} has no certificate yet: {error}".encode())
+        secret = (token or self.operator).secret
+        sent = {**({"X-Consul-Token": secret} if secret else {}), **(headers or {})}
+        return request(self.url + path, method, body, headers=sent, tls=self.tls, timeout=timeout)
+
+    def demand(self, path: str, method: str, body: object, token: Token | None) -> Any:
+        """Returns the JSON of the answer, or None if it is empty."""
+        answer = self.ask(path, method, body, token=token)
+        if not answer.ok:
+            raise Failed(f"{self}: {method} {path}: {answer}")
+        return answer.json() if answer.body.strip() else None
+
+    def get(self, path: str, *, token: Token | None = None) -> Any:
+        return self.demand(path, "GET", None, token)
+
+    def put(self, path: str, body: object = None, *, token: Token | None = None) -> Any:
+        return self.demand(path, "PUT", body, token)
+
+    def post(self, path: str, body: object = None, *, token: Token | None = None) -> Any:
+        return self.demand(path, "POST", body, token)
+
+    def delete(self, path: str, *, token: Token | None = None) -> Any:
+        return self.demand(path, "DELETE", None, token)
+
+    # The command line and DNS
+
+    def environment(self, token: Token | None = None) -> dict[str, str]:
+        """What a program needs to talk to this node."""
+        variables = {"CONSUL_HTTP_ADDR": self.url, "CONSUL_GRPC_ADDR": self.xds_url}
+        if self.url.startswith("https"):
+            variables["CONSUL_CACERT"] = str(self.ca_file)
+        if self.xds_url.startswith("https"):
+            variables["CONSUL_GRPC_CACERT"] = str(self.ca_file)
+        if secret := (token or self.operator).secret:
+            variables["CONSUL_HTTP_TOKEN"] = secret
+        return variables
+
+    def serai(
+        self, *words: object, token: Token | None = None, stdin: str = "", check: bool = True
+    ) -> subprocess.CompletedProcess[str]:
+        return run(SERAI, *words, env=self.environment(token), stdin=stdin, check=check)
+
+    def dig(self, *question: str) -> list[str]:
+        """The data of the records in the answer, sorted. Example: `dig("web.service.consul", "SRV")`."""
+        done = run("dig", f"@{self.host}", "-p", self.port("dns"), "+short", "+time=5", "+tries=2", *question)
+        return sorted(done.stdout.splitlines())
