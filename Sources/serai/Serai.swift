@@ -2,7 +2,7 @@ import ArgumentParser
 import Foundation
 import Replica
 
-/// The command line. It also works when the file is called `consul`.
+/// The command line. It also works when the file is called `consul`. Called `consul-cni`, the program is `NetworkPlugin`.
 @main
 package struct Serai: AsyncParsableCommand {
     package init() {}
@@ -27,12 +27,12 @@ package struct Serai: AsyncParsableCommand {
     ]
 
     /// Returns `consul` when the program was called by that name.
-    static var programName: String {
-        let name = CommandLine.arguments.first.map { $0.split(separator: "/").last.map(String.init) ?? "" }
-        return name == "consul" ? "consul" : "serai"
-    }
+    static var programName: String { self.fileName == "consul" ? "consul" : "serai" }
+
+    private static var fileName: String? { CommandLine.arguments.first?.split(separator: "/").last.map(String.init) }
 
     static func main() async {
+        if self.fileName == NetworkPlugin.name { leave(Output.ending(await NetworkPlugin.run())) }
         let arguments = Array(CommandLine.arguments.dropFirst())
         leave(Output.ending(await invoke(arguments)))
     }

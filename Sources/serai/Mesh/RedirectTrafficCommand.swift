@@ -1,7 +1,5 @@
 import ArgumentParser
 import Foundation
-import Processes
-import Units
 
 struct ConnectRedirectTraffic: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
@@ -60,13 +58,21 @@ struct ConnectRedirectTraffic: AsyncParsableCommand {
     @Flag(name: .customLong("remove"), help: "Remove the rules.") var remove = false
 
     func run() async throws {
+        do {
+            try await self.redirect()
+        } catch let failure as RedirectionFailure {
+            throw CommandFailure("Error! \(failure.text)")
+        }
+    }
+
+    private func redirect() async throws {
         if self.remove {
-            try await self.apply(RedirectionRules.removal)
+            try await Redirection.apply(RedirectionRules.removal, in: self.namespace)
             return Output.line("Connections are not redirected any more.")
         }
         let (rules, notes) = try await self.rules()
         if self.show { return Output.bytes(Array(rules.text.utf8)) }
-        try await self.apply(rules.text)
+        try await Redirection.apply(rules.text, in: self.namespace)
         Output.line(
             "Connections of this machine go to port \(rules.outboundPort), and those from other machines to port \(rules.inboundPort)."
         )
@@ -85,20 +91,18 @@ struct ConnectRedirectTraffic: AsyncParsableCommand {
             throw CommandFailure("Error! Set -proxy-id, or -proxy-inbound-port")
         }
         var rules = RedirectionRules(
-            users: [try Self.user(proxyUser, "-proxy-uid")],
-            outboundPort: try Self.port(self.outboundPort ?? proxy?.outboundPort ?? 15_001, "-proxy-outbound-port"),
-            inboundPort: try Self.port(inbound, "-proxy-inbound-port"))
-        rules.users += try self.openUsers.map { try Self.user($0, "-exclude-uid") }
-        rules.openOutboundPorts = try self.openOutboundPorts.map { try Self.port($0, "-exclude-outbound-port") }
-        rules.openInboundPorts = try self.openInboundPorts.map { try Self.port($0, "-exclude-inbound-port") }
+            users: [try Redirection.user(proxyUser, "-proxy-uid")],
+            outboundPort: try Redirection.port(
+                self.outboundPort ?? proxy?.outboundPort ?? 15_001, "-proxy-outbound-port"),
+            inboundPort: try Redirection.port(inbound, "-proxy-inbound-port"))
+        rules.users += try self.openUsers.map { try Redirection.user($0, "-exclude-uid") }
+        rules.openOutboundPorts = try self.openOutboundPorts.map { try Redirection.port($0, "-exclude-outbound-port") }
+        rules.openInboundPorts = try self.openInboundPorts.map { try Redirection.port($0, "-exclude-inbound-port") }
         rules.openInboundPorts += proxy?.openPorts ?? []
-        rules.openNetworks = try self.openNetworks.map(Self.network)
+        rules.openNetworks = try self.openNetworks.map { try Redirection.network($0, "-exclude-outbound-cidr") }
         if self.nameServer != nil || self.namePort != nil {
-            let address = self.nameServer ?? "127.0.0.1"
-            guard case .v4? = IPAddress(address) else {
-                throw CommandFailure("Error! -consul-dns-ip must be an IPv4 address, not \"\(address)\"")
-            }
-            rules.names = (address, try Self.port(self.namePort ?? 53, "-consul-dns-port"))
+            let address = try Redirection.address(self.nameServer ?? "127.0.0.1", "-consul-dns-ip")
+            rules.names = (address, try Redirection.port(self.namePort ?? 53, "-consul-dns-port"))
         }
         if self.namespace == nil { self.leaveOpen(&rules, &notes) }
         return (rules, notes)
@@ -126,50 +130,8 @@ struct ConnectRedirectTraffic: AsyncParsableCommand {
         return ["127.0.0.1", "localhost", "[::1]", "::1"].contains(url.host ?? "") ? url.port : nil
     }
 
-    private static func port(_ port: Int, _ flag: String) throws -> Int {
-        guard (1...65_535).contains(port) else {
-            throw CommandFailure("Error! \(flag) must be a port from 1 to 65535, not \(port)")
-        }
-        return port
-    }
-
-    private static func user(_ text: String, _ flag: String) throws -> UInt32 {
-        if let id = UInt32(text) { return id }
-        guard let entry = getpwnam(text) else { throw CommandFailure("Error! \(flag): there is no user \"\(text)\"") }
-        return entry.pointee.pw_uid
-    }
-
-    /// Only these texts reach the rules.
-    private static func network(_ text: String) throws -> String {
-        let parts = text.split(separator: "/", maxSplits: 1, omittingEmptySubsequences: false)
-        let length = parts.count == 2 ? Int(parts[1]) ?? -1 : 32
-        guard case .v4? = IPAddress(String(parts[0])), (0...32).contains(length) else {
-            throw CommandFailure(
-                "Error! -exclude-outbound-cidr must be an IPv4 network such as 10.0.0.0/8, not \"\(text)\"")
-        }
-        return "\(parts[0])/\(length)"
-    }
-
     private func proxy() async throws -> RedirectedProxy? {
         guard let proxyID, !proxyID.isEmpty else { return nil }
         return try await RedirectedProxy(proxyID, EnvoyAgent(client: try self.api.client()))
-    }
-
-    // MARK: - nftables
-
-    private func apply(_ text: String) async throws {
-        var words = ["nft", "--file", "-"]
-        if let namespace { words = ["nsenter", "--net=\(namespace)"] + words }
-        let outcome: Program.Outcome
-        do throws(LaunchFailure) {
-            outcome = try await Program(words, input: .bytes(Array(text.utf8))).run(
-                RunLimits(timeout: .seconds(30), waitsForOutput: true))
-        } catch {
-            throw CommandFailure("Error! nftables can't be started: \(error). Is the package nftables installed?")
-        }
-        if outcome.ending == .code(0) { return }
-        let said = APIClient.trimmed(outcome.output.text)
-        let advice = geteuid() == 0 ? "" : ". This needs root or CAP_NET_ADMIN"
-        throw CommandFailure("Error! The rules can't be changed: \(said)\(advice)")
     }
 }

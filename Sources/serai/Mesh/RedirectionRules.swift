@@ -14,6 +14,9 @@ package struct RedirectionRules: Sendable, Equatable {
     package var openNetworks: [String] = []
     /// Where questions for names go, as address and port. Nil leaves them alone.
     package var names: (address: String, port: Int)?
+    /// False: the questions to every name server go to `names`, except those of `users`. True: only the questions to
+    /// the address of `names` go to its port, and those of `users` too, because it is their name server as well.
+    package var redirectsOnlyNameServer = false
 
     package init(users: [UInt32], outboundPort: Int, inboundPort: Int) {
         self.users = users
@@ -28,14 +31,9 @@ package struct RedirectionRules: Sendable, Equatable {
 
     /// Replaces the rules in one step.
     package var text: String {
-        var outbound = [
-            "type nat hook output priority -100; policy accept;", "meta skuid \(Self.set(self.users)) return",
-        ]
-        if let names {
-            for transport in ["udp", "tcp"] {
-                outbound.append("meta nfproto ipv4 \(transport) dport 53 dnat ip to \(names.address):\(names.port)")
-            }
-        }
+        let exempt = ["meta skuid \(Self.set(self.users)) return"]
+        var outbound = ["type nat hook output priority -100; policy accept;"]
+        outbound += self.redirectsOnlyNameServer ? self.nameRules + exempt : exempt + self.nameRules
         outbound.append("ip daddr 127.0.0.0/8 return")
         if !self.openOutboundPorts.isEmpty { outbound.append("tcp dport \(Self.set(self.openOutboundPorts)) return") }
         for network in self.openNetworks { outbound.append("ip daddr \(network) return") }
@@ -46,6 +44,12 @@ package struct RedirectionRules: Sendable, Equatable {
         inbound.append("meta l4proto tcp redirect to :\(self.inboundPort)")
         return Self.removal
             + "table inet \(Self.table) {\n" + Self.chain("outbound", outbound) + Self.chain("inbound", inbound) + "}\n"
+    }
+
+    private var nameRules: [String] {
+        guard let names else { return [] }
+        let asked = self.redirectsOnlyNameServer ? "ip daddr \(names.address)" : "meta nfproto ipv4"
+        return ["udp", "tcp"].map { "\(asked) \($0) dport 53 dnat ip to \(names.address):\(names.port)" }
     }
 
     private static func chain(_ name: String, _ rules: [String]) -> String {
