@@ -47,7 +47,8 @@ class Instance:
 
     def call(self, upstream: str, path: str = "/", method: str = "GET", **options: Any) -> Answer:
         """Calls an upstream through the sidecar, as the service would. `options` are those of `request`."""
-        return request(f"http://127.0.0.1:{self.upstreams[upstream]}{path}", method, **options)
+        with self.node.inside():
+            return request(f"http://127.0.0.1:{self.upstreams[upstream]}{path}", method, **options)
 
     def reaches(self, upstream: str, path: str = "/") -> Answer:
         """Waits until such a call succeeds."""
@@ -120,8 +121,10 @@ class Mesh:
 
     # Services
 
-    def workload(self, respond: Responder, host: str = "127.0.0.1", tls: ssl.SSLContext | None = None) -> Workload:
-        self.workloads.append(Workload(free_port(), respond, host, tls))
+    def workload(
+        self, respond: Responder, host: str = "127.0.0.1", tls: ssl.SSLContext | None = None, port: int = 0
+    ) -> Workload:
+        self.workloads.append(Workload(port or free_port(), respond, host, tls))
         return self.workloads[-1]
 
     def register(
@@ -130,6 +133,7 @@ class Mesh:
         node: Node | None = None,
         *,
         id: str = "",
+        port: int = 0,
         respond: Responder | None = None,
         upstreams: Iterable[str | Mapping[str, Any]] = (),
         proxy: Mapping[str, Any] | None = None,
@@ -142,7 +146,7 @@ class Mesh:
         """
         node, id = node or self.cluster.agent(), id or name
         token = token or self.cluster.service_token(name)
-        workload, port = self.workload(respond or (lambda _: id)), free_port()
+        workload, port = self.workload(respond or (lambda _: id), port=port), free_port()
         blocks: list[dict[str, Any]] = [
             {"LocalBindPort": free_port(), **({"DestinationName": one} if isinstance(one, str) else one)}
             for one in upstreams

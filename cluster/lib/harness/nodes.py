@@ -1,5 +1,6 @@
 """One server or client agent: its process, HTTP API, command line and DNS."""
 
+import contextlib
 import dataclasses
 import json
 import pathlib
@@ -46,6 +47,15 @@ class Node:
     def host(self) -> str:
         return str(self.config["bind_addr"])
 
+    @property
+    def client_host(self) -> str:
+        """The address of HTTP, DNS and xDS."""
+        return self.host
+
+    def inside(self) -> contextlib.AbstractContextManager[None]:
+        """Sockets and processes that this thread creates during the block are on the node's machine."""
+        return contextlib.nullcontext()
+
     def port(self, name: str) -> int:
         """From the block `ports`; -1 if it is off."""
         return int(self.config["ports"].get(name, -1))
@@ -53,12 +63,12 @@ class Node:
     @property
     def url(self) -> str:
         scheme = "https" if self.port("https") > 0 else "http"
-        return f"{scheme}://{self.host}:{self.port(scheme)}"
+        return f"{scheme}://{self.client_host}:{self.port(scheme)}"
 
     @property
     def xds_url(self) -> str:
-        is_secure = self.port("grpc_tls") > 0
-        return f"https://{self.host}:{self.port('grpc_tls')}" if is_secure else f"{self.host}:{self.port('grpc')}"
+        host, is_secure = self.client_host, self.port("grpc_tls") > 0
+        return f"https://{host}:{self.port('grpc_tls')}" if is_secure else f"{host}:{self.port('grpc')}"
 
     # The process
 
@@ -76,7 +86,8 @@ class Node:
         """With `wait`, returns when the node knows a leader."""
         if not self.is_running:
             self.tls = None
-            self.process = Process([*self.program, "agent", "-config-file", self.write_config()], self.log)
+            with self.inside():
+                self.process = Process([*self.program, "agent", "-config-file", self.write_config()], self.log)
         if wait:
             self.wait_for_leader()
 
@@ -129,7 +140,8 @@ class Node:
                 return Answer(0, f"{self} has no certificate yet: {error}".encode())
         secret = (token or self.operator).secret
         sent = {**({"X-Consul-Token": secret} if secret else {}), **(headers or {})}
-        return request(self.url + path, method, body, headers=sent, tls=self.tls, timeout=timeout)
+        with self.inside():
+            return request(self.url + path, method, body, headers=sent, tls=self.tls, timeout=timeout)
 
     def demand(self, path: str, method: str, body: object, token: Token | None) -> Any:
         """Returns the JSON of the answer, or None if it is empty."""
@@ -166,9 +178,12 @@ class Node:
     def serai(
         self, *words: object, token: Token | None = None, stdin: str = "", check: bool = True
     ) -> subprocess.CompletedProcess[str]:
-        return run(SERAI, *words, env=self.environment(token), stdin=stdin, check=check)
+        with self.inside():
+            return run(SERAI, *words, env=self.environment(token), stdin=stdin, check=check)
 
     def dig(self, *question: str) -> list[str]:
         """The data of the records in the answer, sorted. Example: `dig("web.service.consul", "SRV")`."""
-        done = run("dig", f"@{self.host}", "-p", self.port("dns"), "+short", "+time=5", "+tries=2", *question)
+        server = (f"@{self.client_host}", "-p", self.port("dns"))
+        with self.inside():
+            done = run("dig", *server, "+short", "+time=5", "+tries=2", *question)
         return sorted(done.stdout.splitlines())

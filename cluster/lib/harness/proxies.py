@@ -40,7 +40,8 @@ class Envoy(Proxy):
         self.admin_port = admin_port
 
     def admin(self, path: str, method: str = "GET") -> Answer:
-        return request(f"http://127.0.0.1:{self.admin_port}{path}", method)
+        with self.node.inside():
+            return request(f"http://127.0.0.1:{self.admin_port}{path}", method)
 
     def config(self) -> str:
         """All that Envoy has got, as JSON."""

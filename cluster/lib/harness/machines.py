@@ -1,0 +1,162 @@
+"""A cluster in which each node has a machine of its own: a network namespace with one address. For transparent proxies.
+
+    with Machines(folder) as cluster, MachineMesh(cluster, find_envoy()) as mesh:
+        web = mesh.service("web", cluster.agent(1), proxy={"Mode": "transparent"})
+        mesh.redirect(web)
+        mesh.call(web, "http://api.virtual.consul/")
+
+Servers have the addresses from 10.7.0.1 on, client agents from 10.7.0.11 on. The test itself is at `OUTSIDE`.
+The rules of nftables tell programs apart by user: agents run as `AGENT`, Envoys as `PROXY`, and the test is `SERVICE`.
+A test file that uses this module needs a `# root:` line; see Tests/Processes/run.
+"""
+
+import contextlib
+import ctypes
+import os
+import pathlib
+import ssl
+from collections.abc import Iterator, Mapping, Sequence
+from typing import Any, Self
+
+from .clusters import Cluster
+from .meshes import Instance, Mesh
+from .nodes import Node, Token
+from .processes import SERAI, Process, run
+from .proxies import Envoy
+from .waiting import Failed
+from .web import Answer, request
+from .workloads import Responder, Workload
+
+NETWORK = "10.7.0"
+#: The router of all machines. It is not in the mesh.
+OUTSIDE = f"{NETWORK}.254"
+SERVICE, AGENT, PROXY = 0, 2001, 2002
+CLONE_NEWNET = 0x40000000
+OWN_NETWORK = "/proc/thread-self/ns/net"
+LIBC = ctypes.CDLL(None, use_errno=True)
+
+
+def system_call(name: str, *arguments: int) -> None:
+    """`os` has `setns` and `unshare` only from Python 3.12 on."""
+    if getattr(LIBC, name)(*arguments):
+        raise Failed(f"{name}: {os.strerror(ctypes.get_errno())}")
+
+
+@contextlib.contextmanager
+def returning() -> Iterator[None]:
+    """After the block, this thread is in the same network as before."""
+    with open(OWN_NETWORK, "rb") as before:
+        try:
+            yield
+        finally:
+            system_call("setns", before.fileno(), CLONE_NEWNET)
+
+
+def as_user(user: int) -> list[str]:
+    """The words before a command. It may still use all files: the folders above the test's may be private."""
+    files = ["--securebits=+no_setuid_fixup", "--inh-caps=+dac_override", "--ambient-caps=+dac_override"]
+    return ["setpriv", f"--reuid={user}", f"--regid={user}", "--clear-groups", *files]
+
+
+def ip(*commands: str) -> None:
+    run("ip", "-batch", "-", stdin="\n".join(commands) + "\n")
+
+
+class Machine(Node):
+    """HTTP, DNS and xDS listen only on the loopback address of the machine."""
+
+    def __init__(self, folder: pathlib.Path, config: dict[str, Any], operator: Token) -> None:
+        super().__init__(folder, config, operator)
+        self.program = [*as_user(AGENT), SERAI]
+        with returning():
+            system_call("unshare", CLONE_NEWNET)
+            self.namespace = os.open(OWN_NETWORK, os.O_RDONLY)
+        peer = f"peer name eth0 netns /proc/{os.getpid()}/fd/{self.namespace}"
+        ip(f"link add {self} type veth {peer}", f"link set {self} up master switch")
+        with self.inside():
+            ip("link set lo up", "link set eth0 up", f"address add {self.host}/24 dev eth0")
+            ip(f"route add default via {OUTSIDE}")
+
+    @property
+    def client_host(self) -> str:
+        return "127.0.0.1"
+
+    @contextlib.contextmanager
+    def inside(self) -> Iterator[None]:
+        with returning():
+            system_call("setns", self.namespace, CLONE_NEWNET)
+            yield
+
+    def remove(self) -> None:
+        ip(f"link delete {self}")
+        os.close(self.namespace)
+
+
+class Machines(Cluster):
+    def __init__(self, folder: pathlib.Path, *arguments: Any, **options: Any) -> None:
+        if os.geteuid() or b"isolated" not in pathlib.Path("/proc/1/cmdline").read_bytes():
+            raise Failed("machines change the network and /etc/resolv.conf: use Tests/Processes/run and `# root:`")
+        ip("link add switch type bridge", "link set switch up", f"address add {OUTSIDE}/24 dev switch")
+        super().__init__(folder, *arguments, **options)
+
+    def add(self, role: str) -> Node:
+        plain = super().add(role)
+        config = plain.config | {"bind_addr": plain.host.replace("127.0.0", NETWORK), "client_addr": "127.0.0.1"}
+        config["retry_join"] = [address.replace("127.0.0", NETWORK) for address in config["retry_join"]]
+        group = self.servers if role == "server" else self.agents
+        group[-1] = Machine(plain.folder, config, self.operator)
+        return group[-1]
+
+    def __enter__(self) -> Self:
+        # This name server does not exist. A service gets answers only if its questions are redirected to the agent.
+        (self.folder / "resolv.conf").write_text(f"nameserver {NETWORK}.200\noptions timeout:2 attempts:2\n")
+        run("mount", "--bind", self.folder / "resolv.conf", "/etc/resolv.conf")
+        return super().__enter__()
+
+    def __exit__(self, kind: object, *_: object) -> None:
+        try:
+            super().__exit__(kind)
+        finally:
+            run("umount", "/etc/resolv.conf")
+            for node in self.nodes:
+                if isinstance(node, Machine):
+                    node.remove()
+            ip("link delete switch")
+
+
+class MachineMesh(Mesh):
+    """Services and Envoys run on the machine of their node."""
+
+    def workload(
+        self, respond: Responder, host: str = "0.0.0.0", tls: ssl.SSLContext | None = None, port: int = 0
+    ) -> Workload:
+        """Listens on all addresses: at `OUTSIDE`, or on the machine of a `with node.inside()` block."""
+        return super().workload(respond, host, tls, port)
+
+    def register(self, name: str, node: Node | None = None, **options: Any) -> Instance:
+        with (node or self.cluster.agent()).inside():
+            return super().register(name, node, **options)
+
+    def start_envoy(self, node: Node, id: str, token: Token, flags: Sequence[object], program: str = "") -> Envoy:
+        with node.inside():
+            return super().start_envoy(node, id, token, flags, program)
+
+    def spawn(self, name: str, words: Sequence[object], env: Mapping[str, str] | None = None) -> Process:
+        """The program runs as `PROXY`."""
+        return super().spawn(name, [*as_user(PROXY), *words], env)
+
+    def redirect(self, instance: Instance, *flags: object) -> None:
+        """Leads the connections and DNS questions of a machine to the instance's sidecar and agent."""
+        node = instance.node
+        own = [f"-proxy-id={instance.id}-sidecar-proxy", f"-proxy-uid={PROXY}", f"-consul-dns-port={node.port('dns')}"]
+        node.serai("connect", "redirect-traffic", *own, *flags, token=instance.token)
+
+    def call(self, instance: Instance, url: str, timeout: float = 5, **options: Any) -> Answer:
+        """Calls any address as the service would. `options` are those of `request`."""
+        with instance.node.inside():
+            return request(url, timeout=timeout, **options)
+
+    def clear(self) -> None:
+        for node in self.cluster.agents:
+            node.serai("connect", "redirect-traffic", "-remove")
+        super().clear()
