@@ -16,11 +16,11 @@ from .nodes import Node, Token
 from .processes import ROOT, SERAI, Process, free_port, run
 from .proxies import Envoy, Proxy, find_envoy
 from .waiting import Failed, Load, eventually, stays
-from .web import Answer, request, tls_context
+from .web import Answer, Connection, request, tls_context
 from .workloads import Request, Workload
 
 __all__ = [
-    "OPEN", "PRODUCTION", "ROOT", "SERAI", "Answer", "Cluster", "Envoy", "Failed", "Instance", "Load", "Mesh", "Node",
-    "Process", "Proxy", "Request", "Setting", "Token", "Workload", "eventually", "find_envoy", "free_port", "request",
-    "run", "stays", "tls_context",
+    "OPEN", "PRODUCTION", "ROOT", "SERAI", "Answer", "Cluster", "Connection", "Envoy", "Failed", "Instance", "Load",
+    "Mesh", "Node", "Process", "Proxy", "Request", "Setting", "Token", "Workload", "eventually", "find_envoy",
+    "free_port", "request", "run", "stays", "tls_context",
 ]  # fmt: skip

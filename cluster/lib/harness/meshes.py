@@ -45,6 +45,11 @@ class Instance:
             raise Failed(f"{self.id} has no Envoy")
         return self.proxy
 
+    @property
+    def sidecar_url(self) -> str:
+        """For direct calls with `Mesh.client`."""
+        return f"https://{self.node.host}:{self.sidecar_port}"
+
     def call(self, upstream: str, path: str = "/", method: str = "GET", **options: Any) -> Answer:
         """Calls an upstream through the sidecar, as the service would. `options` are those of `request`."""
         with self.node.inside():

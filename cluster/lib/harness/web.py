@@ -4,12 +4,14 @@ import dataclasses
 import email.message
 import http.client
 import json
-import socket
 import ssl
 import tempfile
 import urllib.parse
-from collections.abc import Mapping
-from typing import Any
+from collections.abc import Mapping, Sequence
+from typing import Any, Self
+
+#: Pairs can repeat a name.
+Headers = Mapping[str, str] | Sequence[tuple[str, str]]
 
 
 @dataclasses.dataclass(frozen=True, repr=False)
@@ -40,39 +42,66 @@ class Answer:
         return f"<{self.status} {self.text[:400]}>"
 
 
+class Connection:
+    """Carries one request after another to the host and port of `url`. It opens again after it was closed.
+
+    `server_name` replaces the URL's host in the TLS handshake.
+    """
+
+    def __init__(
+        self, url: str, tls: ssl.SSLContext | None = None, server_name: str | None = None, timeout: float = 20
+    ) -> None:
+        parts = urllib.parse.urlsplit(url)
+        is_secure = parts.scheme == "https"
+        self.http = http.client.HTTPConnection(parts.hostname or "", parts.port or (443 if is_secure else 80), timeout)
+        self.tls = (tls or ssl.create_default_context()) if is_secure else None
+        self.server_name = server_name or self.http.host
+        #: What the server showed in the latest handshake, in DER.
+        self.certificate: bytes | None = None
+
+    def __enter__(self) -> Self:
+        return self
+
+    def __exit__(self, *_: object) -> None:
+        self.http.close()
+
+    def ask(self, path: str = "/", method: str = "GET", body: object = None, *, headers: Headers = ()) -> Answer:
+        """Sends the path as it is, and follows no redirect. `body` is sent as JSON unless it is text or bytes."""
+        if body is not None and not isinstance(body, bytes):
+            body = (body if isinstance(body, str) else json.dumps(body)).encode()
+        # Unlike a dictionary, a message can have a name twice.
+        lines: Any = email.message.Message()
+        for name, value in headers.items() if isinstance(headers, Mapping) else headers:
+            lines[name] = value
+        try:
+            if not self.http.sock:
+                self.http.connect()
+                if self.tls:
+                    self.http.sock = self.tls.wrap_socket(self.http.sock, server_hostname=self.server_name)
+                    self.certificate = self.http.sock.getpeercert(binary_form=True)
+            self.http.request(method, path, body, lines)
+            answer = self.http.getresponse()
+            return Answer(answer.status, answer.read(), answer.headers)
+        except (OSError, http.client.HTTPException) as error:
+            self.http.close()
+            return Answer(0, repr(error).encode())
+
+
 def request(
     url: str,
     method: str = "GET",
     body: object = None,
     *,
-    headers: Mapping[str, str] | None = None,
+    headers: Headers | None = None,
     tls: ssl.SSLContext | None = None,
     server_name: str | None = None,
     timeout: float = 20,
 ) -> Answer:
-    """Sends one request on a new connection. It sends the path as it is, and follows no redirect.
-
-    `body` is sent as JSON unless it is text or bytes. `server_name` replaces the URL's host in the TLS handshake.
-    """
-    if body is not None and not isinstance(body, bytes):
-        body = (body if isinstance(body, str) else json.dumps(body)).encode()
+    """Sends one request on a new `Connection`."""
     parts = urllib.parse.urlsplit(url)
-    target = url.removeprefix(f"{parts.scheme}://{parts.netloc}") or "/"
-    host, port = parts.hostname or "", parts.port or (443 if parts.scheme == "https" else 80)
-    connection = http.client.HTTPConnection(host, port)
-    try:
-        connection.sock = socket.create_connection((host, port), timeout)
-        connection.sock.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
-        if parts.scheme == "https":
-            context = tls or ssl.create_default_context()
-            connection.sock = context.wrap_socket(connection.sock, server_hostname=server_name or host)
-        connection.request(method, target, body, dict(headers or {}))
-        answer = connection.getresponse()
-        return Answer(answer.status, answer.read(), answer.headers)
-    except (OSError, http.client.HTTPException) as error:
-        return Answer(0, repr(error).encode())
-    finally:
-        connection.close()
+    path = url.removeprefix(f"{parts.scheme}://{parts.netloc}") or "/"
+    with Connection(url, tls, server_name, timeout) as connection:
+        return connection.ask(path, method, body, headers=headers or ())
 
 
 def tls_context(authorities: str, identity: str = "", *, checks_name: bool = True) -> ssl.SSLContext:
