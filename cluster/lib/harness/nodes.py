@@ -10,6 +10,7 @@ import subprocess
 from collections.abc import Mapping, Sequence
 from typing import Any
 
+from .names import Resolution, resolve
 from .processes import SERAI, Process, run
 from .waiting import Failed, eventually
 from .web import Answer, request, tls_context
@@ -187,3 +188,6 @@ class Node:
         with self.inside():
             done = run("dig", *server, "+short", "+time=5", "+tries=2", *question)
         return sorted(done.stdout.splitlines())
+
+    def resolve(self, name: str) -> Resolution:
+        return resolve(self.host, self.port("dns"), name)
