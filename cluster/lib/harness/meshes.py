@@ -210,7 +210,7 @@ class Mesh:
             raise Failed(f"{id} needs Envoy, but this mesh has none")
         admin = free_port()
         words = [SERAI, "connect", "envoy", *flags, f"-envoy-binary={program}", f"-admin-bind=127.0.0.1:{admin}"]
-        words += ["--", "--base-id", admin, "--concurrency", 1]
+        words += ["--", "--concurrency", 1]
         return Envoy(node, id, self.spawn(f"{node}-{id}", words, node.environment(token)), admin)
 
     def spawn(self, name: str, words: Sequence[object], env: Mapping[str, str] | None = None) -> Process:
