@@ -48,14 +48,25 @@ struct TCPProber: Prober {
                 }
                 .connect(host: self.target.address.host, port: self.target.address.port).get()
             if channel.hasReachedItself {
-                try? await channel.close()
+                channel.close(promise: nil)
                 throw IOError(errnoCode: ECONNREFUSED, reason: "connect")
             }
             if client == nil { secured.succeed() }
             try await closing(channel) { try await secured.futureResult.get() }
         } catch {
             secured.fail(error)
+            if client == nil, Self.wasAccepted(error) { return }
             throw error
+        }
+    }
+
+    /// True if the service has accepted the connection, and has reset it before this process saw that it was open. A port
+    /// where nothing listens causes ECONNREFUSED.
+    private static func wasAccepted(_ error: any Error) -> Bool {
+        switch error {
+        case let error as NIOConnectionError: error.connectionErrors.contains { self.wasAccepted($0.error) }
+        case let error as IOError: error.errnoCode == ECONNRESET || error.errnoCode == EPIPE
+        default: false
         }
     }
 }
@@ -63,25 +74,23 @@ struct TCPProber: Prober {
 extension Channel {
     /// True if nothing listens at this address of the machine, and Linux has chosen the same port for the client. Then it
     /// connects the socket to itself. Checks of a stopped service get there after some thousand attempts.
-    fileprivate var hasReachedItself: Bool { self.localAddress == self.remoteAddress }
+    var hasReachedItself: Bool {
+        // A channel that the other side has closed has no addresses.
+        guard let local = self.localAddress else { return false }
+        return local == self.remoteAddress
+    }
 }
 
 /// Runs `body`. Closes the channel afterwards, or as soon as the task is cancelled.
 func closing<Value: Sendable>(
     _ channel: any Channel, _ body: @Sendable () async throws -> Value
 ) async throws -> Value {
-    do {
-        let value = try await withTaskCancellationHandler {
-            try await body()
-        } onCancel: {
-            channel.close(promise: nil)
-        }
-        // The channel may be closed already; that is fine.
-        try? await channel.close()
-        return value
-    } catch {
-        try? await channel.close()
-        throw error
+    // The result does not wait for the end: with TLS, that takes 5 s if the service does not answer the closing message.
+    defer { channel.close(promise: nil) }
+    return try await withTaskCancellationHandler {
+        try await body()
+    } onCancel: {
+        channel.close(promise: nil)
     }
 }
 

@@ -2,6 +2,14 @@ import NIOCore
 import NIOPosix
 import Units
 
+#if canImport(Glibc)
+import Glibc
+#elseif canImport(Musl)
+import Musl
+#elseif canImport(Darwin)
+import Darwin
+#endif
+
 /// Sends an empty datagram and waits for a response until the timeout. The socket is connected, because only then does
 /// it receive ICMP errors.
 struct UDPProber: Prober {
@@ -49,6 +57,7 @@ struct UDPProber: Prober {
                 }
                 .connect(to: socket).get()
             try await closing(channel) {
+                if channel.hasReachedItself { throw IOError(errnoCode: ECONNREFUSED, reason: "read") }
                 try await channel.writeAndFlush(ByteBuffer())
                 try await answered.futureResult.get()
             }
