@@ -3,23 +3,26 @@ import Units
 
 /// Envoy's report of its metrics (`StreamMetricsMessage`), reduced to what the agent counts.
 ///
-/// An Envoy with 40 upstreams reports 2,000 metrics a minute, and the agent needs a tenth of them. So this reads the wire
-/// format itself, without an object for each metric.
+/// An Envoy with 40 upstreams reports 2,000 metrics every 5 s, and the agent needs a tenth of them. So this reads the wire
+/// format in place, and skips each other metric as soon as it has seen its name.
 package struct MetricsMessage {
     /// Nil if the message does not say whose metrics these are. Only the first one of a stream must.
     package private(set) var proxy: String?
     /// By the names of clusters.
     package private(set) var counts: [String: TrafficCounts] = [:]
 
-    private static let prefix = Array("cluster.".utf8)
-    private static let counters: [(suffix: [UInt8], path: WritableKeyPath<TrafficCounts, UInt64> & Sendable)] = [
-        (Array(".upstream_rq_completed".utf8), \.requests), (Array(".upstream_rq_5xx".utf8), \.failures),
-        (Array(".upstream_rq_403".utf8), \.refusals), (Array(".upstream_cx_total".utf8), \.connections),
-    ]
+    private typealias Bytes = UnsafeRawBufferPointer
+
+    private static let prefix: StaticString = "cluster."
 
     /// Nil for bytes that are no such message.
     package init?(_ bytes: [UInt8]) {
-        var fields = WireFields(bytes[...])
+        guard let message = bytes.withUnsafeBytes({ Self(reading: $0) }) else { return nil }
+        self = message
+    }
+
+    private init?(reading bytes: Bytes) {
+        var fields = WireFields(bytes)
         while let field = fields.next() {
             switch field {
             case (1, .bytes(let identifier)):
@@ -35,47 +38,76 @@ package struct MetricsMessage {
         if fields.isBroken { return nil }
     }
 
+    private enum Counter: CaseIterable {
+        case requests, failures, refusals, connections
+
+        var suffix: StaticString {
+            switch self {
+            case .requests: ".upstream_rq_completed"
+            case .failures: ".upstream_rq_5xx"
+            case .refusals: ".upstream_rq_403"
+            case .connections: ".upstream_cx_total"
+            }
+        }
+
+        var path: WritableKeyPath<TrafficCounts, UInt64> {
+            switch self {
+            case .requests: \.requests
+            case .failures: \.failures
+            case .refusals: \.refusals
+            case .connections: \.connections
+            }
+        }
+    }
+
+    private static func has(_ text: StaticString, at place: Int, in name: Bytes) -> Bool {
+        guard place >= 0, place + text.utf8CodeUnitCount <= name.count else { return false }
+        return text.withUTF8Buffer { wanted in wanted.indices.allSatisfy { wanted[$0] == name[place + $0] } }
+    }
+
     /// A family contains a name, a type (0 for a counter) and metrics.
-    private mutating func take(_ family: ArraySlice<UInt8>) {
-        var (name, isCounter, value) = (ArraySlice<UInt8>(), true, 0.0)
+    private mutating func take(_ family: Bytes) {
+        guard let name = WireFields.bytes(1, in: family), Self.has(Self.prefix, at: 0, in: name),
+            let counter = Counter.allCases.first(where: {
+                Self.has($0.suffix, at: name.count - $0.suffix.utf8CodeUnitCount, in: name)
+            })
+        else { return }
+        var value = 0.0
         var fields = WireFields(family)
         while let field = fields.next() {
             switch field {
-            case (1, .bytes(let text)):
-                guard text.starts(with: Self.prefix) else { return }
-                name = text
-            case (3, .number(let type)): isCounter = type == 0
+            case (3, .number(let type)): if type != 0 { return }
             case (4, .bytes(let metric)):
                 // Metric.counter.value
                 if let counter = WireFields.bytes(3, in: metric) { value += WireFields.double(1, in: counter) }
             default: break
             }
         }
-        guard isCounter, value >= 1, value < 1e15,
-            let counter = Self.counters.first(where: { name.suffix($0.suffix.count).elementsEqual($0.suffix) })
-        else { return }
+        guard value >= 1, value < 1e15 else { return }
         let cluster = String(
-            decoding: name.dropFirst(Self.prefix.count).dropLast(counter.suffix.count), as: UTF8.self)
+            decoding: name.dropFirst(Self.prefix.utf8CodeUnitCount).dropLast(counter.suffix.utf8CodeUnitCount),
+            as: UTF8.self)
         self.counts[cluster, default: TrafficCounts()][keyPath: counter.path] &+= UInt64(value)
     }
 }
 
-/// The fields of a message in Protocol Buffers' wire format.
+/// The fields of a message in Protocol Buffers' wire format. `take` and `number` are the only readers, and check the bounds.
 private struct WireFields {
     enum Value {
         case number(UInt64)
         case eight(UInt64)
-        case bytes(ArraySlice<UInt8>)
+        case bytes(UnsafeRawBufferPointer)
         case four
     }
 
-    private var rest: ArraySlice<UInt8>
+    private let bytes: UnsafeRawBufferPointer
+    private var place = 0
     /// True after the end of bytes that are no message.
     private(set) var isBroken = false
 
-    init(_ bytes: ArraySlice<UInt8>) { self.rest = bytes }
+    init(_ bytes: UnsafeRawBufferPointer) { self.bytes = bytes }
 
-    static func bytes(_ number: UInt64, in message: ArraySlice<UInt8>) -> ArraySlice<UInt8>? {
+    static func bytes(_ number: UInt64, in message: UnsafeRawBufferPointer) -> UnsafeRawBufferPointer? {
         var fields = WireFields(message)
         while let field = fields.next() {
             if field.0 == number, case .bytes(let bytes) = field.1 { return bytes }
@@ -83,7 +115,7 @@ private struct WireFields {
         return nil
     }
 
-    static func double(_ number: UInt64, in message: ArraySlice<UInt8>) -> Double {
+    static func double(_ number: UInt64, in message: UnsafeRawBufferPointer) -> Double {
         var fields = WireFields(message)
         while let field = fields.next() {
             if field.0 == number, case .eight(let bits) = field.1 { return Double(bitPattern: bits) }
@@ -92,10 +124,10 @@ private struct WireFields {
     }
 
     mutating func next() -> (UInt64, Value)? {
-        if self.rest.isEmpty { return nil }
+        if self.place == self.bytes.count { return nil }
         guard let tag = self.number(), let value = self.value(tag & 7) else {
             self.isBroken = true
-            self.rest = []
+            self.place = self.bytes.count
             return nil
         }
         return (tag >> 3, value)
@@ -112,16 +144,18 @@ private struct WireFields {
         }
     }
 
-    private mutating func take(_ count: UInt64) -> ArraySlice<UInt8>? {
-        guard count <= UInt64(self.rest.count) else { return nil }
-        defer { self.rest = self.rest.dropFirst(Int(count)) }
-        return self.rest.prefix(Int(count))
+    private mutating func take(_ count: UInt64) -> UnsafeRawBufferPointer? {
+        guard count <= UInt64(self.bytes.count - self.place) else { return nil }
+        defer { self.place += Int(count) }
+        return UnsafeRawBufferPointer(rebasing: self.bytes[self.place..<self.place + Int(count)])
     }
 
     private mutating func number() -> UInt64? {
         var number: UInt64 = 0
         for shift in stride(from: UInt64(0), to: 64, by: 7) {
-            guard let byte = self.rest.popFirst() else { return nil }
+            guard self.place < self.bytes.count else { return nil }
+            let byte = self.bytes[self.place]
+            self.place += 1
             number |= UInt64(byte & 0x7F) << shift
             if byte < 0x80 { return number }
         }

@@ -21,6 +21,8 @@ struct MetricsService: Sendable {
             guard let message = MetricsMessage(bytes) else {
                 throw .status(.invalidArgument, "this is no report of metrics")
             }
+            // Most reports of most proxies count no call.
+            if proxy != nil, message.proxy == nil, message.counts.isEmpty { continue }
             proxy = message.proxy ?? proxy
             guard let proxy else {
                 throw .status(.invalidArgument, "the first message does not contain the proxy's id")
