@@ -32,7 +32,8 @@ extension Caller {
     }
 
     /// The rights that a client agent's own registrations need. Its certificate allows it to write its own node and the
-    /// node's checks, and to remove everything there. Services need the right for their names.
+    /// node's checks, to report the results of all checks there, and to remove everything there. Services and the definitions of
+    /// their checks need the right for the service's name.
     public func requireServiceRights(for command: LogCommand, in registry: Registry) throws(AccessRefusal) {
         if self.isUnlimited { return }
         switch command.kind {
@@ -41,7 +42,10 @@ extension Caller {
             if register.hasService { try self.requireRights(for: register.service, onNode: node, in: registry) }
             for check in register.checks where !check.serviceID.isEmpty {
                 let isNew = register.hasService && register.service.id == check.serviceID
-                if !isNew { try self.requireRights(for: check, onNode: node, in: registry) }
+                if isNew || registry.check(check.id, onNode: node)?.message.hasSameDefinition(as: check) == true {
+                    continue
+                }
+                try self.requireRights(for: check, onNode: node, in: registry)
             }
         case .batch(let batch):
             for command in batch.commands { try self.requireServiceRights(for: command, in: registry) }
@@ -91,7 +95,8 @@ extension Caller {
     ) throws(AccessRefusal) {
         let node = check.node.isEmpty ? node : check.node
         let known = registry.nodeServices(node).value?.services.first { $0.id == check.serviceID }?.name
-        let service = check.serviceName.isEmpty ? known ?? check.serviceID : check.serviceName
+        // The registry ignores the name in the request. It counts only if the same write brings the service.
+        let service = known ?? (check.serviceName.isEmpty ? check.serviceID : check.serviceName)
         try self.require(check.serviceID.isEmpty ? .write(.node, node) : .write(.service, service))
     }
 
@@ -142,5 +147,26 @@ extension Caller {
         case .kvSet, .kvCas, .kvLock, .kvUnlock, .kvDelete, .kvDeleteCas: .init(.write, .key, .named(key))
         case .kvDeleteTree: .init(.write, .key, .beneath(key))
         }
+    }
+}
+
+extension LogCommand {
+    /// True if a client agent's certificate is enough for this command of its own node, so that its token does not matter.
+    public func needsNoToken(in registry: Registry) -> Bool {
+        do throws(AccessRefusal) {
+            try Caller.nobody.requireServiceRights(for: self, in: registry)
+            return true
+        } catch {
+            return false
+        }
+    }
+}
+
+extension LogCheck {
+    /// True if two checks of one node differ at most in their status and output.
+    public func hasSameDefinition(as other: LogCheck) -> Bool {
+        var same = self
+        (same.node, same.status, same.output) = (other.node, other.status, other.output)
+        return same == other
     }
 }

@@ -248,8 +248,10 @@ public actor LocalAgent: LocalAgentAccess {
         }
     }
 
-    public func setServiceMaintenance(_ id: String, enabled: Bool, reason: String) async throws(LocalAgentError) {
-        try await self.request(.maintainService(id, enabled: enabled, reason: reason))
+    public func setServiceMaintenance(_ id: String, enabled: Bool, reason: String, token: String = "")
+        async throws(LocalAgentError)
+    {
+        try await self.request(.maintainService(id, enabled: enabled, reason: reason, token: token))
     }
 
     public func setNodeMaintenance(enabled: Bool, reason: String) async throws(LocalAgentError) {

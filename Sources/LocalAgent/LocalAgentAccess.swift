@@ -74,6 +74,8 @@ public struct AgentDescription: Sendable {
     public var sessionTTLMinimum: Nanoseconds?
     public var grpcPort: Int
     public var grpcTLSPort: Int
+    /// Where proxies reach the agent: `host:port` or `unix://path`.
+    public var xdsListeners: [(address: String, usesTLS: Bool)] = []
     public var connectEnabled: Bool
     /// Section → name → value. `Stats` shows all of them as text, in this order.
     public var stats: [(section: String, values: [(name: String, value: String)])]
@@ -150,7 +152,8 @@ public protocol LocalAgentAccess: Sendable {
     func updateCheck(_ id: String, status: String, output: String) async throws(LocalAgentError)
 
     /// Sets or removes the check `_service_maintenance:<id>`. An empty `reason` means the default text.
-    func setServiceMaintenance(_ id: String, enabled: Bool, reason: String) async throws(LocalAgentError)
+    /// - Parameter token: writes the check to the catalog. "" to use the service's own, which may have ended.
+    func setServiceMaintenance(_ id: String, enabled: Bool, reason: String, token: String) async throws(LocalAgentError)
     /// Sets or removes the check `_node_maintenance`.
     func setNodeMaintenance(enabled: Bool, reason: String) async throws(LocalAgentError)
 

@@ -117,7 +117,8 @@ final class FakeAgent: LocalAgentAccess {
         }
     }
 
-    func setServiceMaintenance(_ id: String, enabled: Bool, reason: String) async throws(LocalAgentError) {
+    func setServiceMaintenance(_ id: String, enabled: Bool, reason: String, token: String) async throws(LocalAgentError)
+    {
         guard self.held.withLock({ $0.services.contains { $0.id == id } }) else { throw .unknownService(id) }
         self.setMaintenance("_service_maintenance:\(id)", service: id, enabled: enabled, reason: reason)
     }

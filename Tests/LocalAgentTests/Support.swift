@@ -1,3 +1,4 @@
+import AccessPolicy
 import Cluster
 import LocalAgent
 import Logging
@@ -20,6 +21,7 @@ final class MemoryCluster: ServerAccess, CatalogReader {
         var lagging: Registry?
         var refusal: String?
         var refusedService: String?
+        var endedToken: String?
         var delay = Duration.zero
         /// The `life` of the server that accepts outputs. 0 if no server does.
         var life: UInt64 = 0
@@ -50,6 +52,8 @@ final class MemoryCluster: ServerAccess, CatalogReader {
 
     /// Refuses registrations of this service, but accepts the rest of the batch.
     func refuse(service: String) { self.state.withLock { $0.refusedService = service } }
+    /// Denies each batch that needs a token and has this one, as a server does.
+    func end(token: String) { self.state.withLock { $0.endedToken = token } }
     /// Sets the duration of each write.
     func setDelay(_ delay: Duration) { self.state.withLock { $0.delay = delay } }
 
@@ -125,6 +129,14 @@ final class MemoryCluster: ServerAccess, CatalogReader {
         }
         while self.state.withLock({ $0.holdsAnswers }) { try? await Task.sleep(for: .milliseconds(2)) }
         return result
+    }
+
+    func propose(
+        _ command: LogCommand, identity: String, token: String, timeout: Nanoseconds
+    ) async throws(ClusterError) -> LogResult {
+        let hasEnded = self.state.withLock { !$0.isDown && $0.endedToken == token }
+        if hasEnded, !command.needsNoToken(in: self.registry) { throw .refused(status: 403, text: "ACL not found") }
+        return try await self.propose(command, identity: identity, timeout: timeout)
     }
 
     private func applyUnlessRefused(_ command: LogCommand) -> LogResult {

@@ -116,7 +116,8 @@ final class MemoryAgent: LocalAgentAccess {
     func registerCheck(_ definition: CheckDefinition) async throws(LocalAgentError) {}
     func deregisterCheck(_ id: String) async throws(LocalAgentError) {}
     func updateCheck(_ id: String, status: String, output: String) async throws(LocalAgentError) {}
-    func setServiceMaintenance(_ id: String, enabled: Bool, reason: String) async throws(LocalAgentError) {}
+    func setServiceMaintenance(_ id: String, enabled: Bool, reason: String, token: String) async throws(LocalAgentError)
+    {}
     func setNodeMaintenance(enabled: Bool, reason: String) async throws(LocalAgentError) {}
     func registrations() async -> [LocalRegistration] { [] }
     func members(wide: Bool) async -> [Member] { [] }

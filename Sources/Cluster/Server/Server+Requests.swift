@@ -295,6 +295,8 @@ extension Server {
     /// Nil if the token allows the services in the command.
     private func refusal(of command: LogCommand, _ token: String) async -> PeerResponse? {
         guard let callers = self.faces.withLock({ $0.callers }) else { return nil }
+        // The token that has registered a service may have ended. A dead instance must still leave DNS.
+        if command.needsNoToken(in: self.loop.published.withLock { $0.registry }) { return nil }
         do throws(CallerFailure) {
             let caller = try await callers.find(callers.forwarded(token))
             let registry = self.loop.published.withLock { $0.registry }

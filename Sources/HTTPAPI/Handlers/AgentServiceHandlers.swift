@@ -92,10 +92,10 @@ enum AgentServiceHandlers {
         let id = request.restText
         if id.isEmpty { throw APIError(400, "Missing service ID") }
         let enabled = try request.enable()
-        let reason = request.query["reason"]
+        let (reason, token) = (request.query["reason"], request.isUnasked ? "" : request.token)
         if !request.isUnasked { try await api.agent.state().requireChange(ofService: id, by: request) }
         return try await request.changing { [agent = api.agent] () async throws(LocalAgentError) in
-            try await agent.setServiceMaintenance(id, enabled: enabled, reason: reason)
+            try await agent.setServiceMaintenance(id, enabled: enabled, reason: reason, token: token)
         }
     }
 

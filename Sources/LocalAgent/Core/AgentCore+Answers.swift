@@ -50,6 +50,20 @@ extension AgentCore {
         }
     }
 
+    /// One service whose token has ended makes a server deny the whole batch. This takes out of the refusals what the node's
+    /// certificate allows: removals, the node's own rows, and new results of checks that the catalog has.
+    /// - Returns: these parts. Empty if the batch had no others, because it would be denied again.
+    static func takeTokenless(from refusals: inout [Refusal], catalog: CatalogNode?) -> [CatalogCommand] {
+        guard refusals.allSatisfy(\.isDenied) else { return [] }
+        let known = Dictionary((catalog?.checks ?? []).map { (ByteKey($0.id), $0) }) { first, _ in first }
+        let parts = refusals.map { $0.command.split(known) }
+        guard parts.contains(where: { $0.needingToken != nil }) else { return [] }
+        refusals = zip(refusals, parts).compactMap { refusal, part in
+            part.needingToken.map { Refusal(command: $0, reason: refusal.reason) }
+        }
+        return parts.compactMap(\.tokenless)
+    }
+
     /// While another node has this node's name, everything stays due. Otherwise a refused write waits for the next full sync,
     /// because the catalog would refuse it again.
     mutating func take(_ refusals: [Refusal], of write: Write, nameIsTaken: Bool, at now: Instant) {

@@ -18,9 +18,11 @@ extension AgentCore {
         case .removeCheck(let id):
             guard self.rows.checks[ByteKey(id)] != nil else { throw .unknownCheck(id) }
             return [.removeCheck(id)]
-        case .maintainService(let id, let enabled, let reason):
+        case .maintainService(let id, let enabled, let reason, let token):
             guard self.rows.services[ByteKey(id)] != nil else { throw .unknownService(id) }
-            return self.maintenance(Maintenance.check(service: id, reason: reason), enabled: enabled)
+            var check = Maintenance.check(service: id, reason: reason)
+            check.token = token
+            return self.maintenance(check, enabled: enabled)
         case .maintainNode(let enabled, let reason):
             return self.maintenance(Maintenance.check(service: nil, reason: reason), enabled: enabled)
         case .removeConfiguredServices(let kept):
@@ -62,7 +64,7 @@ extension AgentCore {
             return ([id] + sidecars).map { RowKey.service($0) }
                 + definition.inlineChecks.map { RowKey.check($0.effectiveID) }
         case .putCheck(let definition, _): return [.check(definition.effectiveID)]
-        case .maintainService(let id, _, _): return [.check(Maintenance.servicePrefix + id)]
+        case .maintainService(let id, _, _, _): return [.check(Maintenance.servicePrefix + id)]
         case .maintainNode: return [.check(Maintenance.nodeCheckID)]
         case .removeService, .removeCheck, .removeConfiguredServices, .removeConfiguredChecks, .removeOverdueService:
             return []

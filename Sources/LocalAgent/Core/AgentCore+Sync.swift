@@ -42,11 +42,15 @@ extension AgentCore {
         var batch: [CatalogCommand] = []
         var rest: ArraySlice<CatalogCommand>
         var isFullSync: Bool
+        /// The parts of a denied batch that need no token. They are the next batch.
+        var again: [CatalogCommand] = []
     }
 
     struct Refusal: Sendable {
         var command: CatalogCommand
         var reason: String
+        /// True if a server has refused the whole batch because of its token.
+        var isDenied = false
     }
 
     struct NameTaken: Sendable {
@@ -133,7 +137,9 @@ extension AgentCore {
             self.sync.wasRefused = false
             self.sync.retryDelay = .zero
             self.write(Write(rest: self.rows.commands()[...], isFullSync: true), at: now)
-        case .readingOwner(let write, let refusals): self.take(refusals, of: write, nameIsTaken: isAnother, at: now)
+        case .readingOwner(var write, var refusals):
+            if !isAnother { write.again = Self.takeTokenless(from: &refusals, catalog: found) }
+            self.take(refusals, of: write, nameIsTaken: isAnother, at: now)
         case .none, .writing: break
         }
         return self.settle(at: now)
@@ -169,8 +175,12 @@ extension AgentCore {
     /// Writes the next batch. Ends the request if there is none.
     mutating func write(_ write: Write, at now: Instant) {
         var write = write
-        write.batch = write.rest.batch(self.settings)
-        write.rest = write.rest.dropFirst(write.batch.count)
+        if write.again.isEmpty {
+            write.batch = write.rest.batch(self.settings)
+            write.rest = write.rest.dropFirst(write.batch.count)
+        } else {
+            (write.batch, write.again) = (write.again, [])
+        }
         if write.batch.isEmpty || !self.isRunning {
             self.sync.retryAt = nil
             self.sync.retryDelay = .zero
@@ -192,7 +202,7 @@ extension AgentCore {
             refusals = self.take(result, of: write.batch)
         case .failure(.refused(let status, let text)):
             self.confirmations.answered()
-            refusals = write.batch.map { Refusal(command: $0, reason: "\(status): \(text)") }
+            refusals = write.batch.map { Refusal(command: $0, reason: "\(status): \(text)", isDenied: status == 403) }
         case .failure(let error):
             self.writeFailed("\(error)", at: now)
             self.endExchange(isFullSync: write.isFullSync, succeeded: false, at: now)

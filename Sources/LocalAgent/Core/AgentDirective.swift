@@ -37,7 +37,7 @@ package enum AgentRequest: Sendable {
     case putCheck(CheckDefinition, configured: Bool)
     case removeService(String)
     case removeCheck(String)
-    case maintainService(String, enabled: Bool, reason: String)
+    case maintainService(String, enabled: Bool, reason: String, token: String = "")
     case maintainNode(enabled: Bool, reason: String)
     /// Removes services that were in an earlier configuration but not in the current one.
     case removeConfiguredServices(except: Set<ByteKey>)

@@ -1,3 +1,4 @@
+import AccessPolicy
 import Cluster
 import Protocol
 import SwiftProtobuf
@@ -18,6 +19,33 @@ struct CatalogCommand: Sendable {
     var token: RegistrationToken?
 
     var bytes: Int { (try? self.command.serializedBytes() as [UInt8])?.count ?? 0 }
+
+    /// Divides the command into what the node's certificate allows, and the rest.
+    /// - Parameter known: the checks that the catalog has, by their ids.
+    func split(_ known: [ByteKey: LogCheck]) -> (tokenless: CatalogCommand?, needingToken: CatalogCommand?) {
+        guard self.token != nil, case .register(let register)? = self.command.kind else { return (self, nil) }
+        let free = register.checks.filter { check in
+            known[ByteKey(check.id)].map { $0.hasSameDefinition(as: check) } ?? false
+        }
+        if free.isEmpty { return (nil, self) }
+        if free.count == register.checks.count, !register.hasService { return (self, nil) }
+        let ids = Set(free.map { ByteKey($0.id) })
+        var (tokenless, rest) = (self, self)
+        tokenless.command.register.clearService()
+        tokenless.command.register.checks = free
+        rest.command.register.checks.removeAll { ids.contains(ByteKey($0.id)) }
+        (tokenless.rows, rest.rows) = ([], [])
+        for row in self.rows {
+            switch row {
+            case .check(let id, _, _) where ids.contains(id): tokenless.rows.append(row)
+            case .node:
+                tokenless.rows.append(row)
+                rest.rows.append(row)
+            case .check, .service, .removal: rest.rows.append(row)
+            }
+        }
+        return (tokenless, rest)
+    }
 }
 
 /// Where the token for a service's registration comes from.

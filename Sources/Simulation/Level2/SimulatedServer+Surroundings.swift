@@ -36,7 +36,8 @@ struct NoLocalAgent: LocalAgentAccess {
     func registerCheck(_ definition: CheckDefinition) async throws(LocalAgentError) { throw Self.absent }
     func deregisterCheck(_ id: String) async throws(LocalAgentError) { throw Self.absent }
     func updateCheck(_ id: String, status: String, output: String) async throws(LocalAgentError) { throw Self.absent }
-    func setServiceMaintenance(_ id: String, enabled: Bool, reason: String) async throws(LocalAgentError) {
+    func setServiceMaintenance(_ id: String, enabled: Bool, reason: String, token: String) async throws(LocalAgentError)
+    {
         throw Self.absent
     }
     func setNodeMaintenance(enabled: Bool, reason: String) async throws(LocalAgentError) { throw Self.absent }
