@@ -102,6 +102,7 @@ extension AccessRow {
             #"{"Target":"web","ClientCertURI":"spiffe://a.consul/ns/default/dc/dc1/svc/api"}"#, answer: nil),
         .init("GET /v1/agent/connect/rules/*", "service:write web", answer: nil),
         .init("GET /v1/agent/connect/proxies", ""),
+        .init("GET /v1/agent/connect/xds", "node:read s1", lacking: .hides(#""Node""#)),
     ]
 
     private static let catalog: [AccessRow] = [

@@ -10,7 +10,7 @@ import Testing
 
 /// A server of a cluster with a mesh: its CA, and the keeper of its own services' certificates.
 struct ConnectDesk {
-    let desk = Desk()
+    let desk: Desk
     let keeper: MeshKeeper
     let authority: MeshAuthorityService
 
@@ -20,7 +20,8 @@ struct ConnectDesk {
         func save(_ bytes: [UInt8]) async throws { self.bytes.withLock { $0 = bytes } }
     }
 
-    init() {
+    init(_ desk: Desk = Desk()) {
+        self.desk = desk
         let logger = Logger(label: "test", factory: { _ in SwiftLogNoOpLogHandler() })
         let secret = ClusterSecret.generate()
         let (server, cluster) = (self.desk.server, self.desk.cluster)
@@ -54,10 +55,14 @@ struct ConnectDesk {
     }
 
     /// The answer to another node's agent that requests a certificate.
-    func sign(_ service: String, node: String, id: String, request: [UInt8]? = nil) async throws -> (Int, String) {
+    /// - Parameter token: nil if the agent relies on its registrations.
+    func sign(
+        _ service: String, node: String, id: String, request: [UInt8]? = nil, token: String? = nil
+    ) async throws -> (Int, String) {
         var asked = PeerHTTPRequest()
         asked.method = "PUT"
-        asked.target = MeshSignRequest.path
+        asked.target = MeshSignRequest.path + (token == nil ? "" : "?by-token")
+        asked.headers = token.map { [PeerHeader("X-Consul-Token", $0)] } ?? []
         let csr = try request ?? MeshKey().request()
         asked.body = .init(MeshWire.encode(MeshSignRequest(service: service, request: csr)))
         let answer = await self.desk.server.respond(to: Self.signed(asked, id), origin: node)

@@ -119,10 +119,28 @@ import Testing
         await mesh.keeper.stop()
     }
 
-    @Test func aServiceOfAnotherAgentGetsNone() async throws {
-        let reply = await ConnectDesk().desk.get("/v1/agent/connect/ca/leaf/web")
-        #expect(reply.status == 404)
-        #expect(reply.body.hasPrefix("no service \"web\" is registered with this agent"))
+    @Test func theRightToWriteAServiceIsEnoughForItsLeaf() async throws {
+        let access = AccessDesk()
+        let mesh = ConnectDesk(access.desk)
+        let (id, management) = (mesh.desk.cluster.identity.nodeUUID, await access.bootstrap())
+        let node = #"{"Node":"s1","ID":"\#(id)","Address":"10.0.0.1"}"#
+        #expect(await access.ask("PUT", "catalog/register", node, as: management).status == 200)
+        let own = await access.token(#"service "traefik" { policy = "write" }"#, by: management)
+        let leaf = await access.ask("GET", "agent/connect/ca/leaf/traefik", as: own)
+        #expect(leaf.text("ServiceURI").hasSuffix("/svc/traefik"))
+        // The agent has the leaf now, and gives it to nobody else.
+        let reader = await access.token(#"service_prefix "" { policy = "read" }"#, by: management)
+        let loud = await access.token(#"service "TRAEFIK" { policy = "write" }"#, by: management)
+        #expect(await access.ask("GET", "agent/connect/ca/leaf/traefik", as: reader).status == 403)
+        #expect(await access.ask("GET", "agent/connect/ca/leaf/TRAEFIK", as: loud).status == 404)
+        // The server does not believe the agent.
+        #expect(try await mesh.sign("traefik", node: "s1", id: id, token: own).0 == 200)
+        for token in [nil, "", reader, "00000000-0000-4000-8000-00000000dead"] {
+            #expect(try await mesh.sign("traefik", node: "s1", id: id, token: token).0 == 403)
+        }
+        #expect(try await mesh.sign("db", node: "s1", id: id, token: own).0 == 403)
+        #expect(try await mesh.sign("a/b", node: "s1", id: id, token: management).0 == 400)
+        await mesh.keeper.stop()
     }
 
     @Test func anAgentGetsCertificatesForItsOwnNodesServicesAlone() async throws {

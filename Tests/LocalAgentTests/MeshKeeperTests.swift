@@ -7,6 +7,27 @@ import Synchronization
 import Testing
 import Units
 
+/// The warnings of a log, each with its reason.
+private final class Warnings: Sendable {
+    struct Handler: LogHandler {
+        let warnings: Warnings
+        var metadata: Logger.Metadata = [:]
+        var logLevel = Logger.Level.warning
+
+        subscript(metadataKey key: String) -> Logger.Metadata.Value? {
+            get { self.metadata[key] }
+            set { self.metadata[key] = newValue }
+        }
+
+        func log(event: LogEvent) {
+            self.warnings.lines.withLock { $0.append("\(event.message): \(event.metadata?["reason"] ?? "")") }
+        }
+    }
+
+    let lines = Mutex<[String]>([])
+    var all: [String] { self.lines.withLock { $0 } }
+}
+
 /// A server's CA that signs everything, a disk, and a clock that tests set.
 private final class MeshWorld: MeshStore {
     private struct State {
@@ -18,9 +39,11 @@ private final class MeshWorld: MeshStore {
         var signed: [String] = []
         var hosts: [String] = []
         var disk: [UInt8]?
+        var tokens: [String] = []
     }
 
     private let state: Mutex<State>
+    let log = Warnings()
 
     init() throws {
         let secret = ClusterSecret.generate(now: UnixSeconds(1_700_000_000))
@@ -31,6 +54,8 @@ private final class MeshWorld: MeshStore {
     }
 
     var signed: [String] { self.state.withLock { $0.signed } }
+    /// The tokens of the requests that were signed.
+    var tokens: [String] { self.state.withLock { $0.tokens } }
     var disk: [UInt8]? { self.state.withLock { $0.disk } }
     func setDown(_ isDown: Bool) { self.state.withLock { $0.isDown = isDown } }
     /// Sets the host names that the servers put into leaf certificates.
@@ -58,9 +83,9 @@ private final class MeshWorld: MeshStore {
             now: { SystemClock.now() }, pause: { _ in try await Task.sleep(for: .milliseconds(3)) }, random: { _ in 0 },
             executor: nil)
         return MeshKeeper(
-            store: self, isRegistered: { $0 != "stranger" }, clock: { self.state.withLock { $0.now } },
+            store: self, isRegistered: { !$0.hasPrefix("stranger") }, clock: { self.state.withLock { $0.now } },
             surroundings: surroundings, mostLeaves: mostLeaves,
-            logger: Logger(label: "test", factory: { _ in SwiftLogNoOpLogHandler() })
+            logger: Logger(label: "test", factory: { _ in Warnings.Handler(warnings: self.log) })
         ) { request, _ throws(ClusterError) in try await self.answer(request) }
     }
 
@@ -84,6 +109,7 @@ private final class MeshWorld: MeshStore {
                     now: state.now)
             else { return .failure(.refused(status: 500, text: "not signed")) }
             state.signed.append(wanted.service)
+            state.tokens += request.headers.filter { $0.name == "X-Consul-Token" }.map(\.value)
             return .success(MeshWire.encode(MeshSignAnswer(leaf: leaf, identity: uri, index: state.index)))
         }
         response.body = .init(try result.get())
@@ -259,6 +285,54 @@ private final class MeshWorld: MeshStore {
         #expect(await keeper.isThere("b", after: 0) == false)
         #expect(
             await keeper.certificates().filter { $0.kind == .leaf }.map(\.name) == ["a", "c"])
+        await keeper.stop()
+    }
+
+    // MARK: - Services that are not registered
+
+    @Test func aTokenGetsALeafThatIsRenewedWhileItsClientAsks() async throws {
+        let world = try MeshWorld()
+        let keeper = world.keeper()
+        let first = try await keeper.leaf(of: "stranger", token: "a", after: 0, timeout: self.long)
+        world.pass(hours: 37)
+        let second = try await keeper.leaf(of: "stranger", token: "b", after: first.index, timeout: self.long)
+        #expect(second.serial != first.serial)
+        #expect(world.tokens == ["a", "b"])
+        // A proxy needs a registration, even if the leaf is here.
+        await #expect(throws: ClusterError.self) { try await keeper.leaf(of: "stranger", after: 0, timeout: self.long) }
+        world.pass(hours: 37)
+        try await eventually("nobody asks, so the leaf is gone") { await !keeper.isThere("stranger", after: 0) }
+        #expect(world.signed.count == 2)
+        await keeper.stop()
+    }
+
+    @Test func suchLeavesHaveABoundAndNeverDisplaceThoseOfRegisteredServices() async throws {
+        let keeper = try MeshWorld().keeper(mostLeaves: 4)
+        for name in ["a", "b", "c"] { _ = try await keeper.leaf(of: name, after: 0, timeout: self.long) }
+        for number in 1...5 {
+            _ = try await keeper.leaf(of: "stranger\(number)", token: "t", after: 0, timeout: self.long)
+        }
+        #expect(await keeper.certificates().filter { $0.kind == .leaf }.map(\.name) == ["a", "b", "c", "stranger5"])
+        _ = try await keeper.leaf(of: "d", after: 0, timeout: self.long)
+        let error = await #expect(throws: ClusterError.self) {
+            try await keeper.leaf(of: "stranger6", token: "t", after: 0, timeout: self.long)
+        }
+        guard case .refused(let status, _)? = error else { throw CancellationError() }
+        #expect(status == 429)
+        #expect(await keeper.certificates().filter { $0.kind == .leaf }.map(\.name) == ["a", "b", "c", "d"])
+        await keeper.stop()
+    }
+
+    @Test func aLeafThatCantBeHadIsOneWarningHoweverOftenAClientAsks() async throws {
+        let world = try MeshWorld()
+        world.refuse("ACL not found")
+        let keeper = world.keeper()
+        for _ in 0..<2 {
+            await #expect(throws: ClusterError.refused(status: 403, text: "ACL not found")) {
+                try await keeper.leaf(of: "stranger", token: "t", after: 0, timeout: self.long)
+            }
+        }
+        #expect(world.log.all == ["a service gets no mesh certificate, so it can't call or be called: ACL not found"])
         await keeper.stop()
     }
 }

@@ -23,10 +23,22 @@ enum AgentConnectHandlers {
     static func leaf(_ api: HTTPAPI, _ request: APIRequest) async throws(APIError) -> APIResponse {
         let service = request.restText
         guard !service.isEmpty else { throw APIError(400, "Missing service name") }
+        let token = api.usedToken(of: request)
+        // Rules tell `DB` from `db`, but certificates don't. Without the right for `db`, only a registration helps.
+        let isEntitled = request.caller.permits(.write(.service, service.asciiLowercased))
         let (leaf, mark) = try await self.wait(api, request, for: service) {
             credentials, index, time throws(ClusterError) in
-            let leaf = try await credentials.leaf(of: service, after: index, timeout: time)
+            let leaf =
+                isEntitled
+                ? try await credentials.leaf(of: service, token: token, after: index, timeout: time)
+                : try await credentials.leaf(of: service, after: index, timeout: time)
             return (leaf, leaf.index)
+        }
+        // A token that has lost its right during the wait must not get the next key.
+        if !api.hasSameRights(request) {
+            var again = request
+            again.caller = try await api.identify(request)
+            try again.require(.write(.service, service))
         }
         return .json(request, mark: mark, capacity: 4096) { writer in
             writer.object { writer in
@@ -70,6 +82,27 @@ enum AgentConnectHandlers {
             var mark = ReadMark(index: index, knownLeader: true, lastContact: .zero)
             mark.cache = .init(isHit: isHit, age: .zero)
             return (value, mark)
+        }
+    }
+
+    /// A route of our own: where proxies get their configuration. `/v1/agent/self` says so too, but the token of a service
+    /// may not read it.
+    static func xds(_ api: HTTPAPI, _ request: APIRequest) async throws(APIError) -> APIResponse {
+        let listeners = await api.agent.description().xdsListeners
+        let identity = api.cluster.identity
+        return .json(request) { writer in
+            writer.object { writer in
+                writer.field("Datacenter", identity.datacenter)
+                if request.caller.permits(.read(.node, identity.nodeName)) { writer.field("Node", identity.nodeName) }
+                writer.key("Listeners")
+                writer.array(listeners) { writer, listener in
+                    writer.object { writer in
+                        writer.field("Address", listener.address)
+                        writer.key("TLS")
+                        writer.bool(listener.usesTLS)
+                    }
+                }
+            }
         }
     }
 

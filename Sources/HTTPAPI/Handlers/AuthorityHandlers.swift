@@ -92,9 +92,9 @@ enum AuthorityHandlers {
 
     // MARK: - Signing
 
-    /// Signs a leaf certificate for a service at an agent's request. The service must be registered on the agent's own
-    /// node. The agent's certificate proves its identity. Clients can't use this route. They use their agent, which
-    /// keeps the private key.
+    /// Signs a leaf certificate for a service at an agent's request. The agent's certificate proves its identity. The service
+    /// must be registered on the agent's own node, or, with `?by-token`, the request's token must have the right to register it.
+    /// Clients can't use this route. They use their agent, which keeps the private key.
     static func sign(_ api: HTTPAPI, _ request: APIRequest) async throws(APIError) -> APIResponse {
         guard request.isFromAgent, let node = request.origin else {
             throw APIError(
@@ -105,10 +105,11 @@ enum AuthorityHandlers {
             throw APIError(400, "Request decode failed: not a request for a certificate")
         }
         let registry = try await api.view(.default).registry
-        guard let found = registry.nodeServices(node).value, found.node.id == request.originID,
-            self.speaks(found.services, for: wanted.service, registry)
-        else {
-            throw APIError(403, "no service \"\(wanted.service)\" is registered on node \"\(node)\"")
+        let unknown = APIError(403, "no service \"\(wanted.service)\" is registered on node \"\(node)\"")
+        guard let found = registry.nodeServices(node).value, found.node.id == request.originID else { throw unknown }
+        if !self.speaks(found.services, for: wanted.service, registry) {
+            guard request.query.has("by-token") else { throw unknown }
+            try await self.requireToken(for: wanted.service, api, request)
         }
         let datacenter = api.cluster.identity.datacenter
         do throws(ClusterError) {
@@ -123,6 +124,17 @@ enum AuthorityHandlers {
         } catch {
             throw APIError(error)
         }
+    }
+
+    private static func requireToken(for service: String, _ api: HTTPAPI, _ request: APIRequest) async throws(APIError)
+    {
+        // The name becomes a part of the certificate's URI.
+        guard !service.isEmpty, service.utf8.count <= 256, !service.contains("/"), service != Intention.anyone else {
+            throw APIError(400, "\"\(service.prefix(256))\" can't be the name of a service in the mesh")
+        }
+        var request = request
+        request.caller = try await api.identify(request)
+        try request.require(.write(.service, service.asciiLowercased))
     }
 
     /// For an ingress gateway, returns the external host names from its config entry.

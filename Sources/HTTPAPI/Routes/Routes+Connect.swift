@@ -15,6 +15,7 @@ extension RouteTable {
     static let agentConnect: [Route] = [
         .get("/v1/agent/connect/ca/roots", of: .status, needs: .free, AgentConnectHandlers.roots),
         .get("/v1/agent/connect/ca/leaf/*", of: .service, needs: .named(.write, .service), AgentConnectHandlers.leaf),
+        .get("/v1/agent/connect/xds", of: .agent, needs: .byContent, AgentConnectHandlers.xds),
         .post("/v1/agent/connect/authorize", of: .service, needs: .byContent, AgentConnectHandlers.authorize),
         .get("/v1/agent/connect/rules/*", of: .service, needs: .named(.write, .service), AgentConnectHandlers.rules),
         .get(

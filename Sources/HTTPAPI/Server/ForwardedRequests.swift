@@ -163,7 +163,7 @@ extension HTTPAPI {
     }
 
     /// The token of a request without one is that of this node.
-    private func usedToken(of request: APIRequest) -> String {
+    func usedToken(of request: APIRequest) -> String {
         request.token.isEmpty ? self.callers.slots.current.standard : request.token
     }
 

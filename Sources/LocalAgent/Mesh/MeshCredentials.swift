@@ -16,6 +16,12 @@ public protocol MeshCredentials: Sendable {
     ///   error if a leaf is needed and can't be requested. Cancelling the task ends the wait.
     func leaf(of service: String, after index: UInt64, timeout: Nanoseconds) async throws(ClusterError) -> MeshLeaf
 
+    /// The same for a client that has `service:write` for this name. The service need not be registered.
+    /// - Parameter token: the client's; "" for none. A server checks it again before it signs.
+    func leaf(
+        of service: String, token: String, after index: UInt64, timeout: Nanoseconds
+    ) async throws(ClusterError) -> MeshLeaf
+
     /// The newest roots. Works like `leaf`.
     func roots(after index: UInt64, timeout: Nanoseconds) async throws(ClusterError) -> MeshRoots
 
@@ -35,6 +41,11 @@ public protocol MeshCredentials: Sendable {
 }
 
 extension MeshCredentials {
+    public func leaf(
+        of service: String, token: String, after index: UInt64, timeout: Nanoseconds
+    ) async throws(ClusterError) -> MeshLeaf {
+        try await self.leaf(of: service, after: index, timeout: timeout)
+    }
     public func want(_ names: [String], inLeafOf service: String) async {}
     public func certificate(
         _ name: String, ofGateway gateway: String

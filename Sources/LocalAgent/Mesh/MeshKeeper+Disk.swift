@@ -48,7 +48,8 @@ extension MeshKeeper {
         while self.isUnsaved {
             self.isUnsaved = false
             let saved = Saved(
-                roots: self.kept, leaves: self.entries.values.compactMap(\.kept), lastIndex: self.lastIndex)
+                roots: self.kept, leaves: self.entries.values.filter { !$0.isUnregistered }.compactMap(\.kept),
+                lastIndex: self.lastIndex)
             do {
                 try await self.store.save(MeshWire.encode(saved))
             } catch {

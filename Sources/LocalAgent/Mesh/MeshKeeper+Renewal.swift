@@ -1,5 +1,6 @@
 import Certificates
 import Cluster
+import Logging
 import Protocol
 import Units
 
@@ -44,32 +45,64 @@ extension MeshKeeper {
         }
     }
 
+    /// For so many seconds after a client has asked, its token is used for renewals. A blocking query takes ten minutes at most.
+    private static let clientLife: Int64 = 3600
+
     private func renew(_ name: String) async {
-        guard await self.isRegistered(name) else {
-            // The service was deregistered in the meantime. Its certificate is not renewed and expires.
+        let isRegistered = await self.isRegistered(name)
+        if let client = self.entries[name]?.client, client.askedAt.adding(seconds: Self.clientLife) < self.clock() {
+            self.entries[name]?.client = nil
+        }
+        let token = self.entries[name]?.client?.token
+        guard isRegistered || token != nil else {
+            // The service was deregistered, and nobody asks for its certificate. It is not renewed and expires.
             self.entries[name] = nil
             self.wakeAll()
             return self.save()
         }
+        self.entries[name]?.isUnregistered = !isRegistered
         do throws(ClusterError) {
-            let kept = try await self.request(name)
-            if self.entries[name] != nil {
-                self.entries[name]?.kept = kept
-                self.entries[name]?.failures = 0
-                self.entries[name]?.error = nil
-                self.entries[name]?.lastWarning = nil
-                self.renewIfShort(name)
-                self.save()
-            }
+            self.take(try await self.request(name, token: token), for: name)
         } catch {
-            let failures = self.entries[name]?.failures ?? 0
-            self.entries[name]?.failures = failures + 1
-            self.entries[name]?.error = error
-            self.entries[name]?.nextAttempt = self.surroundings.now() + self.pause(after: failures)
-            self.logger.debug("no certificate for a service", metadata: ["service": "\(name)", "reason": "\(error)"])
+            self.fail(name, error)
         }
         self.entries[name]?.isAsked = false
         self.wakeAll()
+    }
+
+    private func take(_ kept: KeptLeaf, for name: String) {
+        if self.warnings.removeValue(forKey: name) != nil {
+            self.logger.info("a service has a new mesh certificate again", metadata: ["service": "\(name)"])
+        }
+        guard self.entries[name] != nil else { return }
+        self.entries[name]?.kept = kept
+        self.entries[name]?.failures = 0
+        self.entries[name]?.error = nil
+        self.entries[name]?.lastWarning = nil
+        self.renewIfShort(name)
+        self.save()
+    }
+
+    private func fail(_ name: String, _ error: ClusterError) {
+        guard let entry = self.entries[name] else { return }
+        self.entries[name]?.failures += 1
+        self.entries[name]?.error = error
+        self.entries[name]?.nextAttempt = self.surroundings.now() + self.pause(after: entry.failures)
+        let metadata: Logger.Metadata = ["service": "\(name)", "reason": "\(error)"]
+        let hasLeaf = self.valid(name) != nil
+        // If a proxy waits for its first leaf, xDS gets the error and writes the warning.
+        let isToldByXds = !hasLeaf && entry.client == nil && self.waiting[name] != nil
+        guard entry.failures + 1 >= Self.patience, !isToldByXds, self.warnings[name] != "\(error)" else {
+            return self.logger.debug("no certificate for a service", metadata: metadata)
+        }
+        if self.warnings.count >= self.mostLeaves {
+            self.warnings = self.warnings.filter { self.entries[$0.key] != nil }
+        }
+        self.warnings[name] = "\(error)"
+        self.logger.warning(
+            hasLeaf
+                ? "a service's mesh certificate can't be renewed: it keeps the old one, and the agent tries again"
+                : "a service gets no mesh certificate, so it can't call or be called", metadata: metadata)
     }
 
     /// The pause starts at 0.1 s and doubles up to 30 s. A random part of up to half is subtracted, so that many agents
@@ -79,13 +112,15 @@ extension MeshKeeper {
         return .milliseconds(longest / 2 + self.surroundings.random(longest / 2))
     }
 
-    private func request(_ name: String) async throws(ClusterError) -> KeptLeaf {
+    /// - Parameter token: nil if only the registration entitles this agent to the leaf.
+    private func request(_ name: String, token: String?) async throws(ClusterError) -> KeptLeaf {
         let key = MeshKey()
         let csr: [UInt8]
         do throws(CertificatesError) { csr = try key.request() } catch { throw .refused(status: 500, text: "\(error)") }
         var request = PeerHTTPRequest()
         request.method = "PUT"
-        request.target = MeshSignRequest.path
+        request.target = MeshSignRequest.path + (token == nil ? "" : "?by-token")
+        if let token, !token.isEmpty { request.headers = [PeerHeader("X-Consul-Token", token)] }
         request.body = Data(MeshWire.encode(MeshSignRequest(service: name, request: csr)))
         let answer = try await self.answer(request, MeshSignAnswer.self, timeout: .seconds(10))
         guard key.fits(certificateChain: answer.leaf.certificateChain, uri: answer.identity) else {
@@ -148,7 +183,13 @@ extension MeshKeeper {
                 self.take(try await self.answer(request, MeshRoots.self, timeout: .seconds(340)))
                 failures = 0
             } catch {
-                self.logger.debug("the mesh's root certificates are not known yet", metadata: ["reason": "\(error)"])
+                if Task.isCancelled { return }
+                self.logger.log(
+                    level: failures + 1 == Self.patience ? .warning : .debug,
+                    self.kept == nil
+                        ? "the mesh's root certificates can't be read: proxies of this agent wait for them"
+                        : "the mesh's root certificates can't be read: proxies of this agent keep those that they have",
+                    metadata: ["reason": "\(error)"])
                 do { try await self.surroundings.pause(self.pause(after: failures)) } catch { return }
                 failures += 1
             }

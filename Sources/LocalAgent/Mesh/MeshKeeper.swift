@@ -25,6 +25,10 @@ public actor MeshKeeper: MeshCredentials {
         var names: [String] = []
         /// How many leaves arrived without some of these names.
         var shortages = 0
+        /// The token of the last client that has asked over HTTP, and when it did.
+        var client: (token: String, askedAt: UnixSeconds)?
+        /// True if only that token entitles this agent to the leaf. Such a leaf is not saved.
+        var isUnregistered = false
     }
 
     let ask: Ask
@@ -40,6 +44,11 @@ public actor MeshKeeper: MeshCredentials {
     /// The index of the newest leaf.
     var lastIndex: UInt64 = 0
     private var lastUse: UInt64 = 0
+    /// How many calls wait for the leaf of each service.
+    private(set) var waiting: [String: Int] = [:]
+    /// Why a service has no new leaf, as the log has said it. It outlives the entries, because clients ask again and again.
+    var warnings: [String: String] = [:]
+    private var hasWarnedOfLimit = false
     private var following: Task<Void, Never>?
     /// Runs only while there are entries, so that an agent without services in the mesh does not wake up for it.
     var renewing: Task<Void, Never>?
@@ -50,6 +59,10 @@ public actor MeshKeeper: MeshCredentials {
 
     /// The maximum number of leaves. Beyond it, the least recently used one is removed.
     let mostLeaves: Int
+    /// How many of them may belong to services that are not registered here. These never displace the others.
+    var mostUnregistered: Int { max(1, self.mostLeaves / 4) }
+    /// After so many failures in a row, which take 3 to 6 s, a failure is more than the delay of a new registration.
+    static let patience = 6
     /// The maximum number of simultaneous requests for leaves.
     static let mostAsked = 8
 
@@ -116,16 +129,44 @@ public actor MeshKeeper: MeshCredentials {
         of service: String, after index: UInt64, timeout: Nanoseconds
     ) async throws(ClusterError) -> MeshLeaf {
         let name = service.asciiLowercased
-        guard await self.isRegistered(name) else {
-            throw .refused(
-                status: 404,
-                text: "no service \"\(service)\" is registered with this agent: only its own services get a certificate"
-            )
+        guard await self.isRegistered(name) else { throw Self.unknown(service) }
+        return try await self.leaf(name, token: nil, isRegistered: true, after: index, timeout: timeout)
+    }
+
+    public func leaf(
+        of service: String, token: String, after index: UInt64, timeout: Nanoseconds
+    ) async throws(ClusterError) -> MeshLeaf {
+        let name = service.asciiLowercased
+        let isRegistered = await self.isRegistered(name)
+        if let entry = self.entries[name], entry.client?.token != token, case .refused? = entry.error {
+            // The servers have not refused this token yet.
+            self.entries[name]?.failures = 0
+            self.entries[name]?.nextAttempt = .start
         }
+        self.entries[name]?.client = (token, self.clock())
+        self.entries[name]?.isUnregistered = !isRegistered
+        return try await self.leaf(name, token: token, isRegistered: isRegistered, after: index, timeout: timeout)
+    }
+
+    private func leaf(
+        _ name: String, token: String?, isRegistered: Bool, after index: UInt64, timeout: Nanoseconds
+    ) async throws(ClusterError) -> MeshLeaf {
         self.beUsed()
+        self.waiting[name, default: 0] += 1
+        defer { self.waiting[name] = self.waiting[name].flatMap { $0 > 1 ? $0 - 1 : nil } }
+        if token == nil { self.entries[name]?.isUnregistered = false }
         let deadline = self.surroundings.now() + timeout
         while true {
-            self.use(name)
+            guard self.use(name, isRegistered: isRegistered) else {
+                throw .refused(
+                    status: 429,
+                    text: "this agent has no room for more certificates of services that are not registered with it: "
+                        + "register \"\(name)\", or try again later")
+            }
+            if let token {
+                let client = (self.entries[name]?.client?.token ?? token, self.clock())
+                self.entries[name]?.client = client
+            }
             let leaf = self.valid(name)
             if let leaf, index == 0 || leaf.index != index { return leaf }
             let error = self.entries[name]?.error
@@ -137,7 +178,13 @@ public actor MeshKeeper: MeshCredentials {
             }
             self.askForDue()
             await self.waitForChange(left)
+            // Without this, a call for a service that is gone would create its entry again and again.
+            if token == nil, self.entries[name] == nil, !(await self.isRegistered(name)) { throw Self.unknown(name) }
         }
+    }
+
+    private static func unknown(_ service: String) -> ClusterError {
+        .refused(status: 404, text: "no service \"\(service)\" is registered with this agent")
     }
 
     public func roots(after index: UInt64, timeout: Nanoseconds) async throws(ClusterError) -> MeshRoots {
@@ -177,26 +224,44 @@ public actor MeshKeeper: MeshCredentials {
         return leaf
     }
 
-    func use(_ name: String) {
+    /// - Returns: false if there is no room for the entry of a service that is not registered here.
+    @discardableResult
+    func use(_ name: String, isRegistered: Bool = true) -> Bool {
         self.lastUse += 1
         if self.entries[name] != nil {
             self.entries[name]?.lastUse = self.lastUse
-            return
+            return true
         }
-        if self.entries.count >= self.mostLeaves,
-            let oldest = self.entries.min(by: { $0.value.lastUse < $1.value.lastUse })
-        {
-            self.entries[oldest.key] = nil
-        }
-        self.entries[name] = Entry(lastUse: self.lastUse)
+        guard self.makeRoom(isRegistered: isRegistered) else { return false }
+        self.entries[name] = Entry(lastUse: self.lastUse, isUnregistered: !isRegistered)
         self.startRenewing()
+        return true
+    }
+
+    private func makeRoom(isRegistered: Bool) -> Bool {
+        let unregistered = self.entries.filter(\.value.isUnregistered)
+        guard self.entries.count >= self.mostLeaves || !isRegistered && unregistered.count >= self.mostUnregistered
+        else {
+            return true
+        }
+        var candidates = unregistered.filter { self.waiting[$0.key] == nil }
+        if candidates.isEmpty, isRegistered { candidates = unregistered.isEmpty ? self.entries : unregistered }
+        guard let oldest = candidates.min(by: { $0.value.lastUse < $1.value.lastUse }) else { return false }
+        self.entries[oldest.key] = nil
+        if !oldest.value.isUnregistered, !self.hasWarnedOfLimit {
+            self.hasWarnedOfLimit = true
+            self.logger.warning(
+                "this agent has more services in the mesh than it keeps certificates: move some to other agents",
+                metadata: ["limit": "\(self.mostLeaves)"])
+        }
+        return true
     }
 
     /// True if the servers have refused the request for several seconds. Even a service that was registered just now
     /// would be in the catalog by then.
     private func isHopeless(_ name: String) -> Bool {
         guard let entry = self.entries[name], case .refused(let status, _)? = entry.error else { return false }
-        return status < 500 && entry.failures >= 6
+        return status < 500 && entry.failures >= Self.patience
     }
 
     // MARK: - Waiting
