@@ -7,12 +7,16 @@ import LocalAgent
 import Logging
 import MeshPolicy
 import NIOPosix
+import Synchronization
 import Xds
 
 /// Serves this node's Envoy proxies their configuration. It serves nothing when `ports.grpc` and `ports.grpc_tls` are off.
 final class AgentProxies: Sendable {
     private let xds: Xds
     private let configuration: AgentConfiguration
+    private let agent: LocalAgent
+    private let logger: Logger
+    private let connectionChecks = Mutex<Task<Void, Never>?>(nil)
 
     /// - Parameter fallback: the action for connections between services that match no intention.
     init(
@@ -47,6 +51,8 @@ final class AgentProxies: Sendable {
             isSettled: { await agent.isSettled() }, logger: logger)
         self.xds = xds
         self.configuration = configuration
+        self.agent = agent
+        self.logger = logger
         http.take(proxies: { xds.streams })
     }
 
@@ -82,13 +88,23 @@ final class AgentProxies: Sendable {
                 throw AgentFailure("\(key): listening on \(listener.address):\(listener.port) failed: \(error)")
             }
         }
+        let task = Task { [xds, agent, logger] in
+            await ConnectionChecks.run(agent, logger: logger) { Set(xds.streams.map(\.proxyID)) }
+        }
+        self.connectionChecks.withLock { $0 = task }
     }
 
     /// Stops sending updates, so that Envoy proxies continue with their current configuration. Call this before the
     /// node leaves the cluster. Otherwise they would be told that its services are gone.
-    func letGo() async { await self.xds.letGo() }
+    func letGo() async {
+        self.connectionChecks.withLock { $0?.cancel() }
+        await self.xds.letGo()
+    }
 
-    func stop() async { await self.xds.stop() }
+    func stop() async {
+        self.connectionChecks.withLock { $0?.cancel() }
+        await self.xds.stop()
+    }
 }
 
 extension AuditTrail {

@@ -149,11 +149,30 @@ final class Facilities: AgentFacilities {
             stats.append(("raft", await self.raftStats(server)))
         }
         stats.append(("runtime", Self.runtime))
-        return AgentDescription(
+        var description = AgentDescription(
             version: ReplicaVersion.reported, revision: "serai", buildDate: "2026-01-01T00:00:00Z",
             sessionTTLMinimum: self.configuration.sessionTTLMin, grpcPort: self.configuration.ports.grpc ?? -1,
             grpcTLSPort: self.configuration.ports.grpcTLS ?? -1, connectEnabled: true, stats: stats,
             nodeMeta: self.nodeMeta.withLock { $0 }.merging(["consul-network-segment": ""]) { $1 })
+        description.xdsListeners = self.xdsListeners
+        return description
+    }
+
+    /// Those without TLS come first, and among them those on loopback.
+    private var xdsListeners: [(address: String, usesTLS: Bool)] {
+        let configuration = self.configuration
+        let kinds = [
+            (configuration.ports.grpc, configuration.grpcAddresses, false),
+            (configuration.ports.grpcTLS, configuration.grpcTLSAddresses, true),
+        ]
+        return kinds.flatMap { port, hosts, usesTLS -> [(address: String, usesTLS: Bool)] in
+            guard let port else { return [] }
+            let near = hosts.filter { $0.hasPrefix("127.") || $0 == "::1" }
+            return (near + hosts.filter { !near.contains($0) }).map { host in
+                if host.hasPrefix("unix://") { return (host, usesTLS) }
+                return (host.contains(":") ? "[\(host)]:\(port)" : "\(host):\(port)", usesTLS)
+            }
+        }
     }
 
     private static let runtime: [(name: String, value: String)] = {

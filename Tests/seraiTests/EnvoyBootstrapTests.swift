@@ -32,16 +32,30 @@ struct EnvoyBootstrapTests {
         #expect(self.at("static_resources/listeners/0", json) == nil)
     }
 
-    /// All metrics every 5 s would be too much for an agent with many proxies. Other receivers get them as before.
-    @Test func theAgentGetsTheMetricsRarely() throws {
+    /// Envoy adds to its histograms only when it flushes, by default every 5 s.
+    @Test func envoyFlushesAsOftenAsItsUserSays() throws {
         var settings = self.settings
         let json = try self.read(settings)
         #expect(self.at("stats_sinks/0/name", json) as? String == "envoy.stat_sinks.metrics_service")
-        #expect(self.at("stats_flush_interval", json) as? String == "60s")
-        settings.config["envoy_statsd_url"] = .text("udp://127.0.0.1:8125")
-        #expect(self.at("stats_flush_interval", try self.read(settings)) == nil)
-        settings.config["envoy_stats_flush_interval"] = .text("7s")
-        #expect(self.at("stats_flush_interval", try self.read(settings)) as? String == "7s")
+        #expect(self.at("stats_flush_interval", json) == nil)
+        for (written, seconds) in [("7s", "7s"), ("1m", "60s"), ("1050ms", "1.050s")] {
+            settings.config["envoy_stats_flush_interval"] = .text(written)
+            #expect(self.at("stats_flush_interval", try self.read(settings)) as? String == seconds)
+        }
+    }
+
+    @Test func keysAreReadInAnyCaseAndTheProxysOwnCount() {
+        let merged = EnvoySetting.merged(
+            ["Envoy_Statsd_URL": .text("own")], over: ["envoy_statsd_url": .text("shared"), "PROTOCOL": .text("http")])
+        #expect(merged == ["envoy_statsd_url": .text("own"), "protocol": .text("http")])
+    }
+
+    @Test func aTagOfTheUserReplacesOursAndNeedsNoValue() throws {
+        var settings = self.settings
+        settings.config = ["envoy_stats_tags": .list(["local_cluster=shop", "canary"])]
+        let tags = try #require(self.at("stats_config/stats_tags", try self.read(settings)) as? [[String: String]])
+        #expect(tags.filter { $0["tag_name"] == "local_cluster" }.map { $0["fixed_value"] } == ["shop"])
+        #expect(tags.last == ["tag_name": "canary", "fixed_value": "1"])
     }
 
     @Test func anAgentThatIsBackIsFoundWithinSeconds() throws {
@@ -89,7 +103,7 @@ struct EnvoyBootstrapTests {
     @Test func whatCantBeReadIsNamed() {
         for (key, value) in [
             ("envoy_prometheus_bind_addr", "here"), ("envoy_extra_static_clusters_json", "{"),
-            ("envoy_statsd_url", "tcp://127.0.0.1:1"),
+            ("envoy_statsd_url", "tcp://127.0.0.1:1"), ("envoy_stats_flush_interval", "5"),
         ] {
             var settings = self.settings
             settings.config = [key: .text(value)]

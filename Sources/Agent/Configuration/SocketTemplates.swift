@@ -4,17 +4,19 @@ import Pattern
 /// Evaluates addresses in the form `{{ … }}`. This is the template language of hashicorp/go-sockaddr, which Consul's
 /// configuration supports: a source of interfaces, followed by filters, as in `{{ GetPrivateInterfaces | include "name"
 /// "^eth" | attr "address" }}`.
-struct SocketTemplates {
-    struct Failure: Error {
-        var text: String
+package struct SocketTemplates {
+    package struct Failure: Error {
+        package var text: String
     }
 
     var interfaces: [AgentConfiguration.Machine.Interface]
 
-    static func isTemplate(_ text: String) -> Bool { text.contains("{{") }
+    package init(interfaces: [AgentConfiguration.Machine.Interface]) { self.interfaces = interfaces }
+
+    package static func isTemplate(_ text: String) -> Bool { text.contains("{{") }
 
     /// Returns the text with every template replaced by its result.
-    func expanded(_ text: String) throws(Failure) -> String {
+    package func expanded(_ text: String) throws(Failure) -> String {
         var result = ""
         var rest = text[...]
         while let open = rest.range(of: "{{") {

@@ -78,12 +78,13 @@ struct GrantOptions: ParsableArguments {
     var nodes: [String] = []
     @OptionGroup var template: TemplateOptions
 
-    func grants(_ client: AccessClient) async throws -> GrantLists {
+    /// - Parameter varIsUsed: true if another flag names the template that `-var` belongs to.
+    func grants(_ client: AccessClient, varIsUsed: Bool = false) async throws -> GrantLists {
         var grants = GrantLists()
         grants.add("Policies", try await client.links(.policy, ids: self.policyIDs, names: self.policyNames))
         grants.add("ServiceIdentities", try self.services.map(GrantLists.serviceIdentity))
         grants.add("NodeIdentities", try self.nodes.map(GrantLists.nodeIdentity))
-        grants.add("TemplatedPolicies", try self.template.policies())
+        grants.add("TemplatedPolicies", try self.template.policies(varIsUsed: varIsUsed))
         return grants
     }
 }
@@ -102,16 +103,21 @@ struct TemplateOptions: ParsableArguments {
         help: .init("A file of JSON or HCL with templates and variables; - is standard input.", valueName: "file"))
     var file: String?
 
-    func policies() throws -> [AccessObject] {
-        if self.name == nil, !self.variables.isEmpty {
+    func policies(varIsUsed: Bool) throws -> [AccessObject] {
+        if self.name == nil, !self.variables.isEmpty, !varIsUsed {
             throw CommandFailure("Cannot use -var without -templated-policy")
         }
-        let named = try self.name.map { [try TemplateFile.policy($0, variables: self.variables)] } ?? []
-        return try named + (self.file.map(TemplateFile.read) ?? [])
+        return try TemplateFile.policies(self.name, self.variables, file: self.file)
     }
 }
 
 package enum TemplateFile {
+    /// The template with this name, and those of the file.
+    static func policies(_ name: String?, _ variables: [String], file: String?) throws -> [AccessObject] {
+        let named = try name.map { [try self.policy($0, variables: variables)] } ?? []
+        return try named + (file.map(self.read) ?? [])
+    }
+
     static func policy(_ name: String, variables: [String]) throws -> AccessObject {
         var policy = AccessObject(["TemplateName": .string(name)])
         if !variables.isEmpty { policy.fields["TemplateVariables"] = try self.variables(variables) }

@@ -78,6 +78,11 @@ struct AppendOptions: ParsableArguments {
     @Option(name: .customLong("append-service-identity"), help: "A service to add; repeatable.")
     var services: [String] = []
     @Option(name: .customLong("append-node-identity"), help: "A node to add; repeatable.") var nodes: [String] = []
+    @Option(name: .customLong("append-templated-policy"), help: "A template to add, with -var.") var template: String?
+    @Option(
+        name: .customLong("append-templated-policy-file"),
+        help: .init("A file with templates to add.", valueName: "file"))
+    var templateFile: String?
     @Flag(name: .customLong("merge-policies"), help: "Add -policy-id and -policy-name to the token's policies.")
     var mergesPolicies = false
     @Flag(name: .customLong("merge-roles"), help: "Add -role-id and -role-name to the token's roles.")
@@ -87,8 +92,10 @@ struct AppendOptions: ParsableArguments {
     @Flag(name: .customLong("merge-node-identities"), help: "Add -node-identity to the token's identities.")
     var mergesNodes = false
 
-    func grants(_ client: AccessClient) async throws -> GrantLists {
+    /// - Parameter variables: of the template.
+    func grants(_ client: AccessClient, variables: [String]) async throws -> GrantLists {
         var grants = GrantLists()
+        grants.add("TemplatedPolicies", try TemplateFile.policies(self.template, variables, file: self.templateFile))
         grants.add("Policies", try await client.links(.policy, ids: self.policyIDs, names: self.policyNames))
         grants.add("Roles", try await client.links(.role, ids: self.roleIDs, names: self.roleNames))
         grants.add("ServiceIdentities", try self.services.map(GrantLists.serviceIdentity))
@@ -106,6 +113,19 @@ struct AppendOptions: ParsableArguments {
     }
 }
 
+/// The flags of `token update` that replace the token's templates.
+struct ReplacedTemplateOptions: ParsableArguments {
+    @Option(name: .customLong("replace-templated-policy"), help: "The same as -templated-policy.") var name: String?
+    @Option(
+        name: .customLong("replace-templated-policy-file"),
+        help: .init("The same as -templated-policy-file.", valueName: "file"))
+    var file: String?
+
+    func policies(_ variables: [String]) throws -> [AccessObject] {
+        try TemplateFile.policies(self.name, variables, file: self.file)
+    }
+}
+
 struct ACLTokenUpdate: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "update", abstract: "Changes a token",
@@ -119,6 +139,7 @@ struct ACLTokenUpdate: AsyncParsableCommand {
     @OptionGroup var options: GrantOptions
     @OptionGroup var roles: RoleOptions
     @OptionGroup var appended: AppendOptions
+    @OptionGroup var replaced: ReplacedTemplateOptions
     @Flag(name: .customLong("no-merge"), help: "Remove all policies, roles and identities that no flag names.")
     var replaces = false
     @OptionGroup var shown: MetaOption
@@ -127,9 +148,12 @@ struct ACLTokenUpdate: AsyncParsableCommand {
         let client = try AccessClient(self.api)
         let id = try await self.token.find(
             client, orElse: "Cannot update a token without specifying the -id parameter")
-        var given = try await self.options.grants(client)
+        let variables = self.options.template.variables
+        var given = try await self.options.grants(
+            client, varIsUsed: (self.appended.template ?? self.replaced.name) != nil)
+        given.add("TemplatedPolicies", try self.replaced.policies(variables))
         given.add("Roles", try await client.links(.role, ids: self.roles.ids, names: self.roles.names))
-        let added = try await self.appended.grants(client)
+        let added = try await self.appended.grants(client, variables: variables)
         let path = AccessKind.token.path(of: id)
         var token = try await client.object(path, failing: "Error when retrieving current token")
         token.set("Description", self.description)

@@ -81,6 +81,8 @@ struct ServicesRegister: AsyncParsableCommand {
     @Option(name: .customLong("id"), help: "The instance's id; the name by default.") var id: String?
     @Option(name: .customLong("address"), help: "The instance's address; the node's by default.") var address: String?
     @Option(name: .customLong("port"), help: "The instance's port.", transform: GoNumber.signed) var port: Int?
+    @Option(name: .customLong("socket"), help: "Path of the instance's Unix socket, instead of -address and -port.")
+    var socket: String?
     @Option(name: .customLong("tag"), help: "A tag; repeatable.") var tags: [String] = []
     @Option(name: .customLong("meta"), help: "key=value; repeatable.") var meta: [String] = []
     @Option(name: .customLong("kind"), help: "The service's kind.") var kind: String?
@@ -110,13 +112,22 @@ struct ServicesRegister: AsyncParsableCommand {
 
     private func fromFlags() throws -> HCLValue? {
         guard let name, !name.isEmpty else {
-            if self.id != nil || self.address != nil || self.port != nil || !self.tags.isEmpty || !self.meta.isEmpty {
+            let given = [
+                ("-id", self.id != nil), ("-address", self.address != nil), ("-port", self.port != nil),
+                ("-socket", self.socket != nil), ("-kind", self.kind != nil), ("-tag", !self.tags.isEmpty),
+                ("-meta", !self.meta.isEmpty), ("-tagged-address", !self.taggedAddresses.isEmpty),
+            ].filter(\.1).map(\.0)
+            if given.isEmpty { return nil }
+            if self.files.isEmpty {
                 throw CommandFailure("Service registration requires at least one argument or flags: -name is missing.")
             }
+            for flag in given { Output.error("\(flag) has no effect on services from files") }
             return nil
         }
         var fields = [HCLField("Name", HCLValue(.text(name)))]
-        for (key, text) in [("ID", self.id), ("Address", self.address), ("Kind", self.kind)] {
+        for (key, text) in [
+            ("ID", self.id), ("Address", self.address), ("Kind", self.kind), ("SocketPath", self.socket),
+        ] {
             if let text { fields.append(HCLField(key, HCLValue(.text(text)))) }
         }
         if let port { fields.append(HCLField("Port", HCLValue(.integer(Int64(port))))) }

@@ -1,5 +1,6 @@
 import ArgumentParser
 import Foundation
+import Units
 
 struct ConnectEnvoy: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
@@ -8,155 +9,192 @@ struct ConnectEnvoy: AsyncParsableCommand {
     @OptionGroup(title: "HTTP API") var api: APIOptions
     @Option(
         name: .customLong("sidecar-for"),
-        help: .init("Run the sidecar of the service with this id.", valueName: "id"))
-    var sidecarFor: String?
+        help: .init("Run the sidecar of the service with this id (CONNECT_SIDECAR_FOR).", valueName: "id"))
+    var sidecarFor = ""
     @Option(
         name: .customLong("proxy-id"),
         help: .init("Run the proxy or gateway with this id (CONNECT_PROXY_ID).", valueName: "id"))
-    var proxyID: String?
+    var proxyID = ""
     @Option(
-        name: .customLong("gateway"),
-        help: .init("Run a gateway of this kind: api, ingress or terminating.", valueName: "kind"))
-    var gateway: String?
-    @Flag(name: .customLong("register"), help: "With -gateway: register the gateway first.") var register = false
-    @Option(
-        name: .customLong("service"),
-        help: .init("With -register: the gateway's name; such as ingress-gateway by default.", valueName: "name"))
-    var service: String?
-    @Option(
-        name: .customLong("address"),
-        help: .init(
-            "Address for /ready of a gateway. With -register, also the gateway's address in the catalog.",
-            valueName: "host:port"))
-    var address: String?
+        name: .customLong("node-name"),
+        help: .init("With -proxy-id: the proxy's node. It must be the agent's own.", valueName: "name"))
+    var nodeName = ""
+    @OptionGroup var gateway: GatewayOptions
     @Flag(name: .customLong("bootstrap"), help: "Show Envoy's configuration as JSON instead of starting it.")
     var bootstrap = false
     @Option(
         name: .customLong("envoy-binary"),
         help: .init("Envoy's program; by default it is searched in PATH.", valueName: "file"))
-    var binary: String?
+    var binary = ""
     @Option(
         name: .customLong("admin-bind"),
-        help: .init("Address of Envoy's admin interface.", valueName: "host:port"))
+        help: .init("Address of Envoy's admin interface. Port 0 means any free one.", valueName: "host:port"))
     var admin: String = "localhost:19000"
     @Option(
         name: .customLong("admin-access-log-path"), help: .init("Access log of the admin interface.", valueName: "file")
     )
-    var adminLog: String = "/dev/null"
-    @Option(
-        name: .customLong("grpc-addr"),
-        help: .init(
-            "The agent's address for xDS: host:port, http://…, https://… or unix://… (CONSUL_GRPC_ADDR). By default, the agent is asked.",
-            valueName: "address"))
-    var agentAddress: String?
-    @Option(
-        name: .customLong("grpc-ca-file"),
-        help: .init("PEM file with the CA of the agent's xDS certificate (CONSUL_GRPC_CACERT).", valueName: "file"))
-    var agentAuthority: String?
-    @Option(
-        name: .customLong("prometheus-scrape-path"),
-        help: .init("Path of the metrics at envoy_prometheus_bind_addr.", valueName: "path"))
-    var metricsPath: String = "/metrics"
-    @Option(
-        name: .customLong("prometheus-backend-port"),
-        help: .init(
-            "Local port whose metrics are served there, instead of Envoy's own.", valueName: "port"))
-    var metricsPort: Int?
+    var adminLog = ""
+    @OptionGroup var xds: XdsOptions
+    @OptionGroup var prometheus: PrometheusOptions
     @Option(
         name: .customLong("envoy-ready-bind-address"),
         help: .init(
             "Address for /ready, which answers when Envoy is ready; a gateway's own address by default.",
             valueName: "address"))
-    var readyAddress: String?
+    var readyHost = ""
     @Option(name: .customLong("envoy-ready-bind-port"), help: .init("Port for /ready.", valueName: "port"))
-    var readyPort: Int?
+    var readyPort: UInt16?
     @Flag(name: .customLong("no-central-config"), help: "Ignore the proxy-defaults.") var isLocalOnly =
         false
     @Flag(name: .customLong("omit-deprecated-tags"), help: "Leave out deprecated tags of metrics.") var omitsOldTags =
         false
+    @Flag(name: .customLong("enable-config-gen-logging"), help: "Write each step to standard error.")
+    var logsSteps = false
     @Flag(
         name: .customLong("ignore-envoy-compatibility"),
         help: "Accepted without effect: every version of Envoy is started.")
     var ignoresVersion = false
+    @Option(
+        name: .customLong("envoy-version"),
+        help: .init("Accepted without effect: the configuration is the same for all.", valueName: "version"))
+    var envoyVersion = ""
     @Argument(parsing: .postTerminator, help: "After --: arguments for Envoy.") var envoyArguments: [String] = []
 
     func run() async throws {
-        let client = try self.api.client()
-        let agent = EnvoyAgent(client: client)
-        let proxy = try await self.proxy(agent)
-        let settings = try await self.settings(proxy, agent)
+        // Wrong flags must end the command before it registers something.
+        let kind = try self.gateway.kind()
+        let addresses = try self.gateway.addresses()
+        let agent = EnvoyAgent(client: try self.api.client())
+        var settings = try await self.settingsOfFlags(agent)
+        let proxy = try await self.proxy(kind, addresses, agent)
+        self.step("the proxy is \(proxy.ID), for the service \(proxy.source)")
+        (settings.proxyID, settings.service) = (proxy.ID, proxy.source)
+        let shared = self.isLocalOnly ? [:] : try await agent.sharedSettings()
+        settings.config = EnvoySetting.merged(proxy.Proxy?.Config ?? [:], over: shared)
+        self.step("its Config has the keys [\(settings.config.keys.sorted().joined(separator: ", "))]")
+        settings.ready = try await self.ready(proxy, addresses, agent)
+        self.step(settings.ready.map { "/ready is served at \($0.text)" } ?? "/ready is not served")
+        if proxy.gateway != nil { settings.memory = EnvoyMemory.forGateway }
+        if settings.admin.port == 0, settings.callsAdmin { settings.admin.port = try await self.freePort(settings) }
         for text in proxy.unheard(settings.config) { Output.error("\(proxy.ID): \(text)") }
+        for text in self.flagsWithoutEffect(settings) { Output.error(text) }
         let text = try settings.json()
         if self.bootstrap { return Output.line(text) }
-        try EnvoyProcess.become(self.binary ?? "envoy", configuration: text, arguments: self.envoyArguments)
+        let binary = self.binary.isEmpty ? "envoy" : self.binary
+        self.step("starting \(binary)")
+        try EnvoyProcess.become(binary, configuration: text, arguments: self.envoyArguments)
+    }
+
+    private func step(_ text: String) { if self.logsSteps { Output.error("[DEBUG] \(text)") } }
+
+    private func flagsWithoutEffect(_ settings: EnvoyBootstrap) -> [String] {
+        var found = self.gateway.unused.map { "\($0) has no effect without -register" }
+        if settings.config["envoy_prometheus_bind_addr"] == nil {
+            found += self.prometheus.given.map {
+                "\($0) has no effect without envoy_prometheus_bind_addr in the proxy's Config"
+            }
+        }
+        if !self.readyHost.isEmpty, settings.ready == nil, (self.readyPort ?? 0) == 0 {
+            found.append("-envoy-ready-bind-address has no effect without -envoy-ready-bind-port")
+        }
+        if settings.agentAuthority == nil, self.xds.ownAuthority(.process) != nil {
+            found.append("-grpc-ca-file and -grpc-ca-path have no effect: xDS is served without TLS at this address")
+        }
+        if !self.envoyVersion.isEmpty {
+            found.append("-envoy-version has no effect: the configuration is the same for all versions")
+        }
+        return found
     }
 
     // MARK: - Choice of the proxy
 
-    private func proxy(_ agent: EnvoyAgent) async throws -> EnvoyAgent.Proxy {
-        let kind = try self.gateway.map { gateway in
-            if let kind = EnvoyAgent.GatewayKind(rawValue: gateway + "-gateway") { return kind }
-            throw CommandFailure(
-                gateway == "mesh"
-                    ? "Error! -gateway mesh is not offered yet, only api, ingress and terminating"
-                    : "Gateway must be one of: terminating, mesh, ingress, or api")
-        }
-        if self.register {
-            guard let kind else { throw CommandFailure("Auto-Registration can only be used for gateways") }
-            return try await agent.registerGateway(
-                kind, name: self.service ?? kind.rawValue, id: self.givenID, address: self.address)
-        }
+    private func proxy(
+        _ kind: EnvoyAgent.GatewayKind?, _ addresses: GatewayAddresses, _ agent: EnvoyAgent
+    ) async throws -> EnvoyAgent.Proxy {
+        if self.gateway.register { return try await self.register(addresses, agent) }
         if let id = self.givenID { return try await agent.proxy(id) }
-        if let sidecarFor { return try await agent.sidecar(of: sidecarFor) }
-        if let kind { return try await agent.gateway(kind, named: self.service) }
+        if !self.sidecarFor.isEmpty { return try await agent.sidecar(of: self.sidecarFor) }
+        let name = self.gateway.service
+        if let kind { return try await agent.gateway(kind, named: name.isEmpty ? nil : name) }
+        if let service = Self.variable("CONNECT_SIDECAR_FOR") { return try await agent.sidecar(of: service) }
         throw CommandFailure("No proxy ID specified. One of -proxy-id, -sidecar-for, or -gateway is required")
     }
 
-    private var givenID: String? {
-        if let proxyID, !proxyID.isEmpty { return proxyID }
-        return ProcessInfo.processInfo.environment["CONNECT_PROXY_ID"].flatMap { $0.isEmpty ? nil : $0 }
+    private var givenID: String? { self.proxyID.isEmpty ? Self.variable("CONNECT_PROXY_ID") : self.proxyID }
+
+    private static func variable(_ name: String) -> String? {
+        ProcessInfo.processInfo.environment[name].flatMap { $0.isEmpty ? nil : $0 }
+    }
+
+    private func register(_ addresses: GatewayAddresses, _ agent: EnvoyAgent) async throws -> EnvoyAgent.Proxy {
+        let registration = try self.gateway.registration(id: self.givenID, addresses)
+        var local: Set<String> = []
+        for host in [addresses.lan?.host, addresses.wan?.host].compactMap({ $0 }) {
+            if await EnvoyBootstrap.Address.freePort(at: host) != nil { local.insert(host) }
+        }
+        if let host = addresses.lan?.host, addresses.bound.isEmpty, !local.contains(host) {
+            let text = "-address \(host) is no IP address of this machine. Say with -bind-address where Envoy listens"
+            // With -bootstrap, Envoy may run in another network namespace.
+            guard self.bootstrap, IPAddress(host) != nil else { throw CommandFailure("Error! \(text)") }
+            Output.error(text)
+        }
+        _ = try await agent.client.demand(
+            .PUT, "/v1/agent/service/register", body: try registration.json(isLocal: local.contains),
+            failing: "Error registering service \"\(registration.name)\"")
+        // Only the bootstrap configuration may go to standard output.
+        Output.error("Registered service: \(registration.name)")
+        return try await agent.proxy(registration.id)
     }
 
     // MARK: - Settings
 
-    private func settings(_ proxy: EnvoyAgent.Proxy, _ agent: EnvoyAgent) async throws -> EnvoyBootstrap {
+    /// Everything that does not depend on the proxy.
+    private func settingsOfFlags(_ agent: EnvoyAgent) async throws -> EnvoyBootstrap {
+        let admin = try EnvoyBootstrap.Address(resolving: self.admin, flag: "admin-bind")
+        let metrics = try self.prometheus.metrics()
         let about = try await agent.about()
-        var settings = EnvoyBootstrap(
-            proxyID: proxy.ID, service: proxy.source, datacenter: about.datacenter, agent: .socket(path: ""))
-        try self.reach(about, &settings)
+        try self.checkNode(about)
+        let way = try self.xds.way(about.addresses, .process)
+        self.step("the agent serves xDS at \(way.agent.text), \(way.usesTLS ? "with" : "without") TLS")
+        var settings = EnvoyBootstrap(proxyID: "", service: "", datacenter: about.datacenter, agent: way.agent)
+        if way.usesTLS { settings.agentAuthority = try self.xds.authority(.process, orThatOf: agent.client.tls) }
         settings.token = agent.client.token ?? ""
-        guard let admin = EnvoyBootstrap.Address(self.admin) else {
-            throw CommandFailure(
-                "invalid value \"\(self.admin)\" for flag -admin-bind: must be an IP address with a port")
-        }
         settings.admin = admin
-        settings.adminLog = self.adminLog
-        settings.metricsPath = self.metricsPath
-        settings.metricsPort = self.metricsPort
+        if !self.adminLog.isEmpty { settings.adminLog = self.adminLog }
+        settings.metrics = metrics
         settings.omitsOldTags = self.omitsOldTags
-        let shared = self.isLocalOnly ? [:] : try await agent.sharedSettings()
-        settings.config = shared.merging(proxy.Proxy?.Config ?? [:]) { _, own in own }
-        settings.ready = try await self.ready(proxy, agent)
-        if proxy.gateway != nil { settings.memory = EnvoyMemory.forGateway }
         return settings
     }
 
-    /// Where Envoy answers /ready. Without the ready flags, an ingress or API gateway uses `-address` or its registered address,
-    /// because its health checks connect there. It never uses a port of the gateway's own listeners, as Nomad registers
-    /// it, because Envoy would then refuse that listener. A terminating gateway always listens at its registered address.
-    private func ready(_ proxy: EnvoyAgent.Proxy, _ agent: EnvoyAgent) async throws -> EnvoyBootstrap.Address? {
-        let gateway = proxy.gateway.flatMap { $0.isEntrance ? $0 : nil }
-        let isGateway = gateway != nil
-        let isSaid = self.readyPort != nil || isGateway && self.address != nil
-        let place: EnvoyBootstrap.Address?
-        if isGateway, self.readyPort == nil, let address {
-            place = EnvoyBootstrap.Address(address)
-        } else {
-            let port = self.readyPort ?? (isGateway ? proxy.Port ?? 0 : 0)
-            place = port > 0 ? EnvoyBootstrap.Address(host: self.readyAddress ?? "0.0.0.0", port: port) : nil
+    private func checkNode(_ about: EnvoyAgent.About) throws {
+        if self.nodeName.isEmpty { return }
+        if self.givenID == nil { throw CommandFailure("Error! -node-name needs -proxy-id") }
+        if self.gateway.register { throw CommandFailure("Error! -node-name can't be given with -register") }
+        guard about.node?.asciiLowercased == self.nodeName.asciiLowercased else {
+            throw CommandFailure(
+                "Error! -node-name \(self.nodeName): this is not the agent's node, or the token may not read that node. "
+                    + "An agent configures only its own proxies: register the proxy at the agent of its machine")
         }
-        guard let gateway, let place else { return place }
+    }
+
+    /// Listeners of the configuration call the admin interface, so its port must be known before Envoy starts.
+    private func freePort(_ settings: EnvoyBootstrap) async throws -> Int {
+        guard let port = await EnvoyBootstrap.Address.freePort(at: settings.admin.host) else {
+            throw CommandFailure("invalid value \"\(self.admin)\" for flag -admin-bind: no port is free there")
+        }
+        self.step("the admin interface gets port \(port)")
+        return port
+    }
+
+    /// Where Envoy answers /ready. It never uses a port of the gateway's own listeners, as Nomad registers it, because Envoy
+    /// would then refuse that listener.
+    private func ready(
+        _ proxy: EnvoyAgent.Proxy, _ addresses: GatewayAddresses, _ agent: EnvoyAgent
+    ) async throws -> EnvoyBootstrap.Address? {
+        guard let place = try self.wantedReady(proxy, addresses) else { return nil }
+        guard let gateway = proxy.gateway, gateway.isEntrance else { return place }
         let visitors = try await agent.listenerPorts(of: gateway, proxy.Service)
+        let isSaid = (self.readyPort ?? 0) > 0 || addresses.lan != nil
         if visitors.map({ !$0.contains(place.port) }) ?? isSaid { return place }
         Output.error(
             visitors == nil
@@ -166,44 +204,20 @@ struct ConnectEnvoy: AsyncParsableCommand {
         return nil
     }
 
-    private func reach(_ about: EnvoyAgent.About, _ settings: inout EnvoyBootstrap) throws {
-        let environment = CommandEnvironment.process
-        var text = environment.value(self.agentAddress, or: "GRPC_ADDR") ?? ""
-        var usesTLS = false
-        if text.isEmpty {
-            guard let port = [about.plainPort, about.securePort].first(where: { $0 > 0 }) else {
-                throw CommandFailure(
-                    "Error! The agent does not serve xDS: set ports.grpc or ports.grpc_tls in its configuration")
-            }
-            usesTLS = about.plainPort <= 0
-            text = "127.0.0.1:\(port)"
+    /// Without the ready flags, an ingress or API gateway uses `-address` or its registered port. A terminating gateway has its
+    /// listener there.
+    private func wantedReady(_ proxy: EnvoyAgent.Proxy, _ addresses: GatewayAddresses) throws -> EnvoyBootstrap.Address?
+    {
+        var place = EnvoyBootstrap.Address(host: "0.0.0.0", port: Int(self.readyPort ?? 0))
+        if place.port == 0 {
+            guard proxy.gateway?.isEntrance == true else { return nil }
+            // Nobody has chosen the port, and a listener that is written later often wants the same one.
+            if proxy.gateway == .api, self.gateway.register, addresses.lan == nil { return nil }
+            place = addresses.lan ?? .init(host: place.host, port: proxy.Port ?? 0)
+            if self.gateway.register, let bound = addresses.firstBound { place.host = bound.host }
         }
-        if text.hasPrefix("unix://") {
-            settings.agent = .socket(path: String(text.dropFirst("unix://".count)))
-        } else {
-            if text.hasPrefix("https://") { usesTLS = true }
-            for scheme in ["https://", "http://"] where text.hasPrefix(scheme) { text.removeFirst(scheme.count) }
-            guard let address = EnvoyBootstrap.Address(text) ?? EnvoyBootstrap.Address(lookingUp: text) else {
-                throw CommandFailure(
-                    "invalid value \"\(text)\" for flag -grpc-addr: must be the address of this machine's agent, with a port"
-                )
-            }
-            settings.agent = .address(address)
-        }
-        guard
-            let path = environment.value(self.agentAuthority, or: "GRPC_CACERT")
-                ?? (usesTLS ? environment.value(self.api.caFile, or: "CACERT") : nil)
-        else {
-            if !usesTLS { return }
-            // Without a CA, Envoy would accept any server as the agent and send it the token.
-            throw CommandFailure(
-                "Error! The agent serves xDS over TLS: set -grpc-ca-file to the PEM file with the CA of its certificate"
-            )
-        }
-        do throws(FileFailure) {
-            settings.agentAuthority = String(decoding: try Files.read(path), as: UTF8.self)
-        } catch {
-            throw CommandFailure("Error loading CA file: \(error.text)")
-        }
+        if place.port == 0 { return nil }
+        if !self.readyHost.isEmpty { place.host = self.readyHost }
+        return try .init(resolving: place.text, flag: self.readyHost.isEmpty ? "address" : "envoy-ready-bind-address")
     }
 }

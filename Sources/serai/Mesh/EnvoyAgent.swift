@@ -57,9 +57,10 @@ struct EnvoyAgent: Sendable {
 
     struct About: Sendable {
         var datacenter: String
-        /// A port below 1 means that the agent does not serve xDS there.
-        var plainPort: Int
-        var securePort: Int
+        /// Nil if the token may not read the agent's node.
+        var node: String?
+        /// Where the agent serves xDS. Nil if it does not tell.
+        var addresses: [XdsAddress]?
     }
 
     func proxy(_ id: String) async throws -> Proxy {
@@ -76,9 +77,15 @@ struct EnvoyAgent: Sendable {
 
     func sidecar(of service: String) async throws -> Proxy {
         let all = try await self.services()
-        let found = all.values.filter { $0.Kind == "connect-proxy" && $0.Proxy?.DestinationServiceID == service }
+        let alike = all.values.filter {
+            $0.Kind == "connect-proxy" && $0.Proxy?.DestinationServiceID?.asciiLowercased == service.asciiLowercased
+        }
+        let same = alike.filter { $0.Proxy?.DestinationServiceID == service }
+        let found = same.isEmpty ? alike : same
         guard let proxy = found.first else {
-            let why = all[service] == nil ? "the agent has no service with that id" : "it has no sidecar_service"
+            let why =
+                all[service] == nil
+                ? "the agent has no service with that id, or the token may not read it" : "it has no sidecar_service"
             throw CommandFailure("No sidecar proxy registered for \(service): \(why)")
         }
         guard found.count == 1 else {
@@ -103,41 +110,35 @@ struct EnvoyAgent: Sendable {
         return gateway
     }
 
-    /// Registers a gateway. Its health check connects to the address where an ingress or API gateway also answers /ready.
-    func registerGateway(_ kind: GatewayKind, name: String, id: String?, address: String?) async throws -> Proxy {
-        let id = id ?? name
-        var host = ""
-        var port = 8443
-        if let address {
-            guard let place = EnvoyBootstrap.Address(address) else {
-                throw CommandFailure(
-                    "invalid value \"\(address)\" for flag -address: must be an IP address with a port")
-            }
-            (host, port) = (place.host == "0.0.0.0" ? "" : place.host, place.port)
-        }
-        let target = EnvoyBootstrap.Address(host: host.isEmpty ? "127.0.0.1" : host, port: port)
-        let definition: [String: Any] = [
-            "Kind": kind.rawValue, "ID": id, "Name": name, "Address": host, "Port": port,
-            "Check": [
-                "Name": "\(kind.rawValue) listening", "TCP": target.text, "Interval": "10s",
-                "DeregisterCriticalServiceAfter": "6h",
-            ],
-        ]
-        _ = try await self.client.demand(
-            .PUT, "/v1/agent/service/register", body: Array(try JSONSerialization.data(withJSONObject: definition)),
-            failing: "Error registering service \"\(name)\"")
-        // Only the bootstrap configuration may go to standard output.
-        Output.error("Registered service: \(name)")
-        return try await self.proxy(id)
-    }
-
     private func services() async throws -> [String: Proxy] {
         try Self.read(try await self.client.send(.GET, "/v1/agent/services"), "the agent's services")
     }
 
     func about() async throws -> About {
         struct Answer: Decodable {
-            struct Config: Decodable { var Datacenter: String }
+            struct Listener: Decodable {
+                var Address: String
+                var TLS: Bool
+            }
+            var Datacenter: String
+            var Node: String?
+            var Listeners: [Listener]
+        }
+        let found = try await self.client.send(.GET, "/v1/agent/connect/xds")
+        if found.status == 404 { return try await self.aboutOlderAgent() }
+        let answer: Answer = try Self.read(found, "the agent")
+        return About(
+            datacenter: answer.Datacenter, node: answer.Node,
+            addresses: try answer.Listeners.map { try XdsAddress($0.Address, usesTLS: $0.TLS) })
+    }
+
+    /// During an upgrade, the agent may be older than this program.
+    private func aboutOlderAgent() async throws -> About {
+        struct Answer: Decodable {
+            struct Config: Decodable {
+                var Datacenter: String
+                var NodeName: String
+            }
             struct XDS: Decodable {
                 struct Ports: Decodable {
                     var Plaintext: Int?
@@ -150,15 +151,16 @@ struct EnvoyAgent: Sendable {
         }
         let found = try await self.client.send(.GET, "/v1/agent/self")
         if found.status == 403 {
-            // The token of a service may not read the agent's settings. Then the usual port is the best guess.
+            // The token of a service may not read the agent's settings.
             let datacenters: [String] = try Self.read(
                 try await self.client.send(.GET, "/v1/catalog/datacenters"), "the datacenter")
-            return About(datacenter: datacenters.first ?? "", plainPort: 8502, securePort: 0)
+            return About(datacenter: datacenters.first ?? "")
         }
         let answer: Answer = try Self.read(found, "the agent")
+        let ports = [(answer.xDS?.Ports?.Plaintext ?? 0, false), (answer.xDS?.Ports?.TLS ?? 0, true)]
         return About(
-            datacenter: answer.Config.Datacenter, plainPort: answer.xDS?.Ports?.Plaintext ?? 0,
-            securePort: answer.xDS?.Ports?.TLS ?? 0)
+            datacenter: answer.Config.Datacenter, node: answer.Config.NodeName,
+            addresses: try ports.filter { $0.0 > 0 }.map { try XdsAddress("127.0.0.1:\($0.0)", usesTLS: $0.1) })
     }
 
     /// The `Config` of `proxy-defaults`. It is empty when there are no proxy-defaults, and also when no server can
@@ -201,8 +203,4 @@ struct EnvoyAgent: Sendable {
             throw CommandFailure("Error reading \(what): its answer is not what was expected")
         }
     }
-}
-
-extension EnvoyBootstrap.Address {
-    var text: String { self.host.contains(":") ? "[\(self.host)]:\(self.port)" : "\(self.host):\(self.port)" }
 }

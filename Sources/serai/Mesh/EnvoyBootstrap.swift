@@ -1,4 +1,5 @@
 import Foundation
+import Units
 
 /// The configuration that Envoy starts with. It says where Envoy gets all other configuration, and how Envoy names its
 /// metrics. The structure is the same as Consul's, so that existing dashboards find their labels.
@@ -17,6 +18,28 @@ package struct EnvoyBootstrap: Sendable {
     package enum Agent: Sendable, Equatable {
         case address(Address)
         case socket(path: String)
+
+        var text: String {
+            switch self {
+            case .address(let address): address.text
+            case .socket(let path): "unix://\(path)"
+            }
+        }
+    }
+
+    /// How `envoy_prometheus_bind_addr` is served.
+    package struct Metrics: Sendable {
+        struct TLS: Sendable {
+            var certificateFile: String
+            var keyFile: String
+            /// Envoy's `DataSource` with the CAs of clients.
+            var authority: [String: String]
+        }
+
+        var path = "/metrics"
+        /// The port of the service's own metrics, which are served instead of Envoy's.
+        var backendPort: Int?
+        var tls: TLS?
     }
 
     package var proxyID: String
@@ -33,11 +56,9 @@ package struct EnvoyBootstrap: Sendable {
     package var ready: Address?
     /// The memory limit of a gateway in bytes, so that external clients can't use up the machine's memory. Nil for a sidecar.
     package var memory: UInt64?
-    package var metricsPath = "/metrics"
-    /// The port of the service's own metrics, which are served instead of Envoy's.
-    package var metricsPort: Int?
+    package var metrics = Metrics()
     package var omitsOldTags = false
-    /// The registration's `Proxy.Config`, merged over the `Config` of `proxy-defaults`.
+    /// The registration's `Proxy.Config`, merged over the `Config` of `proxy-defaults`. Keys are in lower case.
     package var config: [String: EnvoySetting] = [:]
 
     package init(proxyID: String, service: String, datacenter: String, agent: Agent) {
@@ -78,12 +99,9 @@ package struct EnvoyBootstrap: Sendable {
             "dynamic_resources": self.dynamicResources,
         ]
         if let memory { content["overload_manager"] = EnvoyJSON.overloadManager(memory: memory) }
-        let sinks = try self.sinks()
-        content["stats_sinks"] = sinks + [self.agentSink]
-        // Other sinks keep Envoy's default. The agent alone does not need all metrics every 5 s.
-        if let interval = self.text("envoy_stats_flush_interval") ?? (sinks.isEmpty ? "60s" : nil) {
-            content["stats_flush_interval"] = interval
-        }
+        content["stats_sinks"] = try self.sinks() + [self.agentSink]
+        // Envoy adds to its histograms only when it flushes. So its default of 5 s stays, although the agent needs less.
+        if let interval = try self.flushInterval() { content["stats_flush_interval"] = interval }
         return content
     }
 
@@ -123,14 +141,29 @@ package struct EnvoyBootstrap: Sendable {
 
     // MARK: - Settings
 
-    func text(_ key: String) -> String? {
-        guard case .text(let text)? = self.config[key], !text.isEmpty else { return nil }
-        return text
+    private func text(_ key: String) throws -> String? {
+        switch self.config[key] {
+        case nil: nil
+        case .text(let text)?: text.isEmpty ? nil : text
+        case .list?, .other?: throw CommandFailure("Config.\(key) of the proxy must be text")
+        }
+    }
+
+    /// In seconds, which is the only unit that Envoy reads. The limits are Envoy's.
+    private func flushInterval() throws -> String? {
+        guard let text = try self.text("envoy_stats_flush_interval") else { return nil }
+        guard let time = GoDuration.parse(text), time >= .milliseconds(1), time < .seconds(300) else {
+            throw CommandFailure(
+                "Config.envoy_stats_flush_interval of the proxy must be from 1ms to below 5m, not \"\(text)\"")
+        }
+        let milliseconds = time.rawValue / 1_000_000
+        let fraction = milliseconds % 1000 == 0 ? "" : "." + String(1000 + milliseconds % 1000).dropFirst()
+        return "\(milliseconds / 1000)\(fraction)s"
     }
 
     /// Parses a setting that contains one or several Envoy messages as JSON text.
     private func messages(_ key: String) throws -> [Any] {
-        guard let text = self.text(key) else { return [] }
+        guard let text = try self.text(key) else { return [] }
         for candidate in [text, "[\(text)]"] {
             if let list = (try? JSONSerialization.jsonObject(with: Data(candidate.utf8))) as? [Any] { return list }
         }
@@ -138,7 +171,7 @@ package struct EnvoyBootstrap: Sendable {
     }
 
     private func address(_ key: String) throws -> Address? {
-        guard let text = self.text(key) else { return nil }
+        guard let text = try self.text(key) else { return nil }
         guard let address = Address(text) else {
             throw CommandFailure("Config.\(key) of the proxy must be an IP address with a port, not \"\(text)\"")
         }
@@ -149,16 +182,17 @@ package struct EnvoyBootstrap: Sendable {
 
     private func clusters() throws -> [Any] {
         var clusters: [Any] = [self.agentCluster]
-        if let port = self.metricsPort {
+        if let port = self.metrics.backendPort {
             clusters.append(EnvoyJSON.cluster("prometheus_backend", Address(host: "127.0.0.1", port: port)))
         }
-        if try !self.listeners().isEmpty { clusters.append(EnvoyJSON.cluster("self_admin", self.reachableAdmin)) }
+        if try !self.listeners().isEmpty { clusters.append(EnvoyJSON.cluster("self_admin", self.admin.reachable)) }
         return clusters + (try self.messages("envoy_extra_static_clusters_json"))
     }
 
-    private var reachableAdmin: Address {
-        let isAll = ["0.0.0.0", "::"].contains(self.admin.host)
-        return isAll ? Address(host: "127.0.0.1", port: self.admin.port) : self.admin
+    /// True if a listener may pass requests to the admin interface.
+    var callsAdmin: Bool {
+        let keys = ["envoy_prometheus_bind_addr", "envoy_stats_bind_addr", "envoy_extra_static_listeners_json"]
+        return self.ready != nil || keys.contains { self.config[$0] != nil }
     }
 
     private var agentCluster: Fields {
@@ -190,16 +224,18 @@ package struct EnvoyBootstrap: Sendable {
     private func listeners() throws -> [Any] {
         var listeners: [Any] = []
         if let address = try self.address("envoy_prometheus_bind_addr") {
-            let isOwn = self.metricsPort == nil
+            let isOwn = self.metrics.backendPort == nil
             listeners.append(
                 EnvoyJSON.listener(
-                    "envoy_prometheus_metrics_listener", address, path: self.metricsPath,
-                    to: isOwn ? "self_admin" : "prometheus_backend", as: isOwn ? "/stats/prometheus" : self.metricsPath)
+                    "envoy_prometheus_metrics_listener", address, path: self.metrics.path,
+                    to: isOwn ? "self_admin" : "prometheus_backend",
+                    as: isOwn ? "/stats/prometheus" : self.metrics.path, tls: self.metrics.tls)
             )
         }
         if let address = try self.address("envoy_stats_bind_addr") {
             listeners.append(
-                EnvoyJSON.listener("envoy_metrics_listener", address, path: "/stats", to: "self_admin", as: "/stats"))
+                EnvoyJSON.listener(
+                    "envoy_metrics_listener", address, path: "/stats", match: "prefix", to: "self_admin", as: "/stats"))
         }
         if let ready {
             listeners.append(
@@ -214,20 +250,24 @@ package struct EnvoyBootstrap: Sendable {
             ("envoy_statsd_url", "envoy.stat_sinks.statsd", "envoy.config.metrics.v3.StatsdSink"),
             ("envoy_dogstatsd_url", "envoy.stat_sinks.dog_statsd", "envoy.config.metrics.v3.DogStatsdSink"),
         ] {
-            guard let text = self.text(key) else { continue }
-            let place = text.hasPrefix("$") ? ProcessInfo.processInfo.environment[String(text.dropFirst())] ?? "" : text
-            guard place.hasPrefix("udp://"), let address = Address(String(place.dropFirst(6))) else {
-                throw CommandFailure(
-                    "Config.\(key) of the proxy must be an address such as udp://127.0.0.1:8125, not \"\(place)\"")
-            }
-            var target = EnvoyJSON.address(address)
-            if var socket = target["socket_address"] as? Fields {
-                socket["protocol"] = "UDP"
-                target["socket_address"] = socket
-            }
+            guard let text = try self.text(key) else { continue }
+            let target = try Self.sinkAddress(text, key: key)
             sinks.append(["name": name, "typed_config": EnvoyJSON.typed(type, ["address": target])] as Fields)
         }
         return sinks + (try self.messages("envoy_extra_stats_sinks_json"))
+    }
+
+    /// Parses `udp://…` or `unix://…`. `$NAME` stands for a whole address, and `${HOST_IP}` for its host.
+    private static func sinkAddress(_ text: String, key: String) throws -> Fields {
+        let variables = ProcessInfo.processInfo.environment
+        var place = text.hasPrefix("$") ? variables[String(text.dropFirst())] ?? "" : text
+        if let host = variables["HOST_IP"] { place = place.replacingOccurrences(of: "${HOST_IP}", with: host) }
+        if place.hasPrefix("unix:///") { return ["pipe": ["path": String(place.dropFirst("unix://".count))]] }
+        guard place.hasPrefix("udp://"), let address = Address(String(place.dropFirst("udp://".count))) else {
+            throw CommandFailure(
+                "Config.\(key) of the proxy must be an address such as udp://127.0.0.1:8125, not \"\(place)\"")
+        }
+        return ["socket_address": ["address": address.host, "port_value": address.port, "protocol": "UDP"] as Fields]
     }
 }
 
@@ -239,12 +279,23 @@ package enum EnvoySetting: Sendable, Equatable, Decodable {
 
     package init(from decoder: any Decoder) throws {
         let container = try decoder.singleValueContainer()
-        if let text = try? container.decode(String.self) {
+        if container.decodeNil() {
+            self = .text("")
+        } else if let text = try? container.decode(String.self) {
             self = .text(text)
         } else if let list = try? container.decode([String].self) {
             self = .list(list)
         } else {
             self = .other
         }
+    }
+
+    /// Merges two blocks, and writes all keys in lower case. If a block has a key twice, the one in lower case counts.
+    package static func merged(_ own: [String: Self], over shared: [String: Self]) -> [String: Self] {
+        var merged: [String: Self] = [:]
+        for block in [shared, own] {
+            for (key, value) in block.sorted(by: { $0.key < $1.key }) { merged[key.asciiLowercased] = value }
+        }
+        return merged
     }
 }

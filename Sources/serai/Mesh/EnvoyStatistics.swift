@@ -1,5 +1,4 @@
 import Foundation
-import NIOCore
 
 extension EnvoyBootstrap {
     /// Envoy extracts tags from a metric's name. It removes the first group of the regular expression from the name and
@@ -20,21 +19,27 @@ extension EnvoyBootstrap {
         ] {
             tags.append(["tag_name": name, "fixed_value": value])
         }
-        return tags + (try self.ownTags())
+        // Envoy refuses two tags with one name. The user's takes precedence.
+        let own = try self.ownTags()
+        let names = Set(own.compactMap { $0["tag_name"] as? String })
+        return tags.filter { !names.contains($0["tag_name"] as? String ?? "") } + own
     }
 
-    /// The setting `envoy_stats_tags`, for example `["team=shop"]`.
+    /// The setting `envoy_stats_tags`, for example `["team=shop"]`. A name alone has the value 1.
     private func ownTags() throws -> [Fields] {
+        let pairs: [String]
         switch self.config["envoy_stats_tags"] {
-        case nil: return []
-        case .list(let pairs)?:
-            return try pairs.map { pair in
-                guard let mark = pair.firstIndex(of: "="), mark != pair.startIndex else {
-                    throw CommandFailure("Config.envoy_stats_tags of the proxy must be name=value, not \"\(pair)\"")
-                }
-                return ["tag_name": String(pair[..<mark]), "fixed_value": String(pair[pair.index(after: mark)...])]
+        case nil: pairs = []
+        case .list(let list)?: pairs = list
+        case .text(let text)?: pairs = text.isEmpty ? [] : [text]
+        case .other?: throw CommandFailure("Config.envoy_stats_tags of the proxy must be a list of name=value")
+        }
+        return try pairs.map { pair in
+            let parts = pair.split(separator: "=", maxSplits: 1, omittingEmptySubsequences: false).map(String.init)
+            guard let name = parts.first, !name.isEmpty else {
+                throw CommandFailure("Config.envoy_stats_tags of the proxy must be name=value, not \"\(pair)\"")
             }
-        case .text?, .other?: throw CommandFailure("Config.envoy_stats_tags of the proxy must be a list of name=value")
+            return ["tag_name": name, "fixed_value": parts.count == 2 ? parts[1] : "1"]
         }
     }
 
@@ -71,32 +76,6 @@ extension EnvoyBootstrap {
         }
 }
 
-extension EnvoyBootstrap.Address {
-    /// Parses `127.0.0.1:9102`, `[::1]:9102` or `:9102`. Nil for host names, because Envoy does not resolve them here.
-    /// The only exception is `localhost`.
-    package init?(_ text: String) {
-        guard let mark = text.lastIndex(of: ":"), let port = UInt16(text[text.index(after: mark)...]), port > 0 else {
-            return nil
-        }
-        var host = text[..<mark].filter { $0 != "[" && $0 != "]" }
-        if host == "localhost" { host = "127.0.0.1" }
-        if host.isEmpty { host = "0.0.0.0" }
-        guard host.contains(":") || host.allSatisfy({ $0 == "." || $0.isASCII && $0.isNumber }) else { return nil }
-        self.init(host: host, port: Int(port))
-    }
-}
-
-extension EnvoyBootstrap.Address {
-    /// Resolves a name such as `agent.example:8502` once. Envoy gets one of its current addresses.
-    init?(lookingUp text: String) {
-        guard let mark = text.lastIndex(of: ":"), let port = UInt16(text[text.index(after: mark)...]), port > 0,
-            let found = try? SocketAddress.makeAddressResolvingHost(String(text[..<mark]), port: Int(port)),
-            let host = found.ipAddress
-        else { return nil }
-        self.init(host: host, port: Int(port))
-    }
-}
-
 /// Builds parts of Envoy's configuration as JSON.
 enum EnvoyJSON {
     typealias Fields = [String: Any]
@@ -129,11 +108,14 @@ enum EnvoyJSON {
     }
 
     /// A listener that answers only one path, with the response of another cluster.
+    /// - Parameter match: `path` for exactly that path, or `prefix` for all that begin with it.
     static func listener(
-        _ name: String, _ address: EnvoyBootstrap.Address, path: String, to cluster: String, as target: String
+        _ name: String, _ address: EnvoyBootstrap.Address, path: String, match: String = "path", to cluster: String,
+        as target: String,
+        tls: EnvoyBootstrap.Metrics.TLS? = nil
     ) -> Fields {
         let route: Fields = [
-            "match": ["path": path], "route": ["cluster": cluster, "prefix_rewrite": target] as Fields,
+            "match": [match: path], "route": ["cluster": cluster, "prefix_rewrite": target] as Fields,
         ]
         let rest: Fields = ["match": ["prefix": "/"], "direct_response": ["status": 404]]
         let host: Fields = ["name": name, "domains": ["*"], "routes": [route, rest]]
@@ -147,9 +129,20 @@ enum EnvoyJSON {
                 ],
             ])
         let filter: Fields = ["name": "envoy.filters.network.http_connection_manager", "typed_config": manager]
+        var chain: Fields = ["filters": [filter]]
+        if let tls { chain["transport_socket"] = self.serverSocket(tls) }
         return [
-            "name": name, "address": self.address(address), "filter_chains": [["filters": [filter]]],
+            "name": name, "address": self.address(address), "filter_chains": [chain],
             "ignore_global_conn_limit": true,
         ]
+    }
+
+    private static func serverSocket(_ tls: EnvoyBootstrap.Metrics.TLS) -> Fields {
+        let certificate: Fields = [
+            "certificate_chain": ["filename": tls.certificateFile], "private_key": ["filename": tls.keyFile],
+        ]
+        let context: Fields = ["tls_certificates": [certificate], "validation_context": ["trusted_ca": tls.authority]]
+        let type = "envoy.extensions.transport_sockets.tls.v3.DownstreamTlsContext"
+        return ["name": "tls", "typed_config": self.typed(type, ["common_tls_context": context])]
     }
 }

@@ -5,10 +5,13 @@ package enum Arguments {
     /// A test compares this list with the commands.
     package static let switches: Set<String> = [
         "acquire", "all-datacenters", "allow", "allow-data-loss", "anonymous", "base64", "billable", "bootstrap", "cas",
-        "child-exit-code", "confirm", "connect", "deny", "destination", "detailed", "disable", "enable", "expanded",
-        "explain", "follow", "force", "force-without-cross-signing", "help", "ignore-envoy-compatibility", "keys",
+        "child-exit-code", "confirm", "connect", "deny", "destination", "detailed", "disable", "enable",
+        "enable-config-gen-logging", "expanded",
+        "explain", "expose-servers", "follow", "force", "force-without-cross-signing", "help",
+        "ignore-envoy-compatibility", "keys",
         "kvdetails", "list", "list-primary", "local", "local-only", "log-json", "merge-node-identities",
-        "merge-policies", "merge-roles", "merge-service-identities", "no-central-config", "no-color", "no-merge",
+        "merge-policies", "merge-roles", "merge-service-identities", "mesh-gateway", "no-central-config", "no-color",
+        "no-merge",
         "omit-deprecated-tags", "pass-stdin", "passingonly", "pem", "prune", "quiet", "raw", "recurse", "register",
         "release", "replace", "self", "show", "source", "stale", "tags", "values", "verbose", "version",
         "wan",

@@ -37,7 +37,7 @@ struct TLSFiles: Sendable {
 
     /// Where an agent on this machine keeps the certificate of its cluster's CA: the folder that systemd creates for it, and
     /// the usual data directory, which other users can't read.
-    private static let clusterFiles = ["/run/serai/ca.pem", "/var/lib/serai/ca.pem"]
+    static let clusterFiles = ["/run/serai/ca.pem", "/var/lib/serai/ca.pem"]
 
     /// Empty on other machines.
     private static func clusterAuthorities() -> [NIOSSLCertificate] {
