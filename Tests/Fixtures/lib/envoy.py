@@ -13,7 +13,7 @@ ADMIN = f"127.0.0.1:{PORT + 50}"
 
 def program() -> str:
     """Installed from PyPI where there is none."""
-    find = "import sys; sys.path.insert(0, sys.argv[1]); from mesh import find_envoy; print(find_envoy())"
+    find = "import sys; sys.path.insert(0, sys.argv[1]); from harness import find_envoy; print(find_envoy())"
     return run(sys.executable, "-B", "-c", find, ROOT / "cluster/lib").strip()
 
 

@@ -77,6 +77,12 @@ class Node:
     def is_running(self) -> bool:
         return self.process is not None and self.process.is_running
 
+    @property
+    def pid(self) -> int:
+        if not self.process or not self.is_running:
+            raise Failed(f"{self} does not run; see {self.log}")
+        return self.process.child.pid
+
     def write_config(self) -> pathlib.Path:
         self.folder.mkdir(mode=0o700, parents=True, exist_ok=True)
         file = self.folder / "config.json"
