@@ -1,4 +1,4 @@
-# takes: 45 s
+# takes: 35 s
 # needs: envoy 1.38.2
 # root: the agent, Envoy and the service are different users
 """Services call each other by names and addresses, as if there was no mesh (Consul: transparent proxies).
