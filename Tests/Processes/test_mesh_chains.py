@@ -1,30 +1,22 @@
-#!/usr/bin/env python3
-# takes: 50 s
+# takes: 40 s
 # needs: envoy 1.40.2
 """A real Envoy and `connect explain` judge alike: random routes, splits, subsets, failover and intentions, and for each
-of them random requests. Each answer must be one that `connect explain` names.
+of them random requests.
 
 Environment: CHAINS is how many are tried (15), SEED where their randomness begins (the clock).
 """
 
 import collections
-import http.client
 import json
 import os
-import pathlib
 import random
-import subprocess
-import sys
 import time
-import urllib.error
 
-sys.dont_write_bytecode = True
-sys.path.insert(0, str(pathlib.Path(os.environ["LOCAL"]).parent / "lib"))
-from mesh import SERAI, Failed, Mesh, eventually, find_envoy, port  # noqa: E402
+from harness import Instance, eventually
 
+ENVOY_VERSION = "1.40.2"
 SERVICES = ("api", "shop")
 VERSIONS = ("v1", "v2")
-WEB = port(1)
 PATHS = ["/", "/a", "/a/b", "/a/b.json", "/A", "/ab", "/b/", "/b/c"]
 EXPRESSIONS = ["/a(/.*)?", ".*[.]json", "/[ab]/?.*", "/b.*"]
 Body = dict[str, object]
@@ -122,26 +114,17 @@ def entries(number: int) -> list[Body]:
     return found
 
 
-def send(method: str, path: str, headers: list[tuple[str, str]]) -> Outcome:
-    connection = http.client.HTTPConnection("127.0.0.1", WEB, timeout=10)
-    try:
-        connection.putrequest(method, path, skip_accept_encoding=True)
-        for name, value in [("content-length", "0"), *headers]:
-            connection.putheader(name, value)
-        connection.endheaders()
-        answer = connection.getresponse()
-        name, _, seen = answer.read().decode().partition(" ")
-        return (200, name, seen) if answer.status == 200 else (answer.status, "", "")
-    finally:
-        connection.close()
+def send(web: Instance, path: str, method: str = "GET", headers: dict[str, str] | None = None) -> Outcome:
+    answer = web.call("api", path, method, headers=headers)
+    name, _, seen = answer.text.partition(" ")
+    return (200, name, seen) if answer.ok else (answer.status, "", "")
 
 
-def expected(mesh: Mesh, method: str, path: str, headers: list[tuple[str, str]]) -> set[Outcome]:
-    words = [SERAI, "connect", "explain", "-format=json", f"-http-addr={mesh.agent(1)}", f"-method={method}"]
-    words += [f"-path={path}", *(f"-header={name}:{value}" for name, value in headers), "web", "api"]
-    done = subprocess.run(words, capture_output=True, text=True, check=False)
-    if done.returncode not in (0, 1):
-        raise Failed(f"{words}: {done.stderr}")
+def explained(web: Instance, names: dict[str, str], path: str, method: str, headers: dict[str, str]) -> set[Outcome]:
+    """`names` has the instances by the address of their sidecar."""
+    flags = [f"-method={method}", f"-path={path}", *(f"-header={name}:{value}" for name, value in headers.items())]
+    done = web.node.serai("connect", "explain", "-format=json", *flags, "web", "api", check=False)
+    assert done.returncode in (0, 1), done.stderr
     found: set[Outcome] = set()
     for way in json.loads(done.stdout)["Ways"]:
         if way["Share"] == 0:
@@ -151,66 +134,38 @@ def expected(mesh: Mesh, method: str, path: str, headers: list[tuple[str, str]])
         elif not way["Allowed"]:
             found.add((403, "", ""))
         else:
-            for instance in way["Targets"][-1]["Instances"]:
-                name = NAMES[int(instance["Address"].rpartition(":")[2])]
-                found.add((200, name, way.get("Path", path)))
+            found |= {(200, names[one["Address"]], way.get("Path", path)) for one in way["Targets"][-1]["Instances"]}
     return found
 
 
-#: The instances, by the port of their sidecar.
-NAMES = {port(40 + n): f"{SERVICES[n // 2]}-{VERSIONS[n % 2]}" for n in range(4)}
-
-
-def start(mesh: Mesh) -> None:
-    for number, name in NAMES.items():
-        service, _, version = name.partition("-")
-        own = number - 20
-        mesh.serve(name, own, lambda path, name=name: (200, f"{name} {path}"))
-        definition = {"ID": name, "Name": service, "Address": "127.0.0.11", "Port": own, "Meta": {"version": version}}
-        definition["Connect"] = {"SidecarService": {"Port": number}}
-        mesh.put("/v1/agent/service/register", definition)
-        mesh.sidecar(1, name)
-    mesh.register(1, "web", port(2), port(45), Upstreams=[{"DestinationName": "api", "LocalBindPort": WEB}])
-    mesh.sidecar(1, "web")
+def test_each_answer_of_envoy_is_one_that_connect_explain_names(cluster, mesh):
+    print(f"SEED={seed}", flush=True)
+    mesh.use_http()
+    names = {}
+    for service in SERVICES:
+        for number, version in enumerate(VERSIONS, 1):
+            id, node = f"{service}-{version}", cluster.agent(number)
+            instance = mesh.service(
+                service, node, id=id, respond=lambda asked, id=id: f"{id} {asked.path}", Meta={"version": version}
+            )
+            names[f"{node.host}:{instance.sidecar_port}"] = id
+    web = mesh.service("web", upstreams=["api"])
     for service in SERVICES:
         mesh.healthy(service, 2)
-
-
-def check(mesh: Mesh, number: int, counts: collections.Counter[int]) -> None:
-    written = entries(number)
-    try:
-        for entry in written:
-            mesh.put("/v1/config", entry)
-    except urllib.error.HTTPError as refusal:
-        raise Failed(f"{refusal.read().decode()}: {json.dumps(entry)}") from refusal
-    for name in NAMES.values():
-        path = f"/mark/{number}/{name}"
-        eventually(30, lambda: send("GET", path, []) == (200, name, path), lambda: f"{path}: {send('GET', path, [])}")  # noqa: B023
-    for _ in range(10):
-        method = dice.choice(["GET", "GET", "PUT", "POST"])
-        path = dice.choice(PATHS) + dice.choice(["", "", "?q=1", "?q"])
-        headers = [("x-kind", dice.choice(["one", "two", "on", "stone"]))] if chance(0.6) else []
-        wanted = expected(mesh, method, path, headers)
-        for _ in range(1 if len(wanted) == 1 else 4):
-            found = send(method, path, headers)
-            counts[found[0]] += 1
-            if found not in wanted:
-                raise Failed(
-                    f"{method} {path} {headers}: Envoy: {found}, connect explain: {wanted}\n"
-                    + "\n".join(json.dumps(entry) for entry in written)
-                )
-
-
-def main() -> None:
-    print(f"SEED={seed}", flush=True)
-    counts: collections.Counter[int] = collections.Counter()
-    with Mesh(agents=1, servers=1, envoy=find_envoy("1.40.2")) as mesh:
-        start(mesh)
-        for number in range(int(os.environ.get("CHAINS", "15"))):
-            check(mesh, number, counts)
-    print(f"answers by status, all as explained: {dict(counts)}")
-    if min(counts[200], counts[403]) < 5:
-        raise Failed("one of them hardly ever came about: this proves little")
-
-
-main()
+    counts = collections.Counter()
+    for number in range(int(os.environ.get("CHAINS", "15"))):
+        written = entries(number)
+        mesh.write(*written)
+        for name in names.values():
+            mark = f"/mark/{number}/{name}"
+            eventually(lambda mark=mark: send(web, mark), (200, name, mark).__eq__, what=f"{mark} is in force")
+        for _ in range(10):
+            method = dice.choice(["GET", "GET", "PUT", "POST"])
+            path = dice.choice(PATHS) + dice.choice(["", "", "?q=1", "?q"])
+            headers = {"x-kind": dice.choice(["one", "two", "on", "stone"])} if chance(0.6) else {}
+            wanted = explained(web, names, path, method, headers)
+            for _ in range(1 if len(wanted) == 1 else 4):
+                found = send(web, path, method, headers)
+                counts[found[0]] += 1
+                assert found in wanted, "\n".join([f"{method} {path} {headers}", *map(json.dumps, written)])
+    assert min(counts[200], counts[403]) >= 5, "one status hardly ever came about, so this proves little"
