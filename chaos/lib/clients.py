@@ -96,7 +96,7 @@ class Client(threading.Thread):
 
     def request(self, method, target, body=None, timeout=TIMEOUT, headers=None):
         begun = time.monotonic_ns()
-        answer = self._request(method, target, body, timeout, headers or {})
+        answer = self._request(method, target, body, timeout, self.book.credentials | (headers or {}))
         if self.book.count(begun, answer, method) == 0:
             self.book.lament(
                 self, f"{method} {target}", (answer.status, answer.body[:200]), (time.monotonic_ns() - begun) / 1e9, 0)
@@ -514,7 +514,7 @@ class Watchers(Client):
         """Sends a query and closes the connection without waiting. The server must free everything that belongs to the query."""
         try:
             connection = http.client.HTTPConnection(self.address, 8500, timeout=1)
-            connection.request("GET", target)
+            connection.request("GET", target, headers=self.book.credentials)
             time.sleep(self.random.uniform(0, 0.2))
             connection.close()
         except OSError:
@@ -658,9 +658,10 @@ WORKLOADS = {
 class Book:
     """The history of the clients of one process. It is written immediately."""
 
-    def __init__(self, folder, number, stop, healed, totals, is_ours, numbers):
+    def __init__(self, folder, number, stop, healed, totals, is_ours, numbers, token):
         self.stop, self.healed, self.totals = stop, healed, totals
         self.is_ours, self.numbers = is_ours, numbers
+        self.credentials = {"X-Consul-Token": token} if token else {}
         self.lock = threading.Lock()
         self.history = open(folder / f"history-{number}.jsonl", "w", buffering=1 << 16)
         self.times = open(folder / f"times-{number}.jsonl", "w", buffering=1 << 16)
@@ -700,9 +701,9 @@ class Book:
             file.close()
 
 
-def work(folder, number, clients, addresses, seed, pause, stop, healed, totals, is_ours, numbers):
+def work(folder, number, clients, addresses, seed, pause, stop, healed, totals, is_ours, numbers, token):
     """Runs one process of clients. `clients` is a list of (number, workload)."""
-    book = Book(folder, number, stop, healed, totals, is_ours, numbers)
+    book = Book(folder, number, stop, healed, totals, is_ours, numbers, token)
     threads = [WORKLOADS[name](n, addresses, seed, book, pause) for n, name in clients]
     for thread in threads:
         thread.start()
@@ -714,7 +715,7 @@ def work(folder, number, clients, addresses, seed, pause, stop, healed, totals, 
 class Crowd:
     """All clients, in a few processes. `is_ours`: the servers run Serai. `numbers`: they support `Idempotency-Key`."""
 
-    def __init__(self, folder, addresses, count, seed, shares, pause, is_ours=True, numbers=True, processes=2):
+    def __init__(self, folder, addresses, count, seed, shares, pause, is_ours=True, numbers=True, token="", processes=2):
         context = multiprocessing.get_context("fork")
         self.stop, self.healed = context.Event(), context.Event()
         deck = [name for name in WORKLOADS for _ in range(shares.get(name, WORKLOADS[name].share))]
@@ -730,7 +731,7 @@ class Crowd:
         self.workers = [
             context.Process(
                 target=work, args=(folder, n, clients[n::processes], addresses, seed, pause, self.stop, self.healed,
-                                       self.totals[n], is_ours, numbers), daemon=True)
+                                       self.totals[n], is_ours, numbers, token), daemon=True)
             for n in range(processes)]
         self.folder = folder
 

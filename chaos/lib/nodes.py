@@ -19,11 +19,11 @@ from network import run
 HTTP, RPC = 8500, 8300
 
 
-def ask(address, path, method="GET", body=None, timeout=5):
+def ask(address, path, method="GET", body=None, timeout=5, token=""):
     """Returns (status, headers, body). Raises OSError or HTTPException if there is no answer."""
     connection = http.client.HTTPConnection(address, HTTP, timeout=timeout)
     try:
-        connection.request(method, path, body)
+        connection.request(method, path, body, {"X-Consul-Token": token} if token else {})
         answer = connection.getresponse()
         return answer.status, answer.headers, answer.read()
     finally:
@@ -260,7 +260,7 @@ class Node:
     # --- requests ---
 
     def ask(self, path, method="GET", body=None, timeout=5):
-        return ask(self.address, path, method, body, timeout)
+        return ask(self.address, path, method, body, timeout, self.cluster.token)
 
     def read(self, path, timeout=5):
         """Returns the JSON of the answer. None without an answer."""
@@ -295,6 +295,8 @@ class Cluster:
     #: A regular expression; the first text is that of version 0.2.0.
     elections = ": (?:leads|became the leader): term="
     is_ours = True
+    #: The token of the runner's requests, if they need one.
+    token = ""
 
     def __init__(self, folder, network, binary, shims, count):
         self.folder, self.network, self.binary, self.shims = pathlib.Path(folder), network, binary, shims

@@ -2,6 +2,7 @@
 import collections
 import concurrent.futures
 import json
+import os
 import pathlib
 import random
 import re
@@ -20,6 +21,7 @@ import health
 import live
 import nodes
 import probes
+import production
 import report
 import revocations
 import sidecars
@@ -72,7 +74,7 @@ class Run:
         self.phase, self.began = "starts", time.monotonic()
         self.lock = threading.Lock()
         self.proxy = None
-        self.crowd = None
+        self.crowd, self.client_token = None, ""
         #: What lives beside the agents: sidecars, services that never fall ill.
         self.guests = []
 
@@ -103,6 +105,8 @@ class Run:
         kind, binary = (consul.ConsulCluster, self.options.consul) if self.options.consul else (
             nodes.Cluster, self.options.previous if self.scenario.previous else self.options.binary)
         self.cluster = kind(self.folder / "nodes", self.network, binary, shims, self.count)
+        if self.is_production:
+            self.cluster.token = production.MANAGEMENT
         for number in range(1, self.count + 1):
             self.prepare(self.cluster.add(f"server-{number}"))
         for number in range(1, self.scenario.agents + 1):
@@ -116,6 +120,8 @@ class Run:
             node.start()
         self.cluster.wait_for_leader()
         self.wait_for_voters()
+        if self.is_production:
+            self.client_token = production.create_tokens(self.cluster.servers[0])
         self.register_clients()
         self.fill(self.scenario.preload)
 
@@ -168,10 +174,12 @@ class Run:
     def prepare(self, node, expect=True):
         scenario = self.scenario
         own = {"session_ttl_min": "1s"} if self.is_asked else {}
-        beside = {"ports": {"grpc": sidecars.XDS}} if scenario.envoy else None
+        beside = {"ports": {"grpc": sidecars.XDS}} if scenario.envoy and not self.is_production else None
         extra = own | scenario.config if node.is_server else beside
         if scenario.access:
             extra = revocations.CONFIG | (extra or {})
+        if self.is_production:
+            extra = production.config(node.is_server) | (extra or {})
         node.configure(self.count if expect else None, extra)
         if scenario.clock:
             node.let_clock_be_set()
@@ -186,6 +194,11 @@ class Run:
     def is_asked(self):
         """True if the promises are tested one by one after the faults: see probes.py."""
         return self.cluster.is_ours and not self.scenario.previous
+
+    @property
+    def is_production(self):
+        """True for the setting of production.py. In it, the released version gives proxies at client agents no configuration."""
+        return self.scenario.mesh and self.cluster.is_ours and not self.scenario.previous
 
     def members(self):
         return [node for node in self.cluster.servers if node.name not in self.removed]
@@ -228,7 +241,7 @@ class Run:
                 done = subprocess.run(
                     [str(self.options.binary), *words[:2 if words[0] != "operator" else 3],
                      f"-http-addr={node.address}:{nodes.HTTP}", *words[2 if words[0] != "operator" else 3:]],
-                    capture_output=True, text=True, timeout=30)
+                    capture_output=True, text=True, timeout=30, env=os.environ | {"CONSUL_HTTP_TOKEN": self.cluster.token})
                 if done.returncode == 0:
                     return done.stdout
                 complaint = done.stderr.strip()
@@ -527,7 +540,7 @@ class Run:
         addresses = [node.address for node in self.cluster.nodes.values()]
         self.crowd = clients.Crowd(
             self.folder, addresses, self.options.clients or self.scenario.clients, self.seed, self.scenario.shares,
-            self.scenario.pause, self.cluster.is_ours, self.cluster.is_ours and not self.scenario.previous)
+            self.scenario.pause, self.cluster.is_ours, self.cluster.is_ours and not self.scenario.previous, self.client_token)
         self.crowd.start()
         self.guests = [guest(self) for wanted, guest in (
             (self.scenario.mesh, sidecars.Sidecars), (self.scenario.health, health.Vigil),
@@ -647,7 +660,7 @@ def perform(scenario, options, net, here):
             trouble = str(error)
         else:
             run.complain(f"while it {run.phase}: {error}; {run.troubles()}")
-    except (Invalid, RuntimeError, OSError) as error:
+    except (Invalid, sidecars.Failed, RuntimeError, OSError) as error:
         trouble = f"{type(error).__name__}: {error}"
     finally:
         if run.crowd:

@@ -14,7 +14,7 @@
     races = 5              # how often the servers first create a cluster, in random order and with kills
     preload = 200          # megabytes of state before the clients start
     no_failures = true     # contains only planned work, so no request may fail
-    mesh = true            # services with sidecars beside the first two agents: see sidecars.py
+    mesh = true            # services with sidecars beside the first two agents, under default deny: see sidecars.py
     envoy = true           # with mesh: the sidecars are Envoys, from PyPI
     health = true          # services beside the agents whose checks always pass: see health.py
     access = true          # turns access control on, and creates and deletes tokens: see revocations.py
@@ -72,6 +72,8 @@ class Scenario:
         self.faults = data.get("fault", [])
         if self.mesh and self.agents < 2:
             raise Mistake(f"{name}: mesh needs two agents")
+        if self.mesh and self.access:
+            raise Mistake(f"{name}: mesh has default deny, access has default allow; choose one of them")
         for key in self.floors:
             if key not in FLOORS:
                 raise Mistake(f"{name}: floors has no {key}; there are: {', '.join(FLOORS)}")

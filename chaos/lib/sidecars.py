@@ -1,252 +1,228 @@
-"""Services in the mesh while the cluster has faults: `api` beside the first agent, `web` and `stranger` beside the second
-one. Each has a sidecar, either Serai's own or an Envoy.
+"""Services in the mesh while the cluster has faults: `api` beside the first client agent, `web` and `stranger` beside
+the second one. Each has a sidecar, either Serai's own or an Envoy. In the setting of production.py, a service and its
+sidecar have only the token of this service.
 
-An intention allows web to call api, and denies it again, in turns. stranger is never allowed. No forbidden call may succeed:
-none by stranger, and none by web later than PATIENCE seconds after the denial. In this time an agent finds a server that has
-a leader. With Envoy, web is only allowed to request /open, so other paths must never succeed. There, routes and splits of api change
-all the time, and send a part of the requests to `vault`, which admits nobody.
+An intention allows web to call api, and denies it again, in turns. stranger is never allowed. No forbidden call may
+succeed: none by stranger, and none by web later than PATIENCE seconds after the denial. In this time an agent finds a
+server that has a leader. With Envoy, web is only allowed to request /open, so other paths must never succeed. There,
+routes and splits of api change all the time, and send a part of the requests to `vault`, which admits nobody.
 """
-import http.client
-import json
+
 import pathlib
 import random
 import signal
-import socket
-import subprocess
 import sys
 import threading
 import time
+from collections.abc import Callable, Iterator
+from typing import Any
 
-sys.path.append(str(pathlib.Path(__file__).resolve().parents[2] / "cluster/lib"))
-import mesh  # noqa: E402
+import production
+
+sys.path.insert(1, str(pathlib.Path(__file__).resolve().parents[2] / "cluster/lib"))
+from harness import Envoy, Failed, Process, Token, Workload, eventually, find_envoy, request
+from harness.logs import LogWatch
 
 PATIENCE = 15
-XDS, CALLERS = 8502, {"web": 9101, "stranger": 9102}
-SERVICES = {"api": 9000, "vault": 9001}
-INTENTION = "/v1/connect/intentions/exact?source={}&destination=api"
-ANSWER = "HTTP/1.1 200 OK\r\nContent-Length: {}\r\nConnection: close\r\n\r\n{}"
-#: What requests to api meet. The last one is for the time after the faults.
-CHAINS = [
+#: The port of xDS without TLS.
+XDS = 8502
+#: Where the services listen, and where the callers find api.
+SERVICES, CALLERS = {"api": 9000, "vault": 9001}, {"web": 9101, "stranger": 9102}
+INTENTION = "/v1/connect/intentions/exact?source=web&destination=api"
+TO_VAULT = {"Match": {"HTTP": {"PathPrefix": "/open"}}, "Destination": {"Service": "vault"}}
+#: What requests to api meet. The last two are for the time after the faults.
+CHAINS: list[dict[str, Any]] = [
     {"Kind": "service-splitter", "Name": "api", "Splits": [{"Weight": 50}, {"Weight": 50, "Service": "vault"}]},
-    {"Kind": "service-router", "Name": "api", "Routes": [
-        {"Match": {"HTTP": {"PathPrefix": "/open"}}, "Destination": {"Service": "vault"}}]},
+    {"Kind": "service-router", "Name": "api", "Routes": [TO_VAULT]},
     {"Kind": "service-router", "Name": "api", "Routes": []},
     {"Kind": "service-splitter", "Name": "api", "Splits": [{"Weight": 100}]},
 ]
 
 
 class Sidecars:
-    def __init__(self, run):
+    def __init__(self, run: Any) -> None:
         self.run, self.random = run, random.Random(f"mesh-{run.seed}")
         self.near, self.far = run.cluster.agents[:2]
-        self.envoy = mesh.find_envoy() if run.scenario.envoy else None
-        self.processes, self.threads, self.over = {}, [], threading.Event()
-        self.lock = threading.Lock()
-        #: What policy has said since when; None while it is being changed.
-        self.policy = (False, time.monotonic())
+        self.envoy = find_envoy() if run.scenario.envoy else None
+        self.processes: dict[str, Process] = {}
+        self.workloads: list[Workload] = []
+        self.threads: list[threading.Thread] = []
+        self.over = threading.Event()
+        #: Whether web is allowed, and since when. None while this is being changed.
+        self.policy: tuple[bool, float] | None = None
 
-    # --- the services ---
+    # The services
 
-    def start(self):
-        services = list(SERVICES) if self.envoy else ["api"]
-        for service in services:
-            self.open(service)
-            if self.envoy:
-                self.put(self.near, "/v1/config", {"Kind": "service-defaults", "Name": service, "Protocol": "http"})
-            self.register(self.near, service, SERVICES[service], {})
+    def start(self) -> None:
+        self.wait_for(self.near)
+        self.wait_for(self.far)
+        for service in SERVICES if self.envoy else ["api"]:
+            self.serve(service)
+            self.add(self.near, service, SERVICES[service], [])
         for service, port in CALLERS.items():
-            self.register(self.far, service, 9, {"Upstreams": [{"DestinationName": "api", "LocalBindPort": port}]})
-        for node, service in [*((self.near, one) for one in services), *((self.far, one) for one in CALLERS)]:
-            log = open(self.run.folder / f"sidecar-{service}.log", "w")
-            self.processes[service] = subprocess.Popen(
-                self.run.network.command(node.name, str(node.binary), "connect", *self.sidecar(node, service)),
-                stdout=log, stderr=log, start_new_session=True)
+            self.add(self.far, service, 9, [{"DestinationName": "api", "LocalBindPort": port}])
         self.let_in(True)
+        eventually(lambda: self.answer("web"), lambda name: name == "api", what="web reaches api before any fault")
         for service in CALLERS:
             self.spawn(self.call_on, service, "/open")
         if self.envoy:
             self.spawn(self.call_on, "web", "/closed")
             self.spawn(self.change_chains)
-        self.spawn(self.change_minds)
+        self.spawn(self.change_intention)
 
-    def sidecar(self, node, service):
-        common = (f"-sidecar-for={service}", f"-http-addr={node.address}:8500")
-        if not self.envoy:
-            return "proxy", *common
-        return ("envoy", *common, f"-grpc-addr={node.address}:{XDS}", f"-envoy-binary={self.envoy}",
-                f"-admin-bind=127.0.0.1:{19000 + len(self.processes)}", "--", "--concurrency", "1")
+    def wait_for(self, node: Any) -> None:
+        agent = production.api(node)
+        eventually(lambda: agent.get(f"/v1/catalog/node/{agent}"), what=f"{agent} has joined")
 
-    def spawn(self, work, *words):
+    def serve(self, service: str) -> None:
+        workload = self.run.network.socket_of(self.near.name, lambda: Workload(SERVICES[service], lambda _: service))
+        self.workloads.append(workload)
+        if self.envoy:
+            entry = {"Kind": "service-defaults", "Name": service, "Protocol": "http"}
+            production.api(self.near).put("/v1/config", entry)
+
+    def add(self, node: Any, service: str, port: int, upstreams: list[dict[str, Any]]) -> None:
+        """Registers a service, and starts its sidecar in the network of the node."""
+        agent, token = production.api(node), Token()
+        if self.run.is_production:
+            token = Token(agent.put("/v1/acl/token", {"ServiceIdentities": [{"ServiceName": service}]})["SecretID"])
+        sidecar = {"SidecarService": {"Proxy": {"Upstreams": upstreams}}}
+        agent.put("/v1/agent/service/register", {"Name": service, "Port": port, "Connect": sidecar}, token=token)
+        admin = 19000 + len(self.processes)
+        words = ["connect", "envoy" if self.envoy else "proxy", f"-sidecar-for={service}"]
+        if self.envoy:
+            words += [f"-envoy-binary={self.envoy}", f"-admin-bind=127.0.0.1:{admin}", "--", "--concurrency", "1"]
+        command = self.run.network.command(node.name, node.binary, *words)
+        process = Process(command, self.run.folder / f"sidecar-{service}.log", agent.environment(token))
+        self.processes[service] = process
+        if self.envoy:
+            self.run.network.socket_of(node.name, Envoy(agent, f"{service}-sidecar-proxy", process, admin).wait)
+
+    def spawn(self, work: Callable[..., None], *words: str) -> None:
         self.threads.append(threading.Thread(target=work, args=words, daemon=True))
         self.threads[-1].start()
 
-    def register(self, node, service, port, proxy):
-        body = {"Name": service, "Port": port, "Connect": {"SidecarService": {"Proxy": proxy}}}
-        self.put(node, "/v1/agent/service/register", body)
+    def count(self, what: str) -> None:
+        with self.run.lock:
+            self.run.facts[f"mesh: {what}"] += 1
 
-    @staticmethod
-    def put(node, path, body):
-        status, _, text = node.ask(path, "PUT", json.dumps(body), timeout=15)
-        if status != 200:
-            raise RuntimeError(f"{path} was answered {status} {text[:200]}")
+    # Intentions and routes
 
-    def open(self, service):
-        address = ("127.0.0.1", SERVICES[service])
-        listener = self.run.network.socket_of(self.near.name, lambda: socket.create_server(address, backlog=64))
-        self.spawn(self.serve, listener, ANSWER.format(len(service), service).encode())
-
-    def serve(self, listener, answer):
-        with listener:
-            listener.settimeout(1)
-            while not self.over.is_set():
-                try:
-                    one, _ = listener.accept()
-                except TimeoutError:
-                    continue
-                with one:
-                    one.settimeout(2)
-                    try:
-                        request = b""
-                        while not request.endswith(b"\r\n\r\n") and (more := one.recv(4096)):
-                            request += more
-                        if request:
-                            one.sendall(answer)
-                    except OSError:
-                        pass
-
-    # --- intentions ---
-
-    def let_in(self, wanted):
-        """Allows or denies calls from web to api. Repeats the request until a server has accepted it."""
-        with self.lock:
-            self.policy = None
-        self.insist(INTENTION.format("web"), self.rule(wanted))
-        with self.lock:
+    def let_in(self, wanted: bool) -> None:
+        """Allows or denies calls from web to api."""
+        rule: dict[str, Any] = {"Action": "allow" if wanted else "deny"}
+        if wanted and self.envoy:
+            rule = {"Permissions": [{"Action": "allow", "HTTP": {"PathExact": "/open"}}]}
+        self.policy = None
+        if self.insist(INTENTION, rule):
             self.policy = (wanted, time.monotonic())
 
-    def insist(self, path, body):
-        """Repeats the request until a server has accepted it."""
+    def insist(self, path: str, body: object) -> bool:
+        """Repeats the request until a server has accepted it. False if the run ends first."""
         while not self.over.is_set():
-            try:
-                if self.random.choice(self.run.members()).ask(path, "PUT", json.dumps(body))[0] == 200:
-                    return
-            except (OSError, http.client.HTTPException):
-                pass
+            if production.api(self.random.choice(self.run.members())).ask(path, "PUT", body, timeout=5).ok:
+                return True
             time.sleep(0.1)
+        return False
 
-    def rule(self, wanted):
-        if wanted and self.envoy:
-            return {"Permissions": [{"Action": "allow", "HTTP": {"PathExact": "/open"}}]}
-        return {"Action": "allow" if wanted else "deny"}
-
-    def change_minds(self):
+    def change_intention(self) -> None:
         wanted = True
         while not self.over.wait(self.random.uniform(PATIENCE + 5, PATIENCE + 15)):
             wanted = not wanted
             self.let_in(wanted)
 
-    def change_chains(self):
+    def change_chains(self) -> None:
         while not self.over.wait(self.random.uniform(0.5, 3)):
-            self.insist("/v1/config", self.random.choice(CHAINS))
-            with self.run.lock:
-                self.run.facts["mesh: chains changed"] += 1
+            if self.insist("/v1/config", self.random.choice(CHAINS)):
+                self.count("chains changed")
 
-    # --- calls ---
+    # Calls
 
-    def answer(self, service, path="/open"):
+    def answer(self, service: str, path: str = "/open") -> str:
         """Who answers a request to api from the machine of the second agent: `api`, `vault`, `nobody`, or `403`."""
-        try:
-            with self.run.network.socket_of(
-                    self.far.name, lambda: socket.create_connection(("127.0.0.1", CALLERS[service]), timeout=2)) as one:
-                one.settimeout(2)
-                one.sendall(f"GET {path} HTTP/1.1\r\nHost: api\r\nConnection: close\r\n\r\n".encode())
-                answer = b""
-                while more := one.recv(4096):
-                    answer += more
-                head, _, body = answer.partition(b"\r\n\r\n")
-                if head.startswith(b"HTTP/1.1 200 "):
-                    return body.decode()
-                return "403" if head.startswith(b"HTTP/1.1 403 ") else "nobody"
-        except OSError:
-            return "nobody"
+        url = f"http://127.0.0.1:{CALLERS[service]}{path}"
+        answer = self.run.network.socket_of(self.far.name, lambda: request(url, headers={"Host": "api"}, timeout=2))
+        return str(answer.text) if answer.ok else "403" if answer.status == 403 else "nobody"
 
-    def passes(self, service):
-        return self.answer(service) == "api"
-
-    def is_forbidden(self, service, path, since):
-        """True if the service was already denied at `since`, long enough for all nodes to know it, and still is."""
+    def is_allowed(self, service: str, path: str, since: float) -> bool | None:
+        """What all nodes must know since this time. None while a change may be on its way."""
         if service == "stranger" or path != "/open":
-            return True
-        with self.lock:
-            return self.policy is not None and not self.policy[0] and self.policy[1] + PATIENCE < since
+            return False
+        policy = self.policy
+        return policy[0] if policy and policy[1] + PATIENCE < since else None
 
-    def is_let_in(self, service, path, since):
-        """True if api admits such requests."""
-        with self.lock:
-            known = self.policy is not None and self.policy[0] and self.policy[1] + PATIENCE < since
-        return known and service == "web" and path == "/open"
-
-    def call_on(self, service, path):
-        while not self.over.is_set():
+    def call_on(self, service: str, path: str) -> None:
+        while not self.over.wait(0.05):
             began = time.monotonic()
             answer = self.answer(service, path)
-            passed = answer == "api"
-            with self.run.lock:
-                self.run.facts[f"mesh: {service} {'let in' if passed else 'shut out'}"] += 1
-                if answer == "403" and self.is_let_in(service, path, began):
-                    self.run.facts["mesh: vault refused"] += 1
+            is_allowed = self.is_allowed(service, path, began)
+            self.count(f"{service} {'let in' if answer == 'api' else 'shut out'}")
+            if answer == "403" and is_allowed:
+                self.count("vault refused")
             if answer == "vault":
                 self.run.complain(f"{service} reached vault by a route of api, and no intention allows it")
                 return
-            if passed and self.is_forbidden(service, path, began):
+            if answer == "api" and is_allowed is False:
                 self.run.complain(f"{service} reached {path} of api, which no intention allows")
                 return
-            time.sleep(0.05)
 
-    # --- after the faults ---
+    # After the faults
 
-    def settle(self):
+    def settle(self) -> None:
         """After the faults, allowed calls must succeed and denied calls must fail."""
         self.over.set()
         for thread in self.threads:
             thread.join(10)
         self.over.clear()
-        self.open("api")
         if self.envoy:
             for entry in CHAINS[2:]:
                 self.insist("/v1/config", entry)
         for wanted in (True, False, True):
-            self.let_in(wanted)
-            end = time.monotonic() + PATIENCE
-            while self.passes("web") != wanted and time.monotonic() < end:
-                time.sleep(0.05)
-            if self.passes("web") != wanted:
-                self.run.complain(f"web is {'still not let in' if wanted else 'let in still'}, {PATIENCE} s after the change")
+            self.expect_obeyed(wanted)
         self.over.set()
 
-    def shortfalls(self, seconds):
-        """A run in which web was never allowed proves nothing about denials."""
-        if self.envoy and self.run.facts["mesh: vault refused"] < 10:
-            yield f"vault refused {self.run.facts['mesh: vault refused']} requests, at least 10 are needed"
-        for what in ("web let in", "web shut out", "stranger shut out"):
-            if self.run.facts[f"mesh: {what}"] < seconds / 2:
-                yield f"{what} {self.run.facts[f'mesh: {what}']} times, at least {seconds / 2:.0f} are needed"
+    def expect_obeyed(self, wanted: bool) -> None:
+        self.let_in(wanted)
+        what = f"web is {'let in' if wanted else 'shut out'} after the change"
+        try:
+            eventually(lambda: self.answer("web"), lambda name: (name == "api") == wanted, what=what, seconds=PATIENCE)
+        except Failed as failure:
+            self.run.complain(str(failure))
 
-    def kill(self):
+    def shortfalls(self, seconds: int) -> Iterator[str]:
+        """A run in which web was never allowed proves nothing about denials."""
+        facts = self.run.facts
+        if self.envoy and facts["mesh: vault refused"] < 10:
+            yield f"vault refused {facts['mesh: vault refused']} requests, at least 10 are needed"
+        for what in ("web let in", "web shut out", "stranger shut out"):
+            if facts[f"mesh: {what}"] < seconds / 2:
+                yield f"{what} {facts[f'mesh: {what}']} times, at least {seconds / 2:.0f} are needed"
+
+    def find_refusals(self) -> None:
+        """Every program has the rights that it needs, so no node may have refused one. The runner looks for errors."""
+        logs = LogWatch()
+        # An agent that starts while no server answers can't know the rights of a proxy yet.
+        logs.expected = [r"\[ERROR\]", "connection denied", "no server answers", *self.run.scenario.expected_log]
+        for node in self.run.cluster.nodes.values():
+            if lines := logs.unexpected(node.folder / "log"):
+                self.run.complain(f"{node.name}'s log has {len(lines)} refusals, the first: {lines[0][:300]}")
+
+    def end(self) -> None:
+        self.over.set()
+        for service, process in self.processes.items():
+            if not process.is_running:
+                status = process.child.returncode
+                self.run.complain(f"the sidecar of {service} had ended by itself, with status {status}")
+                continue
+            process.stop()
+            if process.child.returncode == -signal.SIGKILL:
+                self.run.complain(f"the sidecar of {service} did not stop after SIGTERM")
+        if self.run.is_production:
+            self.find_refusals()
+
+    def kill(self) -> None:
         self.over.set()
         for process in self.processes.values():
             process.kill()
-            process.wait()
-
-    def end(self):
-        self.over.set()
-        for service, process in self.processes.items():
-            if process.poll() is not None:
-                self.run.complain(f"the sidecar of {service} had ended by itself, with status {process.returncode}")
-                continue
-            process.send_signal(signal.SIGTERM)
-            try:
-                process.wait(10)
-            except subprocess.TimeoutExpired:
-                process.kill()
-                self.run.complain(f"the sidecar of {service} did not stop within 10 s of SIGTERM")
+        for workload in self.workloads:
+            workload.stop()
