@@ -155,7 +155,7 @@ let rooms: [Room] = [
         rooms: [
             "Units", "Pattern", "HCL", "Protocol", "Raft", "Registry", "MeshPolicy", "AccessPolicy", "Agent",
             "Certificates", "Storage", "Cluster", "Replica", "HTTPAPI", "SidecarProxy", "Processes", "WebClient",
-            "Allocator",
+            "Allocator", "LocalAgent",
         ],
         products: [arguments, nioCore, nioPosix, nioHTTP1, nioSSL, protobuf, logging],
         testRooms: ["Compatibility"], optimized: .no, kind: .executable),
