@@ -1,4 +1,4 @@
-# takes: 35 s
+# takes: 25 s
 """The built-in proxy follows resolvers: subsets, redirects, failover. `connect explain` says the same."""
 
 import json
@@ -25,7 +25,7 @@ def only(wanted, web, upstream="api", **options):
 
 def explain(web, *flags):
     """Returns the exit status and the report."""
-    done = web.node.serai("connect", "explain", "-format=json", *flags, "web", "api", check=False)
+    done = web.node.serai("connect", "explain", "-format=json", *flags, "web", "api", token=web.token, check=False)
     assert done.stdout, done.stderr
     return done.returncode, json.loads(done.stdout)
 

@@ -123,7 +123,7 @@ def send(web: Instance, path: str, method: str = "GET", headers: dict[str, str] 
 def explained(web: Instance, names: dict[str, str], path: str, method: str, headers: dict[str, str]) -> set[Outcome]:
     """`names` has the instances by the address of their sidecar."""
     flags = [f"-method={method}", f"-path={path}", *(f"-header={name}:{value}" for name, value in headers.items())]
-    done = web.node.serai("connect", "explain", "-format=json", *flags, "web", "api", check=False)
+    done = web.node.serai("connect", "explain", "-format=json", *flags, "web", "api", token=web.token, check=False)
     assert done.returncode in (0, 1), done.stderr
     found: set[Outcome] = set()
     for way in json.loads(done.stdout)["Ways"]:

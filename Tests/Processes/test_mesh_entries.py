@@ -1,4 +1,4 @@
-# takes: 25 s
+# takes: 15 s
 # needs: envoy
 """What a configuration entry says reaches the Envoys beside a server and beside a client agent alike."""
 

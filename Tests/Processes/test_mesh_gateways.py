@@ -1,4 +1,4 @@
-# takes: 25 s
+# takes: 20 s
 # needs: envoy 1.36.4
 """Visitors from outside come through an ingress gateway or an API gateway, and reach services at another agent."""
 

@@ -1,4 +1,4 @@
-# takes: 15 s
+# takes: 10 s
 # needs: envoy 1.36.4
 """Rate limits of a service in its Envoy."""
 

@@ -1,4 +1,4 @@
-# takes: 30 s
+# takes: 35 s
 # needs: envoy
 """Intentions with permissions in a real Envoy. Several services send requests to its port exactly as they are written.
 
@@ -129,10 +129,13 @@ def send(connection, path, headers=(), method="GET"):
     return answer.status
 
 
-def is_allowed(api, caller, path, headers, method):
+def is_allowed(agent, token, caller, path, headers, method):
     query = [("source", caller), ("destination", "api"), ("method", method), ("path", path), ("header", "host:api")]
     query += [("header", f"{name}:{value}") for name, value in headers]
-    return api.node.get("/v1/connect/intentions/check?" + urllib.parse.urlencode(query), token=api.token)["Allowed"]
+    url = "/v1/connect/intentions/check?" + urllib.parse.urlencode(query)
+    answer = agent.ask(url, headers={"X-Consul-Token": token.secret})
+    assert answer.ok, answer
+    return answer.json()["Allowed"]
 
 
 def test_what_is_denied_is_denied_however_it_is_written(mesh, api, clients):
@@ -161,6 +164,7 @@ def test_envoy_and_intention_check_decide_alike_on_random_intentions_and_request
     print(f"SEED={seed}", flush=True)
     counts = collections.Counter()
     with contextlib.ExitStack() as stack:
+        agent = stack.enter_context(Connection(api.node.url, api.node.tls))
         # These stay open, so each new entry must also apply to old connections.
         connections = {name: stack.enter_context(Connection(api.sidecar_url, clients[name])) for name in CALLERS}
         for number in range(int(os.environ.get("POLICIES", "150"))):
@@ -175,7 +179,7 @@ def test_envoy_and_intention_check_decide_alike_on_random_intentions_and_request
             for _ in range(20):
                 caller, (method, path, headers) = dice.choice(CALLERS), a_request()
                 status = send(connections[caller], path, headers, method)
-                allowed = is_allowed(api, caller, path, headers, method)
+                allowed = is_allowed(agent, api.token, caller, path, headers, method)
                 assert (status == 200) == allowed, f"{caller}: {method} {path} {headers} under {json.dumps(sources)}"
                 counts[allowed] += 1
     assert min(counts[True], counts[False]) >= 50, "one result hardly ever came about, so this proves nothing"
