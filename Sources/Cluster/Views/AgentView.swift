@@ -30,6 +30,8 @@ final class AgentView: Sendable {
         var mismatches = 0
         /// Why the topic can't be followed, and until when the agent does not try again.
         var refusal: (error: ClusterError, until: Instant)?
+        /// Why the last request brought no answer.
+        var failure = ClusterError.noServers
         var task: Task<Void, Never>?
         /// The running request.
         var asking: Task<Result<PeerResponse, ClusterError>, Never>?
@@ -103,10 +105,11 @@ final class AgentView: Sendable {
         }
     }
 
-    /// Called when another server is in use. It may know the topic, so the request is repeated there.
+    /// Called when another server is in use. It may know or permit the topic, so the request is repeated there.
     func serverChanged() {
         let asking = self.content.withLock { content in
             content.asked = self.topic
+            content.refusal?.until = .start
             return content.asking
         }
         asking?.cancel()
@@ -124,5 +127,21 @@ final class AgentView: Sendable {
         task?.cancel()
         asking?.cancel()
         self.wakeAll()
+    }
+}
+
+extension ViewTopic {
+    /// For people.
+    public var text: String {
+        switch self {
+        case .service(let name): "the instances of \(String(decoding: name.bytes.prefix(256), as: UTF8.self))"
+        case .node(let name): "the node \(String(decoding: name.bytes.prefix(256), as: UTF8.self))"
+        case .nodes: "the list of nodes"
+        case .services: "the list of all instances"
+        case .checks: "the list of checks"
+        case .keys: "a list of keys"
+        case .documents(let kinds): kinds.count == 1 ? "the \(kinds[0]) entries" : "the config entries of the mesh"
+        case .meshNames: "the names of the services in the mesh"
+        }
     }
 }

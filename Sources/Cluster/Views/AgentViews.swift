@@ -105,7 +105,7 @@ package final class AgentViews: Sendable {
         let deadline = began + min(timeout, self.settings.firstTime)
         while true {
             let left = deadline.since(SystemClock.now())
-            if left == .zero { throw .noServers }
+            if left == .zero { throw view.content.withLock { $0.failure } }
             guard await view.wait(after: .zero, timeout: left) else { throw .overloaded(leaderOnly: false) }
             if Task.isCancelled { throw .shuttingDown }
             if var found = try self.look(at: view, now: SystemClock.now()) {
@@ -192,10 +192,11 @@ package final class AgentViews: Sendable {
             if self.take(result, of: view) {
                 failures = 0
             } else {
-                if let until = view.content.withLock({ $0.refusal?.until }), until > SystemClock.now() {
-                    // Without this pause, the server would build a view that is too large, and refuse it, for every request.
-                    try? await Task.sleep(nanoseconds: until.since(SystemClock.now()).rawValue)
-                    continue
+                // Without this pause, the server would build a view that is too large, and refuse it, for every request.
+                while !Task.isCancelled, let until = view.content.withLock({ $0.refusal?.until }),
+                    until > SystemClock.now()
+                {
+                    try? await Task.sleep(nanoseconds: min(until.since(SystemClock.now()), .seconds(1)).rawValue)
                 }
                 failures += 1
                 // The pause grows from 50 ms to 1 s.
@@ -208,17 +209,19 @@ package final class AgentViews: Sendable {
     private func take(_ result: Result<PeerResponse, ClusterError>, of view: AgentView) -> Bool {
         let now = SystemClock.now()
         switch result {
-        case .failure: return false
+        case .failure:
+            view.content.withLock { $0.failure = .noServers }
+            return false
         case .success(let response):
             if !response.error.isEmpty {
                 if response.errorCode == 400, view.askForSubstitute() { return true }
-                // A server that has no leader, is behind or is about to stop may answer soon, or another server will.
-                if [400, 413].contains(response.errorCode) {
-                    self.refuse(view, .refused(status: Int(response.errorCode), text: response.error), now)
-                }
+                self.take(failed: response, of: view, now)
                 return false
             }
-            guard case .view(let answer) = response.kind else { return false }
+            guard case .view(let answer) = response.kind else {
+                self.refuse(view, .refused(status: 500, text: "the server's answer can't be read"), now)
+                return false
+            }
             if view.take(answer, now: now) == .mismatch {
                 let mismatches = view.content.withLock { $0.mismatches }
                 if mismatches < 2 { return true }
@@ -230,15 +233,36 @@ package final class AgentViews: Sendable {
         }
     }
 
+    private func take(failed response: PeerResponse, of view: AgentView, _ now: Instant) {
+        let failure: ClusterError
+        switch RefusalWire.reason(of: response) {
+        case .invalid(let text):
+            return self.refuse(view, .refused(status: max(400, Int(response.errorCode)), text: text), now)
+        // A server that has no leader, is behind or is about to stop may answer soon, or another server will.
+        case .overloaded: failure = .overloaded(leaderOnly: false)
+        case .notLeader: failure = .noLeader
+        default: failure = response.errorCode == 503 ? .noServers : .outcomeUnknown(response.error)
+        }
+        view.content.withLock { $0.failure = failure }
+    }
+
     private func refuse(_ view: AgentView, _ error: ClusterError, _ now: Instant) {
-        self.logger.info(
-            "ignored the data that a server sent for stale reads",
-            metadata: ["topic": "\(view.topic)", "reason": "\(error)"])
-        view.content.withLock { content in
+        let isNew = view.content.withLock { content in
+            let isNew = content.refusal?.error != error
             content.refusal = (error, now + self.settings.refusalTime)
+            content.failure = error
             content.shown = nil
             content.rows = PartialRegistry()
             content.digest = []
+            return isNew
+        }
+        if isNew {
+            // With access control, servers answer all reads of keys themselves.
+            let isNormal = if case .keys = view.topic { true } else { false }
+            self.logger.log(
+                level: isNormal ? .debug : .warning,
+                "a server refuses to send a view: reads go to the servers, and proxies that need it get no changes",
+                metadata: ["view": "\(view.topic.text)", "reason": "\(error)"])
         }
         // Callers that wait for the first rows get the refusal at once.
         view.wakeAll()
