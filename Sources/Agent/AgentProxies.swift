@@ -40,12 +40,21 @@ final class AgentProxies: Sendable {
                     callers.uses?.note(need, by: caller, .proxy, from: client)
                 } catch {
                     if case .refused = error { audit?.refuse(service, to: known, at: client) }
-                    switch error {
-                    case .refused(.tooManyUnknownTokens):
-                        throw .overloaded(AccessRefusal.tooManyUnknownTokens.text)
-                    case .refused(let refusal): throw .denied(refusal.text)
-                    case .unreachable: throw .overloaded("no server answers, so the rights of this token are unknown")
+                    throw XdsError(error)
+                }
+            },
+            writable: { token, services throws(XdsError) in
+                do throws(CallerFailure) {
+                    let caller = try await callers.find(token)
+                    let writable = services.filter { caller.permits(.write(.service, $0)) }
+                    for service in writable {
+                        callers.uses?.note(.write(.service, service), by: caller, .proxy, from: "")
                     }
+                    return Set(writable)
+                } catch {
+                    // A token that has ended may write nothing.
+                    if case .denied = XdsError(error) { return [] }
+                    throw XdsError(error)
                 }
             }, loadKeys: { [keys = TokenKeys()] in try await keys.load($0) }, tally: tally,
             isSettled: { await agent.isSettled() }, logger: logger)
@@ -53,7 +62,7 @@ final class AgentProxies: Sendable {
         self.configuration = configuration
         self.agent = agent
         self.logger = logger
-        http.take(proxies: { xds.streams })
+        http.take(proxies: { await xds.status() })
     }
 
     private func listeners(_ node: @escaping @Sendable () -> NodeCredentials?) throws -> [(key: String, XdsListener)] {
@@ -89,7 +98,7 @@ final class AgentProxies: Sendable {
             }
         }
         let task = Task { [xds, agent, logger] in
-            await ConnectionChecks.run(agent, logger: logger) { Set(xds.streams.map(\.proxyID)) }
+            await ConnectionChecks.run(agent, logger: logger) { xds.connected }
         }
         self.connectionChecks.withLock { $0 = task }
     }
@@ -104,6 +113,16 @@ final class AgentProxies: Sendable {
     func stop() async {
         self.connectionChecks.withLock { $0?.cancel() }
         await self.xds.stop()
+    }
+}
+
+extension XdsError {
+    fileprivate init(_ failure: CallerFailure) {
+        switch failure {
+        case .refused(.tooManyUnknownTokens): self = .overloaded(AccessRefusal.tooManyUnknownTokens.text)
+        case .refused(let refusal): self = .denied(refusal.text)
+        case .unreachable(let error): self = .overloaded("the rights of this token are unknown: \(error)")
+        }
     }
 }
 

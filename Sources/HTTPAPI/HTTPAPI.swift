@@ -43,7 +43,7 @@ public final class HTTPAPI: Sendable {
     let heard = HeardEvents()
     let meshAccess = Mutex(MeshAccess())
     let traffic = Mutex<(tally: TrafficTally?, book: TrafficBook?)>((nil, nil))
-    let proxyStreams = Mutex<@Sendable () -> [ProxyStream]>({ [] })
+    let proxyStreams = Mutex<@Sendable () async -> [ProxyStream]>({ [] })
     /// The number of requests that wait for a change.
     private let waiting = Atomic<Int>(0)
 

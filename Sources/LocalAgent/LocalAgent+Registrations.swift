@@ -13,6 +13,16 @@ public struct LocalRegistration: Sendable {
     public var source: String
     /// The reason why the catalog has refused it the last time. Nil if the catalog has it.
     public var refusal: String?
+
+    public var hasOwnToken: Bool { self.source == "registration" }
+
+    public init(id: String, services: [String], token: String, source: String, refusal: String? = nil) {
+        self.id = id
+        self.services = services
+        self.token = token
+        self.source = source
+        self.refusal = refusal
+    }
 }
 
 extension LocalAgent {

@@ -64,6 +64,11 @@ struct RegisteredProxy: Decodable, Sendable {
         return definition
     }
 
+    /// The names of the upstreams that `definition` leaves out.
+    var unusableUpstreams: [String] {
+        (self.Proxy?.Upstreams ?? []).filter { $0.definition == nil }.map { $0.DestinationName ?? "" }
+    }
+
     private static func text(_ text: String?) -> String? { text.flatMap { $0.isEmpty ? nil : $0 } }
 }
 

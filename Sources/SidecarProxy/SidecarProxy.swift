@@ -9,6 +9,8 @@ public actor SidecarProxy {
     private let group: any EventLoopGroup
     private let logger: Logger
     private var run: ProxyRun?
+    /// The upstreams that the log names as unusable.
+    private var unusable: [String] = []
 
     public init(api: any AgentAPI, group: any EventLoopGroup, logger: Logger) {
         self.api = api
@@ -22,6 +24,7 @@ public actor SidecarProxy {
         let follower = Follower(api: self.api, path: "/v1/agent/service/\(PercentEncoding.of(proxyID))", isHashed: true)
         await follower.run(RegisteredProxy.self) { proxy in
             if let definition = proxy.definition {
+                await self.report(unusable: proxy.unusableUpstreams)
                 await self.take(definition)
             } else {
                 logger.error("this service is not a proxy: it is ignored", metadata: ["id": "\(proxyID)"])
@@ -29,10 +32,22 @@ public actor SidecarProxy {
         } failed: { error, count in
             // The proxy may be registered later and is then served.
             if count == 3 {
-                logger.warning("the proxy is not registered yet", metadata: ["id": "\(proxyID)", "reason": "\(error)"])
+                logger.warning(
+                    (error as? AgentRefusal)?.status == 404
+                        ? "the proxy is not registered yet" : "could not get the proxy's registration from the agent",
+                    metadata: ["id": "\(proxyID)", "reason": "\(error)"])
             }
         }
         await self.stop()
+    }
+
+    private func report(unusable: [String]) {
+        for name in unusable where !self.unusable.contains(name) {
+            self.logger.warning(
+                "an upstream gets no listener: it must name a service, not a prepared query, and have a LocalBindPort",
+                metadata: ["upstream": "\(name)"])
+        }
+        self.unusable = unusable
     }
 
     /// If only the upstreams differ, they are opened and closed one by one. After any other change, the proxy restarts.
@@ -195,6 +210,7 @@ private actor ProxyRun {
         _ address: ProxyDefinition.Address, for whom: String, mayOpen: @Sendable () -> Bool,
         _ open: @Sendable (any EventLoopGroup) async throws -> any Channel
     ) async {
+        var lastFailure = ""
         while !Task.isCancelled {
             guard self.state.credentials != nil, mayOpen() else {
                 try? await Task.sleep(for: .milliseconds(50))
@@ -209,8 +225,9 @@ private actor ProxyRun {
                     channel.close(promise: nil)
                 }
             } catch {
-                self.logger.error(
-                    "can't listen on an address; trying again",
+                defer { lastFailure = "\(error)" }
+                self.logger.log(
+                    level: lastFailure == "\(error)" ? .debug : .error, "can't listen on an address; trying again",
                     metadata: ["address": "\(address)", "reason": "\(error)"]
                 )
                 try? await Task.sleep(for: .seconds(2))

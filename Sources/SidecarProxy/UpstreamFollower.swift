@@ -120,7 +120,10 @@ actor UpstreamFollower {
 
     private nonisolated func followInstances(of target: UpstreamTarget, _ instances: UpstreamInstances) async {
         var query = [("stale", "")]
-        if !target.filter.isEmpty { query.append(("filter", target.filter)) }
+        // A terminating gateway selects the instances of a subset itself.
+        if !target.filter.isEmpty {
+            query.append(("filter", #"(\#(target.filter)) or Service.Kind == "terminating-gateway""#))
+        }
         if !target.datacenter.isEmpty { query.append(("dc", target.datacenter)) }
         let path = "/v1/health/connect/\(PercentEncoding.of(target.service))"
         let logger = self.logger

@@ -23,11 +23,15 @@ struct UpstreamListener: Sendable {
     }
 
     /// Tries the instances in order until one accepts the connection.
-    private func connect(_ channel: any Channel, to candidates: ArraySlice<UpstreamPath.Candidate>) {
+    /// - Parameter failure: why the last instance did not.
+    private func connect(
+        _ channel: any Channel, to candidates: ArraySlice<UpstreamPath.Candidate>, after failure: String? = nil
+    ) {
         guard let candidate = candidates.first, let credentials = self.state.credentials else {
             if self.path.mayComplain() {
                 self.state.logger.warning(
-                    "could not connect to any healthy instance", metadata: ["service": "\(self.upstream.service)"])
+                    "could not connect to any healthy instance",
+                    metadata: ["service": "\(self.upstream.service)", "reason": "\(failure ?? "there is none")"])
             }
             return channel.close(promise: nil)
         }
@@ -66,13 +70,11 @@ struct UpstreamListener: Sendable {
     private func goOn(
         _ channel: any Channel, _ candidates: ArraySlice<UpstreamPath.Candidate>, _ error: any Error
     ) {
+        let address = candidates.first.map { "\($0.address)" } ?? "-"
         self.state.logger.debug(
             "could not connect to an instance",
-            metadata: [
-                "service": "\(self.upstream.service)", "address": "\(candidates.first.map { "\($0.address)" } ?? "-")",
-                "reason": "\(error)",
-            ])
-        self.connect(channel, to: candidates.dropFirst())
+            metadata: ["service": "\(self.upstream.service)", "address": "\(address)", "reason": "\(error)"])
+        self.connect(channel, to: candidates.dropFirst(), after: "\(address): \(error)")
     }
 
     /// Accepts only the service of the target. Another service may have taken over the instance's address.

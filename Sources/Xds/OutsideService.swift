@@ -31,7 +31,7 @@ public struct OutsideService: Sendable, Equatable {
 }
 
 extension OutsideService {
-    /// The services behind a gateway, each with its subsets.
+    /// The services behind a gateway, each with its subsets and its single addresses.
     /// - Parameter others: the services that `*` means.
     static func all(
         behind gateway: TerminatingGateway, among others: [String], _ registry: Registry, _ facts: MeshFacts
@@ -50,21 +50,25 @@ extension OutsideService {
         let settings = registry.serviceSettings(service).value
         let identity = facts.identity(service)
         let rules = registry.rules(toward: service, fallback: facts.fallback).value
-        return registry.instanceGroups(of: service).map { group in
-            let name = ((group.name.isEmpty ? "" : group.name + ".") + MeshName.cluster(identity)).asciiLowercased
+        func way(_ name: String, _ group: InstanceGroup, _ addresses: [String]?) -> OutsideService {
             var target = MeshCluster.Target(identity, filter: group.filter, takesOnlyPassing: group.takesOnlyPassing)
             target.isOutside = true
             var cluster = MeshCluster(
                 name: MeshName.outside(name), serverName: name, protocol: settings.protocol,
                 settings: UpstreamSettings(), targets: [target])
             cluster.settings.connectTimeout = settings.localConnectTimeout
-            var hosts = facts.hosts[cluster.name] ?? []
-            if let destination = settings.destination {
-                hosts = destination.addresses.map { MeshInstance(address: $0, port: destination.port, weight: 1) }
-            }
+            let written = addresses?.map { MeshInstance(address: $0, port: settings.destination?.port ?? 0, weight: 1) }
             return OutsideService(
                 cluster: cluster, rules: rules, tls: link.tls, requestTimeout: settings.localRequestTimeout,
-                idleTimeout: settings.localIdleTimeout, hosts: hosts, rewritesHost: link.rewritesHost)
+                idleTimeout: settings.localIdleTimeout, hosts: written ?? facts.hosts[cluster.name] ?? [],
+                rewritesHost: link.rewritesHost)
         }
+        let groups = registry.instanceGroups(of: service).map { group in
+            let name = ((group.name.isEmpty ? "" : group.name + ".") + MeshName.cluster(identity)).asciiLowercased
+            return way(name, group, settings.destination?.addresses)
+        }
+        // Transparent proxies say which address their caller has named.
+        guard let addresses = settings.destination?.addresses, addresses.count > 1 else { return groups }
+        return groups + addresses.map { way(MeshName.serverName(identity, address: $0), .all, [$0]) }
     }
 }

@@ -16,12 +16,15 @@ public struct ProxySnapshot: Sendable, Equatable {
     public var redirected: RedirectedConnections?
     /// Those whose tokens requests to or through this proxy must carry.
     public var issuers: [TokenIssuer] = []
-    /// The discovery chains that can't be used.
+    /// What the proxy was told to do and does not do.
     public var problems: [Problem] = []
 
-    /// Why an upstream keeps its old routing. If it has none, everything goes to the service's own instances.
+    /// Something that keeps a proxy from working.
     public struct Problem: Sendable, Hashable {
-        public var service: String
+        /// The message in the log. It contains no names.
+        public var summary: String
+        /// "" if the problem is not that of one service.
+        public var service = ""
         public var reason: String
     }
 
@@ -56,6 +59,8 @@ public struct ProxySnapshot: Sendable, Equatable {
         /// One of the service's ports, in lower case. Its connections go directly to the service's own instances. "" means the
         /// default port.
         public var port = ""
+        /// One of several addresses of a service outside of the catalog. The gateway connects to exactly this one. "" means any.
+        public var address = ""
 
         public init(
             service: String, identity: ServiceIdentity, protocol: ServiceProtocol, settings: UpstreamSettings,
@@ -71,7 +76,18 @@ public struct ProxySnapshot: Sendable, Equatable {
         }
 
         /// The name of the cluster with the service's own instances.
-        public var cluster: String { MeshName.cluster(self.identity, port: self.port) }
+        public var cluster: String {
+            self.address.isEmpty
+                ? MeshName.cluster(self.identity, port: self.port)
+                : MeshName.cluster(self.identity, address: self.address)
+        }
+
+        /// The server name (SNI) of that cluster's connections.
+        var serverName: String {
+            self.address.isEmpty
+                ? MeshName.serverName(self.identity, port: self.port)
+                : MeshName.serverName(self.identity, address: self.address)
+        }
     }
 
     /// The local address where the service finds an upstream.

@@ -24,6 +24,10 @@ public struct RedirectedConnections: Sendable, Equatable {
         case port(String, of: String)
         /// The instance that the address belongs to.
         case instance(of: String)
+        /// One of several addresses in a service's `Destination`. Both names are in lower case.
+        case address(String, of: String)
+        /// Several services have the address, so nobody knows which one is meant. The connection is closed.
+        case ambiguous
     }
 
     /// Where the proxy accepts them, on the local host.
@@ -36,6 +40,8 @@ public struct RedirectedConnections: Sendable, Equatable {
     public var virtualPorts: [MeshInstance.Place: Destination] = [:]
     /// Addresses of instances.
     public var places: [MeshInstance.Place: Destination] = [:]
+    /// Host names of services outside of the catalog, in lower case. They count for connections to all other addresses.
+    public var hosts: [MeshInstance.Place: Destination] = [:]
 }
 
 extension ProxySnapshot {
@@ -44,39 +50,63 @@ extension ProxySnapshot {
         var redirected = RedirectedConnections(
             port: redirection.outboundPort, closesOthers: self.settings.mesh.closesOtherDestinations)
         let addresses = reader.registry.virtualAddresses(of: facts.callable)
+        var claims = AddressClaims()
         for service in facts.callable {
-            self.upstreams.append(self.redirectedUpstream(service, reader, facts))
+            let upstream = self.redirectedUpstream(service, reader, facts)
+            self.upstreams.append(upstream)
             if let address = addresses[service] { redirected.virtual[address.text] = .service(service) }
             let settings = reader.settings(of: service)
             let known = facts.places[service] ?? RedirectedConnections.Places()
             let isDirect = known.isDialedDirectly || settings.redirection.isDialedDirectly
-            for place in known.instances where redirected.places[place] == nil {
-                redirected.places[place] = isDirect ? .instance(of: service) : .service(service)
+            for place in known.instances {
+                claims.add(place, isDirect ? .instance(of: service) : .service(service), by: service)
             }
-            self.addPorts(known.ports, of: service, at: addresses[service]?.text, to: &redirected)
-            // A service outside of the catalog has its addresses in its settings.
-            for address in settings.destination?.addresses ?? [] where isIPv4(address) {
-                let place = MeshInstance.Place(address: address, port: settings.destination?.port ?? 0)
-                if redirected.places[place] == nil { redirected.places[place] = .service(service) }
-            }
+            self.addPorts(known.ports, of: upstream, at: addresses[service]?.text, to: &redirected, &claims)
+            if let destination = settings.destination { self.add(destination, of: upstream, &claims) }
         }
+        var ambiguous: Set<Problem> = []
+        for (place, claimed) in claims.all {
+            let isShared = claimed.count > 1 || facts.sharedPlaces.contains(place)
+            let destination = isShared ? .ambiguous : claimed.values.first
+            if isIPv4(place.address) {
+                redirected.places[place] = destination
+            } else {
+                redirected.hosts[place] = destination
+            }
+            if isShared { ambiguous.formUnion(claimed.keys.map { Problem(sharing: place.port, $0) }) }
+        }
+        self.problems += ambiguous.sorted { ($0.service, $0.reason) < ($1.service, $1.reason) }
         self.redirected = redirected
     }
 
     private mutating func addPorts(
-        _ ports: [MeshInstance.Place: String], of service: String, at address: String?,
-        to redirected: inout RedirectedConnections
+        _ ports: [MeshInstance.Place: String], of upstream: Upstream, at address: String?,
+        to redirected: inout RedirectedConnections, _ claims: inout AddressClaims
     ) {
+        let service = upstream.identity.service
         for name in Set(ports.values).sorted() {
-            guard var upstream = self.upstreams.last else { return }
+            var upstream = upstream
             upstream.take(port: name)
             self.upstreams.append(upstream)
         }
         for (place, name) in ports.sorted(by: { ($0.value, $0.key.port) < ($1.value, $1.key.port) }) {
-            if redirected.places[place] == nil { redirected.places[place] = .port(name, of: service) }
+            claims.add(place, .port(name, of: service), by: service)
             guard let address else { continue }
             let virtual = MeshInstance.Place(address: address, port: place.port)
             if redirected.virtualPorts[virtual] == nil { redirected.virtualPorts[virtual] = .port(name, of: service) }
+        }
+    }
+
+    /// A service outside of the catalog has its addresses in its settings. Connections over IPv6 are not redirected.
+    private mutating func add(_ destination: OutsideDestination, of upstream: Upstream, _ claims: inout AddressClaims) {
+        let service = upstream.identity.service
+        for address in destination.addresses.map(\.asciiLowercased) where !address.contains(":") {
+            let place = MeshInstance.Place(address: address, port: destination.port)
+            guard destination.addresses.count > 1 else { return claims.add(place, .service(service), by: service) }
+            claims.add(place, .address(address, of: service), by: service)
+            var upstream = upstream
+            upstream.address = address
+            self.upstreams.append(upstream)
         }
     }
 
@@ -90,6 +120,28 @@ extension ProxySnapshot {
         var upstream = Upstream(toward: service, self.settings, reader, facts)
         if let own = upstream.settings.protocol { upstream.protocol = own }
         return upstream
+    }
+}
+
+/// The services that each address belongs to.
+private struct AddressClaims {
+    /// By address, then by service.
+    private(set) var all: [MeshInstance.Place: [String: RedirectedConnections.Destination]] = [:]
+
+    /// The first claim of a service counts.
+    mutating func add(_ place: MeshInstance.Place, _ destination: RedirectedConnections.Destination, by service: String)
+    {
+        if self.all[place]?[service] == nil { self.all[place, default: [:]][service] = destination }
+    }
+}
+
+extension ProxySnapshot.Problem {
+    fileprivate init(sharing port: Int, _ service: String) {
+        self.init(
+            summary: "several services share an address: transparent proxies close connections to it", service: service,
+            reason:
+                "another service has the same address and the port \(port). Call the virtual address of \(service), "
+                + "or give each service an address of its own")
     }
 }
 

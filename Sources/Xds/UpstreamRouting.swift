@@ -52,6 +52,8 @@ public struct MeshCluster: Sendable, Equatable {
         public var port = ""
         /// True for the service's plain instances, to which a terminating gateway connects. False for its endpoints in the mesh.
         public var isOutside = false
+        /// The name under which a terminating gateway knows a failover target. Nil for the first target.
+        public var serverName: String?
 
         public init(_ service: ServiceIdentity, filter: String = "", takesOnlyPassing: Bool = false) {
             self.service = service
@@ -146,6 +148,7 @@ private struct ChainReader {
             targets.append(
                 MeshCluster.Target(
                     self.identity(target), filter: target.filter, takesOnlyPassing: target.takesOnlyPassing))
+            if id != resolver.target { targets[targets.count - 1].serverName = target.name.asciiLowercased }
         }
         var settings = self.upstream.settings
         // The caller's own settings take precedence.
@@ -222,7 +225,7 @@ extension ProxySnapshot.Upstream {
         var target = MeshCluster.Target(self.identity)
         target.port = self.port
         let cluster = MeshCluster(
-            name: self.cluster, serverName: MeshName.serverName(self.identity, port: self.port),
+            name: self.cluster, serverName: self.serverName,
             protocol: self.protocol,
             settings: self.settings, targets: [target])
         var route = UpstreamRouting.Route(legs: [UpstreamRouting.Leg(cluster: cluster.name)])

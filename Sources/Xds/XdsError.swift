@@ -2,6 +2,10 @@
 public enum XdsError: Error, Sendable, Equatable {
     /// No proxy with this id is registered at this agent.
     case unknownProxy(String)
+    /// The proxy with this id was deregistered. Its Envoy usually stops soon.
+    case deregistered(String)
+    /// The registration with this id is now that of another service.
+    case changed(String)
     /// The service is registered, but can't be configured through xDS.
     case notAProxy(String)
     /// The client's message does not follow the protocol.
@@ -13,4 +17,17 @@ public enum XdsError: Error, Sendable, Equatable {
     /// The stream's ACL token may not act for the service.
     case denied(String)
     case shuttingDown
+}
+
+extension XdsError: CustomStringConvertible {
+    public var description: String {
+        switch self {
+        case .unknownProxy(let text), .notAProxy(let text), .badRequest(let text), .overloaded(let text),
+            .badCertificate(let text), .denied(let text):
+            text
+        case .deregistered(let id): "\"\(id)\" is no longer registered at this agent"
+        case .changed(let id): "\"\(id)\" is now registered for another service: connect again"
+        case .shuttingDown: "this agent is stopping"
+        }
+    }
 }

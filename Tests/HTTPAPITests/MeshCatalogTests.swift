@@ -63,10 +63,12 @@ import Testing
             #"{"Gateway":{"Name":"out"},"Service":{"Name":"\#(service)"},"GatewayKind":"terminating-gateway",\#(more),"#
                 + #""CreateIndex":17,"ModifyIndex":17}"#
         }
-        // The `*` does not include gateways, sidecars, and services that support the mesh protocol in all instances.
+        let bank = #"{"Kind":"service-defaults","Name":"bank","Destination":{"Addresses":["bank.example"],"Port":443}}"#
+        #expect(await self.desk.put("/v1/config", bank).short == "200 true")
+        // The `*` includes nothing that has an endpoint in the mesh, because no call to it goes through the gateway.
         let rows = [
-            row("api", files), row("redis", #""SNI":"b","FromWildcard":true"#),
-            row("web", #""SNI":"b","FromWildcard":true"#),
+            row("api", files), row("bank", #""SNI":"b","FromWildcard":true"#),
+            row("redis", #""SNI":"b","FromWildcard":true"#),
         ]
         #expect(await self.desk.get("/v1/catalog/gateway-services/out").short == "200 [\(rows.joined(separator: ","))]")
         // There are no DNS names for such a gateway.

@@ -103,6 +103,7 @@ final class FakeMesh: AgentAPI {
         let list = ports.map {
             #"{"Node":{"Address":"127.0.0.1"},"Service":{"Address":"","Port":\#($0)},"Checks":[{"Status":"\#(status)"}]}"#
         }
+        let filter = filter.isEmpty ? "" : #"(\#(filter)) or Service.Kind == "terminating-gateway""#
         self.tell(Self.key("/v1/health/connect/\(service)", filter), "[\(list.joined(separator: ","))]")
     }
 

@@ -4,16 +4,22 @@ import Synchronization
 
 extension HTTPAPI {
     /// Sets the function that returns the streams of this agent's proxies. It is called when the whole agent is assembled.
-    public func take(proxies: @escaping @Sendable () -> [ProxyStream]) { self.proxyStreams.withLock { $0 = proxies } }
+    public func take(proxies: @escaping @Sendable () async -> [ProxyStream]) {
+        self.proxyStreams.withLock { $0 = proxies }
+    }
 }
 
 /// `/v1/agent/connect/proxies`, a route of our own: the proxies that this agent configures, and their acknowledgements.
+/// With `?refused`, also those that it refuses.
 enum ProxyHandlers {
     static func list(_ api: HTTPAPI, _ request: APIRequest) async throws(APIError) -> APIResponse {
         let state = await api.agent.state()
-        let streams = api.proxyStreams.withLock { $0 }().filter { stream in
-            state.service(stream.proxyID).map { request.caller.permits(.read(.service, $0.name)) }
-                ?? request.caller.isUnlimited
+        let find = api.proxyStreams.withLock { $0 }
+        let streams = await find().filter { stream in
+            guard stream.isConnected || request.query.has("refused") else { return false }
+            // Only an operator sees the proxies that are not registered.
+            return request.caller.permits(
+                state.service(stream.proxyID).map { .read(.service, $0.name) } ?? .read(.operator))
         }
         return .json(request, capacity: 4096) { writer in
             writer.array(streams) { writer, stream in self.write(stream, &writer) }
@@ -30,6 +36,15 @@ enum ProxyHandlers {
             writer.field("LastAnswer", stream.lastAnswer.map(self.time) ?? "")
             writer.key("Unreachable")
             writer.strings(stream.unreachable)
+            writer.key("Connected")
+            writer.bool(stream.isConnected)
+            writer.key("Problems")
+            writer.array(stream.problems) { writer, problem in
+                writer.object { writer in
+                    writer.field("Service", problem.service)
+                    writer.field("Text", problem.text)
+                }
+            }
             writer.key("Resources")
             writer.array(stream.resources) { writer, resources in
                 writer.object { writer in

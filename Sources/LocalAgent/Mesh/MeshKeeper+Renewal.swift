@@ -184,6 +184,7 @@ extension MeshKeeper {
                 failures = 0
             } catch {
                 if Task.isCancelled { return }
+                self.rootsError = error
                 self.logger.log(
                     level: failures + 1 == Self.patience ? .warning : .debug,
                     self.kept == nil

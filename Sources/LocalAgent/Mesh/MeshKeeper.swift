@@ -41,6 +41,8 @@ public actor MeshKeeper: MeshCredentials {
 
     var entries: [String: Entry] = [:]
     var kept: MeshRoots?
+    /// Why the last request for the roots failed.
+    var rootsError: ClusterError?
     /// The index of the newest leaf.
     var lastIndex: UInt64 = 0
     private var lastUse: UInt64 = 0
@@ -195,7 +197,7 @@ public actor MeshKeeper: MeshCredentials {
             let left = deadline.since(self.surroundings.now())
             if left == .zero || self.isStopped || Task.isCancelled {
                 if let kept { return kept }
-                throw self.isStopped ? .shuttingDown : .noServers
+                throw self.isStopped ? .shuttingDown : self.rootsError ?? .noServers
             }
             await self.waitForChange(left)
         }

@@ -37,7 +37,22 @@ public struct ProxyStream: Sendable, Equatable {
         }
     }
 
+    /// Something that keeps the proxy from working.
+    public struct Problem: Sendable, Equatable {
+        /// "" if the problem is not that of one service.
+        public var service: String
+        public var text: String
+
+        public init(service: String, text: String) {
+            self.service = service
+            self.text = text
+        }
+    }
+
     public var proxyID: String
+    /// False if the agent refuses the proxy. The problems say why.
+    public var isConnected = true
+    public var problems: [Problem] = []
     /// "" if the proxy does not report it.
     public var envoyVersion: String
     /// False if the proxy gets the whole state each time.

@@ -86,7 +86,7 @@ extension Registry {
         let links = TerminatingGateway(entry).links
         answer.value = links.filter { !$0.isWildcard }.map { service($0.service, $0) }
         if let wildcard = links.first(where: \.isWildcard) {
-            let others = self.servicesOutsideOfMesh
+            let others = self.servicesBehindWildcard
             // Names that differ only in case mean the same service.
             var known = Set(answer.value.map(\.service.asciiLowercased))
             for name in others.value where known.insert(name.asciiLowercased).inserted {
@@ -99,12 +99,13 @@ extension Registry {
         return answer
     }
 
-    /// The services that `*` lists for a terminating gateway: those with an instance that does not speak mutual TLS itself.
-    /// As in Consul, this includes services with sidecars, although nothing goes to them through the gateway.
-    private var servicesOutsideOfMesh: Answer<[String]> {
-        self.services { $0.service.kind.isEmpty && !$0.service.isMeshNative }
-            // The servers register this one.
-            .map { $0.map(\.name).filter { $0 != "consul" } }
+    /// The services that `*` means for a terminating gateway. Consul also lists services with sidecars, although nothing goes
+    /// to them through the gateway.
+    private var servicesBehindWildcard: Answer<[String]> {
+        let (registered, written) = (self.servicesOutsideOfMesh(), self.servicesWithDestination())
+        return Answer(
+            value: registered.value + written.value.filter { self.instances(ofMeshService: $0).value.isEmpty },
+            index: max(registered.index, written.index), watch: registered.watch + written.watch)
     }
 
     /// `GET /v1/health/ingress/:service`: the instances of all gateways that lead to the service.

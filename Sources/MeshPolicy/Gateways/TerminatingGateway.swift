@@ -16,6 +16,8 @@ public struct TerminatingGateway: Sendable, Equatable {
     public var name: String
     public var links: [Link]
 
+    public var hasWildcard: Bool { self.links.contains(where: \.isWildcard) }
+
     init(_ entry: ConfigEntry) {
         self.name = entry.name
         self.links = entry.fields.list("Services").map { service in
@@ -60,6 +62,9 @@ public struct InstanceGroup: Sendable, Equatable {
     public var filter = ""
     /// True excludes instances with warnings.
     public var takesOnlyPassing = false
+
+    /// All instances.
+    public static let all = InstanceGroup()
 }
 
 extension Registry {
@@ -67,7 +72,7 @@ extension Registry {
     public func instanceGroups(of service: String) -> [InstanceGroup] {
         let entry = self.configEntry(.serviceResolver, service).value.map { ResolverEntry($0.fields) }
         let subsets = (entry?.subsets ?? [:]).sorted { $0.key < $1.key }
-        return [InstanceGroup()]
+        return [.all]
             + subsets.map {
                 InstanceGroup(name: $0.key, filter: $0.value.filter, takesOnlyPassing: $0.value.takesOnlyPassing)
             }
@@ -78,11 +83,31 @@ extension Registry {
         self.configEntry(.terminatingGateway, name).map { $0.map { TerminatingGateway($0) } }
     }
 
+    /// In order of their names.
+    public func allTerminatingGateways() -> Answer<[TerminatingGateway]> {
+        self.configEntries(.terminatingGateway).map { $0.map { TerminatingGateway($0) } }
+    }
+
     /// The names of the gateways that lead to a service, in order.
     public func terminatingGateways(to service: String, isInMesh: Bool) -> Answer<[String]> {
-        self.configEntries(.terminatingGateway).map { entries in
-            entries.map { TerminatingGateway($0) }.filter { $0.link(to: service, isInMesh: isInMesh) != nil }
-                .map(\.name)
+        self.allTerminatingGateways().map { $0.filter { $0.link(to: service, isInMesh: isInMesh) != nil }.map(\.name) }
+    }
+
+    /// The services of the catalog that have no endpoint in the mesh.
+    public func servicesOutsideOfMesh() -> Answer<[String]> {
+        let meshed = Set(self.meshServices().value)
+        return self.services { $0.service.kind.isEmpty }
+            // The servers register `consul`.
+            .map { $0.map(\.name).filter { $0 != "consul" && !meshed.contains($0.asciiLowercased) } }
+    }
+
+    /// The services whose `service-defaults` have a `Destination`, in lower case.
+    public func servicesWithDestination() -> Answer<[String]> {
+        let key = Array(#""Destination":"#.utf8)
+        return self.documents(ConfigEntry.Kind.serviceDefaults.rawValue).map { documents in
+            // Entries are stored as canonical JSON, so most of them need not be parsed.
+            documents.filter { $0.body.contains(key) && ConfigEntry($0)?.fields.has("Destination") == true }
+                .map(\.name.asciiLowercased)
         }
     }
 

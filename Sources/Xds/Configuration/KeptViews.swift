@@ -48,6 +48,10 @@ package struct KeptViews: Codable, Sendable {
     private var views: [View] = []
     /// Nil if an older version has saved the state.
     private var keys: [Keys]?
+    /// Nil if no proxy has needed it.
+    var overview: CatalogOverview?
+    /// The topics that were too large.
+    private(set) var omitted: [String]?
 
     /// The known keys of issuers of tokens.
     var tokenKeys: [TokenProvider.Keys: String] {
@@ -68,7 +72,10 @@ package struct KeptViews: Codable, Sendable {
 
     /// Adds a topic. Call this only once per topic.
     package mutating func keep(_ registry: Registry, of topic: ViewTopic) {
-        guard let rows = registry.part(topic).difference(from: nil, bytesMax: Self.bytesMax) else { return }
+        guard let rows = registry.part(topic).difference(from: nil, bytesMax: Self.bytesMax) else {
+            self.omitted = (self.omitted ?? []) + [topic.text]
+            return
+        }
         self.views.append(View(kind: topic.kind, key: Data(topic.key), rows: Data(rows)))
     }
 

@@ -30,7 +30,7 @@ struct MeshDirectory: Sendable, Equatable {
 
 extension ProxyConfigurations {
     func followDirectory() async {
-        await self.follower(.meshNames).follow { registry in
+        await self.follow(.meshNames) { registry in
             await self.take(directoryFrom: registry)
             // Collect services that appear together.
             try? await Task.sleep(for: .milliseconds(20))

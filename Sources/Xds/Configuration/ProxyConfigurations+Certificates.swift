@@ -10,13 +10,26 @@ extension ProxyConfigurations {
     func secrets(_ snapshot: ProxySnapshot) -> [EncodedResource] {
         snapshot.gatewayCertificates.compactMap { reference in
             switch reference.source {
-            case .files(let chain, let key): return try? EncodedResource.certificate(reference, chain, key)
+            case .files(let chain, let key):
+                do {
+                    return try EncodedResource.certificate(reference, chain, key)
+                } catch {
+                    self.raiseMissing(reference, of: snapshot.registration.service, error)
+                    return nil
+                }
             case .stored:
                 if let known = self.certificates[reference] { return known }
                 self.fetch(reference, of: snapshot.registration.service)
                 return nil
             }
         }
+    }
+
+    private func raiseMissing(_ reference: CertificateReference, of gateway: String, _ error: any Error) {
+        self.raise(
+            .certificate(reference),
+            Problem(summary: "an API gateway waits for a certificate", reason: "\"\(reference.name)\": \(error)"),
+            ["gateway": "\(gateway)"])
     }
 
     private func isUsed(_ reference: CertificateReference) -> Bool {
@@ -28,6 +41,7 @@ extension ProxyConfigurations {
         Task {
             await self.follow(reference, of: gateway)
             self.fetching.remove(reference)
+            self.clear(.certificate(reference))
             self.certificates = self.certificates.filter { self.isUsed($0.key) }
         }
     }
@@ -44,11 +58,7 @@ extension ProxyConfigurations {
                 self.publish(.secret, secret) { $0.snapshot?.gatewayCertificates.contains(reference) == true }
                 return
             } catch {
-                if pause == .milliseconds(200) {
-                    self.logger.warning(
-                        "an API gateway waits for a certificate",
-                        metadata: ["gateway": "\(gateway)", "certificate": "\(reference.name)", "reason": "\(error)"])
-                }
+                self.raiseMissing(reference, of: gateway, error)
                 try? await Task.sleep(for: pause)
                 pause = min(pause * 2, .seconds(30))
                 if !self.isUsed(reference) { return }

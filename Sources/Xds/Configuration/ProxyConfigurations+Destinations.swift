@@ -34,18 +34,14 @@ extension ProxyConfigurations.CatalogService.Instance {
 }
 
 extension ProxyConfigurations {
-    func retain(_ cluster: MeshCluster) {
-        let name = cluster.name
-        if let known = self.destinations[name] {
-            self.destinations[name]?.users += 1
-            if known.targets == cluster.targets { return }
-            self.destinations[name]?.targets = cluster.targets
-            self.destinations[name]?.filters = cluster.targets.map { self.filter($0) }
-        } else {
-            self.destinations[name] = Destination(
-                targets: cluster.targets, filters: cluster.targets.map { self.filter($0) }, names: [], users: 1)
-        }
-        self.look(for: name)
+    func retain(_ cluster: String, _ targets: [MeshCluster.Target]) {
+        self.destinations[cluster, default: Destination(targets: [], filters: [], names: [])].users += 1
+        if self.destinations[cluster]?.targets == targets { return }
+        self.clear(.filter(cluster))
+        let filters = targets.map { self.filter($0, of: cluster) }
+        self.destinations[cluster]?.targets = targets
+        self.destinations[cluster]?.filters = filters
+        self.look(for: cluster)
     }
 
     func release(_ cluster: String) {
@@ -56,22 +52,24 @@ extension ProxyConfigurations {
         }
         // Proxies may still have routes to this cluster. So its endpoints stay as they are until the new routes arrive.
         self.destinations[cluster] = nil
+        self.clear(.filter(cluster))
+        self.clear(.endpoints(cluster))
         for name in destination.names {
             self.catalog[name]?.users.remove(cluster)
             self.release(.catalog(name))
         }
     }
 
-    private func filter(_ target: MeshCluster.Target) -> InstanceFilter {
+    private func filter(_ target: MeshCluster.Target, of cluster: String) -> InstanceFilter {
         if target.filter.isEmpty { return .all }
         do throws(FilterError) {
             return .some(try FilterSchema.health.filter(try FilterExpression(target.filter)))
         } catch {
-            self.logger.error(
-                "the filter of a service's subset can't be read: the subset has no instances",
-                metadata: [
-                    "service": "\(target.service.service)", "filter": "\(target.filter)", "reason": "\(error.text)",
-                ])
+            self.raise(
+                .filter(cluster),
+                Problem(
+                    summary: "the filter of a service's subset can't be read: the subset has no instances",
+                    service: target.service.service, reason: error.text), ["filter": "\(target.filter)"])
             return .none
         }
     }
@@ -117,34 +115,69 @@ extension ProxyConfigurations {
             guard let known = self.catalog[name]?.instances else { return }
             instances += known
         }
-        let groups = zip(destination.targets, destination.filters).map { target, filter -> [MeshInstance] in
-            guard sameName(target.service.datacenter, self.cluster.identity.datacenter) else { return [] }
-            let service = target.service.service
-            let gateways = target.isOutside ? [] : self.gateways(to: service)
-            return instances.compactMap { $0.reaching(port: target.port) }.filter { instance in
-                switch instance.way {
-                // The gateway itself selects the instances of a subset.
-                case .gateway(let name): return target.port.isEmpty && gateways.contains(name)
-                case .mesh(let name): if target.isOutside || name != service { return false }
-                case .plain(let name): if !target.isOutside || name != service { return false }
-                }
-                return !(target.takesOnlyPassing && instance.health.status != .passing)
-                    && filter.admits(instance.health)
-            }.map(\.instance)
+        var groups = zip(destination.targets, destination.filters).map { self.endpoints(of: $0, $1, among: instances) }
+        // A cluster has one server name, and a gateway takes it for the service that is meant. Sidecars ignore it. So gateways
+        // count only for the first target that has some.
+        let leading = groups.firstIndex { !$0.gateways.isEmpty }
+        for position in groups.indices where position != leading { groups[position].gateways = [] }
+        let lists = groups.map { $0.own + $0.gateways }
+        let hosts = lists.first { $0.contains(where: \.hasName) } ?? []
+        let serverName = if let leading { destination.targets[leading].serverName } else { destination.serverName }
+        // The addresses of a `Destination` are a part of the gateway's cluster.
+        let isWritten = destination.targets.contains {
+            $0.isOutside && self.withDestination.contains($0.service.service)
         }
-        self.take(hosts: groups.first { $0.contains(where: \.hasName) } ?? [], of: cluster)
         do {
-            let addresses = groups.map { $0.filter { !$0.hasName } }
-            let endpoints = try EncodedResource.endpoints(of: cluster, inOrder: addresses)
-            if endpoints.version == destination.endpoints?.version { return }
+            var endpoints = try EncodedResource.endpoints(of: cluster, inOrder: lists.map { $0.filter { !$0.hasName } })
+            if isWritten || !hosts.isEmpty { endpoints.isEmptyList = false }
+            self.clear(.endpoints(cluster))
+            let hasOtherSettings = hosts != destination.hosts || serverName != destination.serverName
+            let hasOtherEndpoints =
+                endpoints.version != destination.endpoints?.version
+                || endpoints.isEmptyList != destination.endpoints?.isEmptyList
+            self.destinations[cluster]?.hosts = hosts
+            self.destinations[cluster]?.serverName = serverName
             self.destinations[cluster]?.endpoints = endpoints
-            self.report(groups.firstIndex { !$0.isEmpty }, of: cluster)
+            if hasOtherSettings || destination.endpoints == nil {
+                for (id, proxy) in self.proxies where proxy.clusters[cluster] != nil {
+                    if hasOtherSettings { self.outdated.insert(id) }
+                    if proxy.resources == nil { self.undelivered.insert(id) }
+                }
+                self.finishBuilding()
+            }
+            guard hasOtherEndpoints else { return }
+            self.report(isWritten ? 0 : lists.firstIndex { !$0.isEmpty }, of: cluster)
             self.publish(.endpoint, endpoints) { $0.resources?[.cluster][cluster] != nil }
         } catch {
-            self.logger.error(
-                "the list of a service's instances can't be encoded",
-                metadata: ["cluster": "\(cluster)", "reason": "\(error)"])
+            self.raise(
+                .endpoints(cluster),
+                Problem(summary: "the list of a service's instances can't be encoded", reason: "\(error)"),
+                ["cluster": "\(cluster)"])
         }
+    }
+
+    /// The healthy instances of one target, and the terminating gateways that lead to it.
+    private func endpoints(
+        of target: MeshCluster.Target, _ filter: InstanceFilter, among instances: [CatalogService.Instance]
+    ) -> (own: [MeshInstance], gateways: [MeshInstance]) {
+        guard sameName(target.service.datacenter, self.cluster.identity.datacenter) else { return ([], []) }
+        let service = target.service.service
+        func fitting(_ way: CatalogService.Way) -> [MeshInstance] {
+            instances.filter { $0.way == way }.compactMap { $0.reaching(port: target.port) }
+                .filter { !(target.takesOnlyPassing && $0.health.status != .passing) && filter.admits($0.health) }
+                .map(\.instance)
+        }
+        if target.isOutside { return (fitting(.plain(service)), []) }
+        let own = fitting(.mesh(service))
+        let gateways = target.port.isEmpty ? self.gateways(to: service) : []
+        // A gateway without a healthy instance behind it would keep the calls from the next failover target.
+        guard !gateways.isEmpty, self.withDestination.contains(service) || !fitting(.plain(service)).isEmpty else {
+            return (own, [])
+        }
+        let leading = instances.filter {
+            if case .gateway(let name) = $0.way { gateways.contains(name) } else { false }
+        }
+        return (own, leading.map(\.instance))
     }
 
     /// Logs which target has taken over.

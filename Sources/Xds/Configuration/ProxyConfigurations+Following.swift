@@ -16,8 +16,8 @@ extension ProxyConfigurations {
         case catalog(String)
         /// The services of the mesh.
         case directory
-        /// The services outside of the mesh.
-        case outside
+        /// All services of the catalog.
+        case overview
         /// The keys of an issuer of tokens.
         case tokenKeys(TokenProvider.Keys)
     }
@@ -28,9 +28,13 @@ extension ProxyConfigurations {
     }
 
     func start() async {
-        if let bytes = try? await self.store.load(), let views = try? KeptViews(bytes: bytes) {
-            self.kept = views
-            self.tokenKeys = views.tokenKeys
+        do {
+            if let bytes = try await self.store.load() { self.kept = try KeptViews(bytes: bytes) }
+            self.tokenKeys = self.kept.tokenKeys
+        } catch {
+            self.logger.warning(
+                "the saved data for the configuration of proxies can't be read: proxies must wait for a server",
+                metadata: ["reason": "\(error)"])
         }
         self.tasks = [
             Task { await self.followRegistrations() }, Task { await self.followPolicy() },
@@ -44,6 +48,7 @@ extension ProxyConfigurations {
         while true {
             do { try await Task.sleep(nanoseconds: 5_000_000_000) } catch { return }
             await self.authorizeAgain()
+            self.reportLongWaits()
         }
     }
 
@@ -71,7 +76,7 @@ extension ProxyConfigurations {
             case .leaf(let service): await self.followLeaf(service)
             case .catalog(let name): await self.followCatalog(name)
             case .directory: await self.followDirectory()
-            case .outside: await self.followOutside()
+            case .overview: await self.followOverview()
             case .tokenKeys(let source): await self.followKeys(source)
             }
         }
@@ -91,14 +96,28 @@ extension ProxyConfigurations {
             // This machine has no more proxies of the service.
             self.leaves[service] = nil
             self.encoded[service] = nil
-        case .catalog(let name): self.catalog[name] = nil
+            self.clear(.leaf(service))
+            self.clear(.callable(service))
+        case .catalog(let name):
+            self.catalog[name] = nil
+            self.clear(.instances(name))
         case .directory: self.directory = nil
-        case .outside: self.outside = nil
-        case .tokenKeys(let source): self.tokenKeys[source] = nil
+        case .overview: self.overview = nil
+        case .tokenKeys(let source):
+            self.tokenKeys[source] = nil
+            self.clear(.tokenKeys(source))
         }
     }
 
     func follower(_ topic: ViewTopic) -> ViewFollower { ViewFollower(cluster: self.cluster, topic: topic) }
+
+    /// Follows a topic until the task is cancelled, and keeps the reason while it is unknown.
+    func follow(_ topic: ViewTopic, _ take: @Sendable (Registry?) async -> Void) async {
+        await self.follower(topic).follow(take) { await self.note($0, of: topic) }
+        self.viewErrors[topic] = nil
+    }
+
+    private func note(_ error: ClusterError?, of topic: ViewTopic) { self.viewErrors[topic] = error }
 
     // MARK: - For all proxies
 
@@ -114,7 +133,7 @@ extension ProxyConfigurations {
     }
 
     private func followPolicy() async {
-        await self.follower(.meshPolicy).follow { await self.take(policy: $0) }
+        await self.follow(.meshPolicy) { await self.take(policy: $0) }
     }
 
     private func take(policy registry: Registry?) {
@@ -123,23 +142,38 @@ extension ProxyConfigurations {
                 "no server has sent the configuration of the mesh: new proxies must wait for their configuration")
             return
         }
-        let gateways = self.policy.registry?.configEntries(.terminatingGateway).value
-        self.policy.take(registry)
+        let isFirst = self.policy.registry == nil
+        do {
+            try self.policy.take(registry)
+            self.clear(.policy)
+        } catch {
+            return self.raise(
+                .policy,
+                Problem(
+                    summary: "the new configuration of the mesh can't be read: proxies keep the old one",
+                    reason: "\(error)"))
+        }
         self.callable = nil
         self.reader = nil
         self.isUnsaved = true
+        let hasOtherGateways = self.readGateways(registry)
         self.rebuildAll()
-        if self.policy.registry?.configEntries(.terminatingGateway).value != gateways { self.gatewaysChanged() }
+        if hasOtherGateways { for cluster in self.destinations.keys { self.look(for: cluster) } }
+        if hasOtherGateways || isFirst { self.permitAll() }
     }
+
+    /// How long to wait for a change of a certificate. The first wait is short, because its error says what is missing.
+    private static func waitingTime(after index: UInt64?) -> Nanoseconds { .seconds(index == nil ? 15 : 60) }
 
     private func followRoots() async {
         var index: UInt64?
         while !Task.isCancelled {
             do throws(ClusterError) {
-                let roots = try await self.credentials.roots(after: index ?? 0, timeout: .seconds(60))
+                let roots = try await self.credentials.roots(after: index ?? 0, timeout: Self.waitingTime(after: index))
                 if roots.index != index { self.take(roots) }
                 index = roots.index
             } catch {
+                self.rootsError = error
                 try? await Task.sleep(for: .seconds(1))
             }
         }
@@ -149,10 +183,12 @@ extension ProxyConfigurations {
         do {
             let resource = try EncodedResource.roots(roots)
             self.roots = resource
+            self.clear(.roots)
             self.publish(.secret, resource) { _ in true }
         } catch {
-            self.logger.error(
-                "new root certificates can't be used: proxies keep the old ones", metadata: ["reason": "\(error)"])
+            self.raise(
+                .roots,
+                Problem(summary: "new root certificates can't be used: proxies keep the old ones", reason: "\(error)"))
         }
         if self.trustDomain != roots.trustDomain {
             self.trustDomain = roots.trustDomain
@@ -165,21 +201,18 @@ extension ProxyConfigurations {
 
     private func followLeaf(_ service: String) async {
         var index: UInt64?
-        var lastProblem: ClusterError?
         while !Task.isCancelled {
             do throws(ClusterError) {
-                let leaf = try await self.credentials.leaf(of: service, after: index ?? 0, timeout: .seconds(60))
+                let leaf = try await self.credentials.leaf(
+                    of: service, after: index ?? 0, timeout: Self.waitingTime(after: index))
                 if leaf.index != index { self.take(leaf, of: service) }
                 index = leaf.index
-                lastProblem = nil
             } catch {
-                if Task.isCancelled { return }
-                if error != lastProblem {
-                    self.logger.warning(
-                        "a service could not get a new certificate",
-                        metadata: ["service": "\(service)", "reason": "\(error)"])
-                }
-                lastProblem = error
+                if Task.isCancelled || error == .shuttingDown { return }
+                index = nil
+                self.raise(
+                    .leaf(service),
+                    Problem(summary: "a service could not get a new certificate", service: service, reason: "\(error)"))
                 try? await Task.sleep(for: .seconds(1))
             }
         }
@@ -192,16 +225,20 @@ extension ProxyConfigurations {
                 own: try EncodedResource.leaf(leaf),
                 gateways: try EncodedResource.leaf(leaf, as: MeshName.leaf(of: service)))
             self.leaves[service] = secrets
+            self.clear(.leaf(service))
             self.publish(.secret, secrets.own) { $0.registration.service == service }
             self.publish(.secret, secrets.gateways) { $0.snapshot?.represented.contains(service) == true }
         } catch {
-            self.logger.error(
-                "a new certificate can't be used: the proxy keeps the old one", metadata: ["reason": "\(error)"])
+            self.raise(
+                .leaf(service),
+                Problem(
+                    summary: "a new certificate can't be used: the proxy keeps the old one", service: service,
+                    reason: "\(error)"))
         }
     }
 
     private func followCatalog(_ name: String) async {
-        await self.follower(.service(named: name)).follow { await self.take($0, instancesOf: name) }
+        await self.follow(.service(named: name)) { await self.take($0, instancesOf: name) }
     }
 
     func take(_ registry: Registry?, instancesOf name: String) {
@@ -210,8 +247,23 @@ extension ProxyConfigurations {
         guard let registry = registry ?? self.kept[.service(named: name)] else { return }
         let all = self.instances(name, in: registry)
         self.catalog[name]?.instances = all.compactMap { CatalogService.Instance($0) }
+        self.reportHostNames(among: all, of: name)
         self.take(RedirectedConnections.Places(all), of: name)
         self.isUnsaved = true
         for cluster in self.catalog[name]?.users ?? [] { self.refreshEndpoints(cluster) }
+    }
+
+    /// Envoy takes only IP addresses as endpoints.
+    private func reportHostNames(among instances: [ServiceHealth], of name: String) {
+        let named = instances.first {
+            (!$0.service.kind.isEmpty || $0.service.isMeshNative) && MeshInstance(outside: $0)?.hasName == true
+        }
+        guard let named else { return self.clear(.instances(name)) }
+        self.raise(
+            .instances(name),
+            Problem(
+                summary: "an instance in the mesh gets no calls from Envoy", service: name,
+                reason: "the address of \"\(named.service.id)\" on \(named.node.name) is a host name. "
+                    + "Register it with an IP address"))
     }
 }

@@ -30,106 +30,140 @@ extension ProxyConfigurations {
 
     /// The terminating gateways that lead to a service, in lower case.
     func gateways(to service: String) -> Set<String> {
-        guard let registry = self.policy.registry, let directory else { return [] }
-        let names = registry.terminatingGateways(to: service, isInMesh: directory.contains(service)).value
-        return Set(names.map(\.asciiLowercased))
+        guard let directory else { return [] }
+        let leading = self.terminatingGateways.filter {
+            $0.link(to: service, isInMesh: directory.contains(service)) != nil
+        }
+        return Set(leading.map(\.name.asciiLowercased))
     }
 
-    /// Call this when the config entry of a terminating gateway has changed.
-    func gatewaysChanged() {
-        for cluster in self.destinations.keys { self.look(for: cluster) }
+    /// Reads what the config entries say of services outside of the mesh. Returns whether it has changed.
+    func readGateways(_ registry: Registry) -> Bool {
+        let gateways = registry.allTerminatingGateways().value
+        let withDestination = gateways.isEmpty ? [] : Set(registry.servicesWithDestination().value)
+        if gateways == self.terminatingGateways, withDestination == self.withDestination { return false }
+        (self.terminatingGateways, self.withDestination) = (gateways, withDestination)
+        return true
+    }
+
+    /// What `*` means in the entry of a terminating gateway, in lower case and in order.
+    var servicesOutsideOfMesh: [String] {
+        let written = self.withDestination.filter { self.directory?.contains($0) != true }
+        return written.union(self.overview?.outside ?? []).sorted()
+    }
+
+    // MARK: - At a gateway
+
+    /// The services that one stream of a terminating gateway may represent, in lower case. It gets their private keys.
+    struct Grant: Equatable {
+        var permitted: Set<String> = []
+        var problems: Set<ProxySnapshot.Problem> = []
+        /// False if some services or rights were unknown.
+        var isComplete = true
+    }
+
+    func gateway(of registration: ProxyRegistration) -> TerminatingGateway? {
+        guard registration.kind == .terminatingGateway else { return nil }
+        return self.terminatingGateways.first { sameName($0.name, registration.service) }
+    }
+
+    /// Call this when the services behind terminating gateways may have changed.
+    func permitAll() {
         for (id, proxy) in self.proxies where proxy.registration.kind == .terminatingGateway {
             Task { await self.permit(id) }
         }
     }
 
-    // MARK: - At a gateway
-
-    /// `*` in a gateway's config entry means all services that are not part of the mesh. Only such gateways follow them.
-    func followOutsideIfNeeded() {
-        let isNeeded = self.proxies.values.contains { proxy in
-            self.gateway(of: proxy)?.links.contains(where: \.isWildcard) ?? false
+    /// Finds out again which services a terminating gateway may represent.
+    func permit(_ id: String) async {
+        self.proxies[id]?.grantChecks += 1
+        guard let proxy = self.proxies[id] else { return }
+        var grants: [UInt64: Grant] = [:]
+        for stream in proxy.streams.values {
+            grants[stream.id] = await self.grant(to: stream, of: proxy.registration, after: proxy.grants[stream.id])
         }
-        if isNeeded == (self.followers[.outside] != nil) { return }
-        if isNeeded { self.retain(.outside) } else { self.release(.outside) }
+        guard let current = self.proxies[id], current.grantChecks == proxy.grantChecks else { return }
+        let changed = grants.filter { current.streams[$0.key] != nil && current.grants[$0.key] != $0.value }
+        for (stream, grant) in changed { self.take(grant, of: stream, at: id) }
+        if !changed.isEmpty { self.rebuild(id) }
     }
 
-    private func gateway(of proxy: Proxy) -> TerminatingGateway? {
-        guard proxy.registration.kind == .terminatingGateway else { return nil }
-        return self.policy.registry?.terminatingGateway(proxy.registration.service).value
-    }
-
-    func followOutside() async {
-        await self.follower(.services).follow { registry in
-            await self.take(outsideFrom: registry)
-            // Collect services that appear together.
-            try? await Task.sleep(for: .milliseconds(500))
+    func take(_ grant: Grant, of stream: UInt64, at id: String) {
+        guard let proxy = self.proxies[id] else { return }
+        for problem in grant.problems.subtracting(proxy.grants.values.flatMap(\.problems)) {
+            self.log(problem, ["gateway": "\(proxy.registration.service)"])
         }
-    }
-
-    private func take(outsideFrom registry: Registry?) {
-        guard let registry, self.followers[.outside] != nil else { return }
-        let plain = registry.services { $0.service.kind.isEmpty && !$0.service.isMeshNative }.value
-        let meshed = Set(registry.meshServices().value)
-        let outside = plain.map(\.name.asciiLowercased).filter { $0 != "consul" && !meshed.contains($0) }.sorted()
-        if outside == self.outside { return }
-        self.outside = outside
-        self.gatewaysChanged()
-    }
-
-    /// Envoy looks up host names itself, so they are a part of the gateway's clusters.
-    func take(hosts: [MeshInstance], of cluster: String) {
-        if self.destinations[cluster]?.hosts == hosts { return }
-        self.destinations[cluster]?.hosts = hosts
-        for (id, proxy) in self.proxies where proxy.resources?[.cluster][cluster] != nil { self.rebuild(id) }
+        self.proxies[id]?.grants[stream] = grant
     }
 
     /// Each service needs a certificate, and an agent keeps 512.
     private static let mostRepresented = 400
 
-    /// Finds out which services a terminating gateway may represent. Its tokens need the same right for each of them as the
-    /// token of the service's own sidecar would.
-    func permit(_ id: String) async {
-        self.followOutsideIfNeeded()
-        guard let proxy = self.proxies[id], let gateway = self.gateway(of: proxy) else { return }
-        var (permitted, denied): (Set<String>, Set<String>) = ([], [])
-        let services = self.services(behind: gateway).sorted()
-        if services.count > Self.mostRepresented {
-            denied.insert(Intention.anyone)
-            if !proxy.denied.contains(Intention.anyone) {
-                self.logger.warning(
-                    "a terminating gateway leads to too many services: it serves only the first of them",
-                    metadata: [
-                        "gateway": "\(gateway.name)", "services": "\(services.count)",
-                        "served": "\(Self.mostRepresented)",
-                    ])
-            }
+    /// A gateway represents a service of its entry if the stream's token may write that service, or if the token of the
+    /// gateway's registration may. Nomad registers a gateway with its own token, and gives Envoy one for the gateway's name.
+    /// - Returns: nil for other proxies.
+    func grant(to stream: AdsStream, of registration: ProxyRegistration, after last: Grant?) async -> Grant? {
+        guard registration.kind == .terminatingGateway else { return nil }
+        var grant = Grant(isComplete: self.policy.registry != nil)
+        guard let gateway = self.gateway(of: registration) else { return grant }
+        if gateway.hasWildcard, self.overview == nil { grant.isComplete = false }
+        let all = self.services(behind: gateway)
+        if all.count > Self.mostRepresented {
+            grant.problems.insert(
+                .init(
+                    summary: "a terminating gateway leads to too many services: it serves only the first of them",
+                    reason: "the limit is \(Self.mostRepresented). Divide the services among several gateways"))
         }
-        for name in services.prefix(Self.mostRepresented) {
-            do throws(XdsError) {
-                for stream in proxy.streams.values { try await self.authorizer(stream.token, name, "") }
-                permitted.insert(name)
-            } catch .denied(let text) {
-                denied.insert(name)
-                if proxy.denied.contains(name) { continue }
-                self.logger.warning(
-                    "a terminating gateway may not represent a service, so callers can't reach the service through it",
-                    metadata: ["gateway": "\(gateway.name)", "service": "\(name)", "reason": "\(text)"])
-            } catch {
-                // No server could be asked, so nothing changes.
-                if proxy.permitted.contains(name) { permitted.insert(name) }
+        let services = Array(all.prefix(Self.mostRepresented))
+        do throws(XdsError) {
+            if let token = await self.token(of: registration) {
+                grant.permitted = try await self.writable(token, services)
             }
+            for service in services where !grant.permitted.contains(service) {
+                if let problem = try await self.refusal(of: service, to: stream) {
+                    grant.problems.insert(problem)
+                } else {
+                    grant.permitted.insert(service)
+                }
+            }
+        } catch {
+            // No server could be asked, so nothing changes.
+            return last ?? Grant(isComplete: false)
         }
-        guard let current = self.proxies[id] else { return }
-        self.proxies[id]?.denied = denied
-        if current.permitted == permitted { return }
-        self.proxies[id]?.permitted = permitted
-        self.rebuild(id)
+        return grant
     }
 
-    /// In lower case.
-    private func services(behind gateway: TerminatingGateway) -> Set<String> {
-        let named = gateway.links.filter { !$0.isWildcard }.map(\.service.asciiLowercased)
-        return Set(named).union(gateway.links.contains(where: \.isWildcard) ? self.outside ?? [] : [])
+    /// The token that came with the registration. The agent's own tokens give a gateway no keys.
+    private func token(of registration: ProxyRegistration) async -> String? {
+        await self.agent.registrations().first {
+            $0.id == registration.id && $0.services.first == registration.service && $0.hasOwnToken
+        }?.token
+    }
+
+    private func refusal(of service: String, to stream: AdsStream) async throws(XdsError) -> ProxySnapshot.Problem? {
+        do throws(XdsError) {
+            try await self.authorizer(stream.token, service, "")
+            return nil
+        } catch {
+            guard case .denied(let text) = error else { throw error }
+            return .init(
+                summary:
+                    "a terminating gateway may not represent a service, so callers can't reach the service through it",
+                service: service,
+                reason: "\(text). Give this right to Envoy's token, or to the token that registers the gateway")
+        }
+    }
+
+    /// In lower case. Those that the entry names come first.
+    private func services(behind gateway: TerminatingGateway) -> [String] {
+        let named = Set(gateway.links.filter { !$0.isWildcard }.map(\.service.asciiLowercased))
+        return named.sorted() + (gateway.hasWildcard ? self.servicesOutsideOfMesh.filter { !named.contains($0) } : [])
+    }
+}
+
+extension ProxyConfigurations.Proxy {
+    /// The services that all streams of a terminating gateway may represent.
+    var permitted: Set<String> {
+        self.grants.values.reduce(self.grants.values.first?.permitted ?? []) { $0.intersection($1.permitted) }
     }
 }

@@ -11,21 +11,25 @@ extension ProxyConfigurations {
 
     /// Returns false as long as the services are unknown. So a proxy never gets only some of them.
     func addCallable(by proxy: ProxyRegistration, _ registry: Registry, _ facts: inout MeshFacts) -> Bool {
-        guard proxy.redirection(registry.serviceSettings(proxy.service).value).isOn else { return true }
-        guard let directory else { return false }
+        guard let directory, let overview else { return false }
         let callable = self.callable ?? CallableServices(registry, fallback: self.fallback)
         self.callable = callable
+        let outside = self.terminatingGateways.contains(where: \.hasWildcard) ? self.servicesOutsideOfMesh : []
         let services = registry.services(
-            callableBy: proxy.service, among: directory.services, callable,
+            callableBy: proxy.service, among: directory.services + outside, callable,
             ChainView(datacenter: facts.datacenter, trustDomain: facts.trustDomain))
-        if services.count > Self.mostCallable, self.overfull.insert(proxy.service).inserted {
-            self.logger.warning(
-                "a service may call too many others: its transparent proxy knows only the first of them. Deny those that it does not call",
-                metadata: [
-                    "service": "\(proxy.service)", "callable": "\(services.count)", "known": "\(Self.mostCallable)",
-                ])
+        if services.count > Self.mostCallable {
+            self.raise(
+                .callable(proxy.service),
+                Problem(
+                    summary: "a service may call too many others: its transparent proxy knows only the first of them",
+                    service: proxy.service,
+                    reason: "the limit is \(Self.mostCallable). Deny those that it does not call"))
+        } else {
+            self.clear(.callable(proxy.service))
         }
         facts.callable = Array(services.prefix(Self.mostCallable))
+        facts.sharedPlaces = overview.shared
         for service in facts.callable { facts.places[service] = self.places(of: service) }
         return true
     }

@@ -100,6 +100,12 @@ extension ProxyConfigurations {
             }
         }
         views.tokenKeys = self.tokenKeys
+        views.overview = self.overview ?? (self.isSettling ? self.kept.overview : nil)
+        for topic in views.omitted ?? [] where self.kept.omitted?.contains(topic) != true {
+            self.logger.warning(
+                "some data for the configuration of proxies is too large to save: it would be missing after a restart without servers",
+                metadata: ["data": "\(topic)"])
+        }
         // Some proxies may not have connected again since the start.
         if self.isSettling { views.keepOthers(from: self.kept) }
         do {

@@ -17,17 +17,20 @@ extension ProxyConfigurations {
                 if pause > shortest {
                     self.logger.info("the keys for tokens are known again", metadata: ["source": "\(source.place)"])
                 }
+                self.clear(.tokenKeys(source))
                 pause = shortest
                 try? await Task.sleep(for: .seconds(source.renewal))
             } catch {
                 if Task.isCancelled { return }
                 if pause == shortest {
                     let known = self.tokenKeys[source]?.isEmpty == false
-                    self.logger.warning(
+                    let summary =
                         known
-                            ? "the keys for tokens could not be renewed: proxies go on with the known ones"
-                            : "the keys for tokens are unknown: proxies refuse the requests that need one",
-                        metadata: ["source": "\(source.place)", "reason": "\(error)"])
+                        ? "the keys for tokens could not be renewed: proxies go on with the known ones"
+                        : "the keys for tokens are unknown: proxies refuse the requests that need one"
+                    self.raise(
+                        .tokenKeys(source), Problem(summary: summary, reason: "\(error)"),
+                        ["source": "\(source.place)"])
                 }
                 if self.tokenKeys[source] == nil { self.take("", from: source) }
                 try? await Task.sleep(for: pause)

@@ -17,6 +17,7 @@ actor ProxyConfigurations {
     let domain: String
     let fallback: Intention.Action
     let authorizer: ProxyAuthorizer
+    let writable: WritableServices
     let loadKeys: TokenKeyLoader
     /// Returns whether the catalog has everything that is registered here.
     let isSettled: @Sendable () async -> Bool
@@ -26,10 +27,19 @@ actor ProxyConfigurations {
     var registered: [String: LogService]?
     /// The ids of all services that are registered here.
     var services: Set<String> = []
+    /// Of the local state that both come from.
+    private var generation: UInt64 = 0
+    /// The ids of the proxies that were deregistered last, the oldest first. Their Envoys may still run for a while.
+    private var deregistered: [String] = []
+    private static let mostDeregistered = 1024
     var policy = TopicCopy(.meshPolicy)
     /// Both are made from `policy` when a proxy needs them.
     var callable: CallableServices?
     var reader: PolicyReader?
+    /// From `policy`, too.
+    var terminatingGateways: [TerminatingGateway] = []
+    /// The services whose addresses are in their config entries, in lower case. Empty without a terminating gateway.
+    var withDestination: Set<String> = []
     var trustDomain: String?
     var roots: EncodedResource?
     /// By service.
@@ -48,18 +58,24 @@ actor ProxyConfigurations {
     var catalog: [String: CatalogService] = [:]
     /// Nil until it is known. So no proxy gets only some of its endpoints.
     var directory: MeshDirectory?
-    /// The services outside of the mesh, in lower case and in order. Nil until they are known. Only gateways that lead to
-    /// all of them need them.
-    var outside: [String]?
+    /// Nil until it is known. Only transparent proxies and gateways with `*` need it.
+    var overview: CatalogOverview?
     /// The saved state, from before the start or from the last save.
     var kept = KeptViews()
     var followers: [Followed: Follower] = [:]
     var tasks: [Task<Void, Never>] = []
     var saving: Task<Void, Never>?
-    /// The services that may call too many others. The log contains them.
-    var overfull: Set<String> = []
-    /// The problems that the log contains.
+    /// What keeps proxies from working, apart from the problems in their snapshots. The log contains all of it.
+    var problems: [Concern: ProxySnapshot.Problem] = [:]
+    /// The problems of snapshots that the log contains.
     var reported: Set<ProxySnapshot.Problem> = []
+    /// Why a followed topic is unknown.
+    var viewErrors: [ViewTopic: ClusterError] = [:]
+    var rootsError: ClusterError?
+    /// The proxies whose snapshots must be made again, and those whose streams must get the result.
+    var outdated: Set<String> = []
+    var undelivered: Set<String> = []
+    var isBuilding = false
     var isUnsaved = false {
         didSet { if self.isUnsaved { self.unsaved.continuation.yield() } }
     }
@@ -76,9 +92,15 @@ actor ProxyConfigurations {
         var snapshot: ProxySnapshot? { self.parts?.snapshot }
         /// With endpoints and secrets.
         var resources: ResourceSet?
-        /// For a terminating gateway: the services that the tokens of all its streams may act for, and the others. In lower case.
-        var permitted: Set<String> = []
-        var denied: Set<String> = []
+        /// The targets of the snapshot's clusters, by cluster.
+        var clusters: [String: [MeshCluster.Target]] = [:]
+        var followsOverview = false
+        /// For a terminating gateway: what each stream may represent, by stream.
+        var grants: [UInt64: Grant] = [:]
+        /// Counts the checks of the grants, so that an old check does not overwrite a newer one.
+        var grantChecks = 0
+        /// What the proxy was waiting for at the last look. True if the log contains it.
+        var waits: [ProxySnapshot.Problem: Bool] = [:]
     }
 
     /// The certificate of a service, with its key.
@@ -102,6 +124,8 @@ actor ProxyConfigurations {
         var active: Int?
         /// All instances, if some of them have a host name as address. Only services outside of the mesh may.
         var hosts: [MeshInstance] = []
+        /// The server name of a failover target, if the terminating gateways among the endpoints lead to that one.
+        var serverName: String?
         var users = 0
     }
 
@@ -133,7 +157,8 @@ actor ProxyConfigurations {
     init(
         cluster: any ClusterAccess, agent: any LocalAgentAccess, credentials: any MeshCredentials,
         store: any ProxyStore, domain: String, fallback: Intention.Action, authorizer: @escaping ProxyAuthorizer,
-        loadKeys: @escaping TokenKeyLoader, isSettled: @escaping @Sendable () async -> Bool, logger: Logger
+        writable: @escaping WritableServices, loadKeys: @escaping TokenKeyLoader,
+        isSettled: @escaping @Sendable () async -> Bool, logger: Logger
     ) {
         self.cluster = cluster
         self.agent = agent
@@ -142,6 +167,7 @@ actor ProxyConfigurations {
         self.domain = domain
         self.fallback = fallback
         self.authorizer = authorizer
+        self.writable = writable
         self.loadKeys = loadKeys
         self.isSettled = isSettled
         self.logger = logger
@@ -154,26 +180,30 @@ actor ProxyConfigurations {
         if self.isStopping { throw .shuttingDown }
         // The proxy may have been registered just now.
         if self.registered?[id] == nil { self.take(await self.agent.state()) }
-        let service = try self.registration(of: id).service
-        try await self.authorizer(stream.token, service, stream.call.client)
+        let before = try self.registration(of: id)
+        try await self.authorizer(stream.token, before.service, stream.call.client)
+        // All streams of a proxy get the same keys. So the rights of a new one must be known before it is added.
+        let grant = await self.grant(to: stream, of: before, after: nil)
         // The registration may have changed meanwhile.
         let registration = try self.registration(of: id)
-        guard registration.service == service else {
-            throw .unknownProxy("the registration of \"\(id)\" changes: connect again")
-        }
-        if self.proxies[id] == nil {
+        guard registration.hasIdentity(of: before) else { throw .changed(id) }
+        let isNew = self.proxies[id] == nil
+        if isNew {
             self.proxies[id] = Proxy(registration: registration)
             self.retain(.leaf(registration.service))
             self.retain(.directory)
-            self.rebuild(id)
         }
+        if let grant { self.take(grant, of: stream.id, at: id) }
+        if isNew || grant != nil { self.rebuild(id) }
         self.proxies[id]?.streams[stream.id] = stream
-        if registration.kind == .terminatingGateway { await self.permit(id) }
         if let resources = self.proxies[id]?.resources { stream.mailbox.put(resources) }
+        // The gateway's entry may have changed meanwhile.
+        if grant != nil { await self.permit(id) }
     }
 
     private func registration(of id: String) throws(XdsError) -> ProxyRegistration {
         guard let row = self.registered?[id] else {
+            if self.deregistered.contains(id) { throw .deregistered(id) }
             throw .unknownProxy("no proxy with the id \"\(id)\" is registered at this agent")
         }
         return if let known = self.proxies[id]?.registration { known } else { try ProxyRegistration(row) }
@@ -197,7 +227,13 @@ actor ProxyConfigurations {
 
     func close(_ stream: AdsStream, for id: String) {
         guard self.proxies[id]?.streams.removeValue(forKey: stream.id) != nil else { return }
-        if self.proxies[id]?.streams.isEmpty == true { self.forget(id) }
+        if self.proxies[id]?.streams.isEmpty == true { return self.forget(id) }
+        if self.proxies[id]?.grants.removeValue(forKey: stream.id) != nil { self.rebuild(id) }
+    }
+
+    private func end(_ id: String, _ reason: XdsError) {
+        for stream in self.proxies[id]?.streams.values ?? [:].values { stream.mailbox.end(reason) }
+        self.forget(id)
     }
 
     private func forget(_ id: String) {
@@ -205,144 +241,48 @@ actor ProxyConfigurations {
         self.release(.leaf(proxy.registration.service))
         for service in proxy.snapshot?.represented ?? [] { self.release(.leaf(service)) }
         for keys in proxy.snapshot?.followedKeys ?? [] { self.release(.tokenKeys(keys)) }
-        self.followOutsideIfNeeded()
-        for cluster in proxy.snapshot?.clusters ?? [] { self.release(cluster.name) }
+        if proxy.followsOverview { self.release(.overview) }
+        for cluster in proxy.clusters.keys { self.release(cluster) }
         self.release(.directory)
+        self.problems[.registration(id)] = nil
+        self.problems[.encoding(id)] = nil
     }
 
     // MARK: - Registrations
 
     func take(_ state: LocalState) {
+        // A stream and the follower both ask for the state, and their answers may overtake each other.
+        if state.generation < self.generation { return }
+        self.generation = state.generation
         var rows: [String: LogService] = [:]
         for row in state.services where !row.kind.isEmpty { rows[row.id] = row }
         self.services = Set(state.services.map(\.id))
         let before = self.registered ?? [:]
         self.registered = rows
-        for (id, proxy) in self.proxies where rows[id] != before[id] {
-            guard let row = rows[id] else {
-                for stream in proxy.streams.values {
-                    stream.mailbox.end(.unknownProxy("\"\(id)\" is no longer registered at this agent"))
-                }
-                self.forget(id)
-                continue
-            }
-            do throws(XdsError) {
-                let registration = try ProxyRegistration(row)
-                self.retain(.leaf(registration.service))
-                self.release(.leaf(proxy.registration.service))
-                self.proxies[id]?.registration = registration
-                self.rebuild(id)
-            } catch {
-                self.logger.warning(
-                    "a proxy's new configuration can't be used: it keeps the old one",
-                    metadata: ["proxy": "\(id)", "reason": "\(error)"])
-            }
+        self.deregistered += before.keys.filter { rows[$0] == nil }
+        self.deregistered.removeFirst(max(0, self.deregistered.count - Self.mostDeregistered))
+        for id in Array(self.proxies.keys) where rows[id] != before[id] {
+            if let row = rows[id] { self.take(row, for: id) } else { self.end(id, .deregistered(id)) }
         }
     }
 
-    // MARK: - Building
-
-    func rebuildAll() {
-        // The keys alone would keep the old dictionary, so that the first change had to copy it.
-        for id in Array(self.proxies.keys) { self.rebuild(id) }
-        // If a problem returns, the log says so again.
-        if !self.reported.isEmpty {
-            self.reported.formIntersection(self.proxies.values.flatMap { $0.snapshot?.problems ?? [] })
-        }
-    }
-
-    /// Builds everything that is not sent separately. Encodes it only if something has changed.
-    func rebuild(_ id: String) {
-        guard let proxy = self.proxies[id], let registry = self.policy.registry, let trustDomain else { return }
-        var facts = MeshFacts(
-            trustDomain: trustDomain, datacenter: self.cluster.identity.datacenter, fallback: self.fallback)
-        facts.tokenKeys = self.tokenKeys
-        switch proxy.registration.kind {
-        case .apiGateway: break
-        case .sidecar: if !self.addCallable(by: proxy.registration, registry, &facts) { return }
-        case .ingressGateway:
-            guard let behind = self.services(behindGateway: proxy.registration.service, registry) else { return }
-            facts.services = behind
-        case .terminatingGateway:
-            facts.services = self.outside ?? []
-            facts.permitted = proxy.permitted
-            facts.hosts = self.destinations.compactMapValues { $0.hosts.isEmpty ? nil : $0.hosts }
-        }
-        let reader = self.reader ?? PolicyReader(registry, facts)
-        self.reader = reader
-        var registration = proxy.registration
-        // No resource contains the id.
-        registration.id = ""
-        let snapshot = ProxySnapshot(registration, reader, facts, after: proxy.snapshot)
-        if snapshot == proxy.snapshot { return }
-        self.report(snapshot.problems)
-        let parts: EncodedParts
-        do {
-            parts = try self.encode(snapshot, proxy.parts)
+    private func take(_ row: LogService, for id: String) {
+        guard let known = self.proxies[id]?.registration else { return }
+        do throws(XdsError) {
+            let registration = try ProxyRegistration(row)
+            // The tokens of the streams were checked for the old service. They must not get the new one's key.
+            guard registration.hasIdentity(of: known) else { return self.end(id, .changed(id)) }
+            self.problems[.registration(id)] = nil
+            self.proxies[id]?.registration = registration
+            self.rebuild(id)
         } catch {
-            self.logger.error(
-                "a proxy's new configuration can't be used: it keeps the old one",
-                metadata: ["proxy": "\(id)", "reason": "\(error)"])
-            return
-        }
-        self.proxies[id]?.parts = parts
-        var resources = parts.all
-        self.nameLeaf(snapshot)
-        for service in snapshot.represented { self.retain(.leaf(service)) }
-        for service in proxy.snapshot?.represented ?? [] { self.release(.leaf(service)) }
-        for keys in snapshot.followedKeys { self.retain(.tokenKeys(keys)) }
-        for keys in proxy.snapshot?.followedKeys ?? [] { self.release(.tokenKeys(keys)) }
-        let clusters = snapshot.clusters
-        for cluster in clusters { self.retain(cluster) }
-        for cluster in proxy.snapshot?.clusters ?? [] { self.release(cluster.name) }
-        for cluster in clusters {
-            if let endpoints = self.destinations[cluster.name]?.endpoints { resources.insert(.endpoint, endpoints) }
-        }
-        if let roots { resources.insert(.secret, roots) }
-        if let leaf = self.leaves[proxy.registration.service] { resources.insert(.secret, leaf.own) }
-        for service in snapshot.represented {
-            if let leaf = self.leaves[service] { resources.insert(.secret, leaf.gateways) }
-        }
-        for secret in self.secrets(snapshot) { resources.insert(.secret, secret) }
-        self.publish(resources, to: id)
-    }
-
-    /// Clients from outside the mesh expect the gateway's host names in its certificate.
-    private func nameLeaf(_ snapshot: ProxySnapshot) {
-        guard case .ingress(let listeners) = snapshot.role else { return }
-        let gateway = IngressGateway(name: snapshot.registration.service, listeners: listeners)
-        let names = gateway.certificateNames(datacenter: self.cluster.identity.datacenter, domain: self.domain)
-        Task { await self.credentials.want(names, inLeafOf: gateway.name) }
-    }
-
-    /// - Parameter last: the proxy's own.
-    private func encode(_ snapshot: ProxySnapshot, _ last: EncodedParts?) throws -> EncodedParts {
-        let service = snapshot.registration.service
-        if let known = self.encoded[service], known.snapshot == snapshot { return known }
-        let parts = try EncodedParts(snapshot, after: [last, self.encoded[service]].compactMap { $0 })
-        self.encoded[service] = parts
-        return parts
-    }
-
-    private func report(_ problems: [ProxySnapshot.Problem]) {
-        for problem in problems where self.reported.insert(problem).inserted {
-            self.logger.error(
-                "the routes to a service can't be used: proxies keep the old ones",
-                metadata: ["service": "\(problem.service)", "reason": "\(problem.reason)"])
+            self.raise(.registration(id), .keepsOld(error), ["proxy": "\(id)"])
         }
     }
+}
 
-    private func publish(_ resources: ResourceSet, to id: String) {
-        self.proxies[id]?.resources = resources
-        for stream in self.proxies[id]?.streams.values ?? [:].values { stream.mailbox.put(resources) }
-    }
-
-    /// Replaces one resource in all matching proxies.
-    func publish(_ type: ResourceType, _ resource: EncodedResource, where fits: (Proxy) -> Bool) {
-        for id in Array(self.proxies.keys) {
-            guard let proxy = self.proxies[id], fits(proxy), var resources = proxy.resources else { continue }
-            resources.insert(type, resource)
-            self.publish(resources, to: id)
-        }
+extension ProxyRegistration {
+    fileprivate func hasIdentity(of other: ProxyRegistration) -> Bool {
+        self.service == other.service && self.kind == other.kind
     }
 }

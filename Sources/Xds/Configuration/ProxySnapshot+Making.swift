@@ -15,12 +15,16 @@ public struct MeshFacts: Sendable, Equatable {
     public var permitted: Set<String>?
     /// The instances of clusters outside of the mesh, if some of them have a host name as address.
     public var hosts: [String: [MeshInstance]] = [:]
+    /// By cluster: the server name of the failover target that is reached through a terminating gateway.
+    public var serverNames: [String: String] = [:]
     /// The keys of issuers of tokens, as key sets. Empty if they could not be loaded.
     public var tokenKeys: [TokenProvider.Keys: String] = [:]
     /// The services that a proxy with redirected connections may call, in lower case.
     public var callable: [String] = []
     /// Where they are registered, by service.
     public var places: [String: RedirectedConnections.Places] = [:]
+    /// The addresses at which several services are registered, also services that the proxy may not call.
+    public var sharedPlaces: Set<MeshInstance.Place> = []
 
     public init(trustDomain: String, datacenter: String, fallback: Intention.Action, services: [String] = []) {
         self.trustDomain = trustDomain
@@ -73,6 +77,7 @@ extension ProxySnapshot {
                 role: .terminating(services ?? []), upstreams: [])
         }
         self.route(reader, facts, after: last)
+        self.problems += self.unusableSettings(facts)
         self.issuers = registry.tokenProviders(self.tokenProviders).map { provider in
             var keys = facts.tokenKeys[provider.keys]
             if case .written(let text) = provider.keys { keys = text }
@@ -97,15 +102,37 @@ extension ProxySnapshot {
         for position in self.upstreams.indices {
             let upstream = self.upstreams[position]
             do throws(ChainError) {
-                self.upstreams[position].routing = try upstream.routing(reader, facts)
+                self.upstreams[position].routing = try upstream.routing(reader, facts)?.naming(facts.serverNames)
             } catch {
-                let problem = Problem(service: upstream.service, reason: error.text)
+                let problem = Problem(
+                    summary: "the routes to a service can't be used: proxies keep the old ones",
+                    service: upstream.service, reason: error.text)
                 if !self.problems.contains(problem) { self.problems.append(problem) }
                 guard var kept = last?.upstreams.first(where: { $0.cluster == upstream.cluster }) else { continue }
                 kept.bind = upstream.bind
                 self.upstreams[position] = kept
             }
         }
+    }
+
+    /// The parts of the registration that get no listener or no endpoints.
+    private func unusableSettings(_ facts: MeshFacts) -> [Problem] {
+        var found = self.registration.upstreams.compactMap { upstream -> Problem? in
+            // A transparent proxy needs no listener for an upstream.
+            let flaw = self.redirected == nil || upstream.isQuery ? upstream.flaw : nil
+            let isElsewhere = !upstream.datacenter.isEmpty && !sameName(upstream.datacenter, facts.datacenter)
+            let reason = flaw ?? (isElsewhere ? "the datacenter \(upstream.datacenter) can't be reached" : nil)
+            return reason.map {
+                Problem(summary: "an upstream of a proxy can't be used", service: upstream.service, reason: $0)
+            }
+        }
+        if self.registration.kind == .terminatingGateway, self.registration.port == 0 {
+            found.append(
+                Problem(
+                    summary: "a terminating gateway accepts no connections", service: self.registration.service,
+                    reason: "its registration has no port"))
+        }
+        return found
     }
 
     /// Each service once, with the settings of the first listener that names it.
@@ -148,10 +175,7 @@ extension ProxySnapshot.Upstream {
     fileprivate init?(
         _ upstream: ProxyRegistration.Upstream, _ own: ServiceSettings, _ reader: PolicyReader, _ facts: MeshFacts
     ) {
-        if upstream.isQuery || upstream.service.isEmpty { return nil }
-        if case .port(let address, let port) = upstream.bind, !(1...65_535).contains(port) || address.isEmpty {
-            return nil
-        }
+        if upstream.flaw != nil { return nil }
         let target = reader.settings(of: upstream.service)
         var settings = own.upstream(upstream.service)
         settings.take(upstream.config)
@@ -170,10 +194,41 @@ extension ProxySnapshot.Upstream {
     }
 }
 
+extension ProxyRegistration.Upstream {
+    /// Why the upstream gets no listener. Nil if it gets one.
+    fileprivate var flaw: String? {
+        if self.isQuery { return "prepared queries are not supported as upstreams. Use a service-resolver" }
+        if self.service.isEmpty { return "it has no DestinationName" }
+        if case .port(let address, let port) = self.bind, !(1...65_535).contains(port) || address.isEmpty {
+            return "it has no LocalBindPort"
+        }
+        return nil
+    }
+}
+
+extension UpstreamRouting {
+    /// - Parameter serverNames: see `MeshFacts.serverNames`.
+    fileprivate func naming(_ serverNames: [String: String]) -> UpstreamRouting {
+        var routing = self
+        for (position, cluster) in self.clusters.enumerated() {
+            guard let name = serverNames[cluster.name], cluster.targets.contains(where: { $0.serverName == name })
+            else { continue }
+            routing.clusters[position].serverName = name
+        }
+        return routing
+    }
+}
+
 extension ProxySnapshot.Upstream {
     /// Nil if everything goes to the service's own instances.
     fileprivate func routing(_ reader: PolicyReader, _ facts: MeshFacts) throws(ChainError) -> UpstreamRouting? {
         if !self.port.isEmpty { return nil }
+        if !self.address.isEmpty {
+            // Routes, splits and failover take precedence over the address that the caller has named.
+            var service = self
+            service.address = ""
+            return try service.routing(reader, facts)
+        }
         let chain: DiscoveryChain
         if self.settings.protocol == nil, sameName(self.identity.datacenter, facts.datacenter) {
             chain = try reader.chain(of: self.service)

@@ -8,18 +8,23 @@ struct ViewFollower: Sendable {
     let topic: ViewTopic
 
     /// Runs until its task is cancelled.
-    /// - Parameter take: called with nil once if no state is available. The receiver then continues with what it has.
-    func follow(_ take: @Sendable (Registry?) async -> Void) async {
+    /// - Parameters:
+    ///   - take: called with nil once if no state is available. The receiver then continues with what it has.
+    ///   - failed: called with each error, and with nil when a state has come again.
+    func follow(_ take: @Sendable (Registry?) async -> Void, failed: @Sendable (ClusterError?) async -> Void) async {
         var isFirst = true
+        var hasFailed = false
         while !Task.isCancelled {
             do throws(ClusterError) {
                 let seen = try await self.look(take)
-                isFirst = false
+                if hasFailed { await failed(nil) }
+                (isFirst, hasFailed) = (false, false)
                 try await self.cluster.waitForChange(of: self.topic, after: seen, timeout: .seconds(60))
             } catch {
                 if Task.isCancelled { return }
+                await failed(error)
                 if isFirst { await take(nil) }
-                isFirst = false
+                (isFirst, hasFailed) = (false, true)
                 try? await Task.sleep(for: .milliseconds(500))
             }
         }

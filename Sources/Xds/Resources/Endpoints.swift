@@ -42,7 +42,7 @@ public struct MeshInstance: Sendable, Hashable {
 }
 
 extension MeshInstance {
-    public struct Place: Sendable, Hashable {
+    public struct Place: Sendable, Hashable, Codable {
         public var address: String
         public var port: Int
 

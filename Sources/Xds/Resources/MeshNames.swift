@@ -1,4 +1,6 @@
+import Cryptography
 import MeshPolicy
+import Units
 
 /// Consul's names, because dashboards and alerts depend on them.
 enum MeshName {
@@ -20,6 +22,24 @@ enum MeshName {
     /// The server name of connections to one port.
     static func serverName(_ identity: ServiceIdentity, port: String) -> String {
         port.isEmpty ? self.cluster(identity) : "\(port).port.\(self.cluster(identity))"
+    }
+
+    /// The cluster of one address in a service's `Destination`.
+    static func cluster(_ identity: ServiceIdentity, address: String) -> String {
+        "address-\(self.label(address))~\(self.cluster(identity))"
+    }
+
+    /// The server name of connections to that address.
+    static func serverName(_ identity: ServiceIdentity, address: String) -> String {
+        "\(self.label(address)).address.\(self.cluster(identity))"
+    }
+
+    /// A host name itself could make a server name too long.
+    private static func label(_ address: String) -> String {
+        let number = SHA256.hash(Array(address.asciiLowercased.utf8)).bytes.prefix(8).reduce(UInt64(0)) {
+            $0 << 8 | UInt64($1)
+        }
+        return String(number, radix: 16)
     }
 
     /// The cluster of the local service's port.
@@ -61,6 +81,7 @@ enum MeshName {
 
     /// The same service in another datacenter has its own route.
     static func route(to upstream: ProxySnapshot.Upstream, from own: ServiceIdentity) -> String {
+        if !upstream.address.isEmpty { return upstream.cluster }
         let isHere = sameName(upstream.identity.datacenter, own.datacenter)
         return isHere ? upstream.service : "\(upstream.service).\(upstream.identity.datacenter)"
     }

@@ -21,14 +21,14 @@ extension ProxySnapshot {
             guard let way = try self.chain(to: upstream) else { continue }
             if let routes = try self.routes(to: upstream) { set.insert(.route, routes) }
             var chain = way.chain
-            chain.name = upstream.port.isEmpty ? upstream.service : upstream.cluster
+            chain.name = upstream.chainName
             listener.filterChains.append(chain)
             clusters += way.clusters
         }
         for service in redirected.dialedDirectly.sorted() {
             guard
                 let upstream = self.upstreams.first(where: {
-                    $0.bind == nil && $0.service == service && $0.port.isEmpty
+                    $0.bind == nil && $0.chainName == service
                 })
             else {
                 continue
@@ -47,22 +47,25 @@ extension ProxySnapshot {
             clusters.append(name)
             listener.filterChains.append(try self.chain(name, name, to: name))
         }
+        let others = redirected.closesOthers ? MeshName.closed : MeshName.originalDestination
         let known = Set(listener.filterChains.map(\.name))
-        listener.filterChainMatcher = try redirected.matcher(
-            others: redirected.closesOthers ? MeshName.closed : MeshName.originalDestination,
-            own: MeshInstance.Place(address: Self.localhost, port: redirected.port)
-        ) { destination in
+        let name: (RedirectedConnections.Destination) -> String = { destination in
             let name = self.chainName(destination)
             return known.contains(name) ? name : MeshName.closed
         }
+        let byName = try self.addHostNames(redirected, others: others, to: &listener, &set, &clusters)
+        let own = MeshInstance.Place(address: Self.localhost, port: redirected.port)
+        listener.filterChainMatcher = try redirected.matcher(others: others, byName: byName, own: own, name: name)
         set.insert(.listener, try EncodedResource(listener.name, listener, clusters: clusters))
     }
 
-    private func chainName(_ destination: RedirectedConnections.Destination) -> String {
+    func chainName(_ destination: RedirectedConnections.Destination) -> String {
         switch destination {
         case .service(let service): service
         case .port(let port, let service): MeshName.cluster(self.neighbor(service), port: port)
         case .instance(let service): MeshName.passthrough(MeshName.cluster(self.neighbor(service)))
+        case .address(let address, let service): MeshName.cluster(self.neighbor(service), address: address)
+        case .ambiguous: MeshName.closed
         }
     }
 
@@ -90,6 +93,11 @@ extension ProxySnapshot {
     }
 }
 
+extension ProxySnapshot.Upstream {
+    /// The name of its filter chain for redirected connections.
+    var chainName: String { self.port.isEmpty && self.address.isEmpty ? self.identity.service : self.cluster }
+}
+
 extension RedirectedConnections {
     fileprivate var dialedDirectly: Set<String> {
         Set(self.places.values.compactMap { if case .instance(let service) = $0 { service } else { nil } })
@@ -97,9 +105,28 @@ extension RedirectedConnections {
 
     /// - Parameters:
     ///   - others: the filter chain for all other addresses.
+    ///   - byName: replaces `others` at the ports of host names.
     ///   - own: the listener itself.
     ///   - name: of a destination's filter chain.
     fileprivate func matcher(
+        others: String, byName: [Int: EnvoyMatcher], own: MeshInstance.Place, name: (Destination) -> String
+    ) throws -> EnvoyMatcher {
+        let byAddress = try self.matcher(others: others, own: own, name: name)
+        if byName.isEmpty { return byAddress }
+        var ports: [String: EnvoyMatcher.OnMatch] = [:]
+        for (port, names) in byName {
+            var known = self.virtual
+            for places in [self.places, self.virtualPorts] {
+                for (place, destination) in places where place.port == port { known[place.address] = destination }
+            }
+            var map = try known.mapValues { try EnvoyMatcher.OnMatch.chain(name($0)) }
+            if own.port == port { map[own.address] = try .chain(MeshName.closed) }
+            ports["\(port)"] = .next(try EnvoyMatcher(EnvoyDestinationIPInput(), map, others: .next(names)))
+        }
+        return try EnvoyMatcher(EnvoyDestinationPortInput(), ports, others: .next(byAddress))
+    }
+
+    private func matcher(
         others: String, own: MeshInstance.Place, name: (Destination) -> String
     ) throws -> EnvoyMatcher {
         var addresses: [String: [String: EnvoyMatcher.OnMatch]] = [:]
@@ -112,41 +139,49 @@ extension RedirectedConnections {
         }
         var map: [String: EnvoyMatcher.OnMatch] = [:]
         for (address, ports) in addresses {
-            var match = EnvoyMatcher.OnMatch()
-            match.matcher = try EnvoyMatcher(
-                EnvoyDestinationPortInput(), ports, others: self.virtual[address].map(name) ?? others)
-            map[address] = match
+            let rest = self.virtual[address].map(name) ?? others
+            map[address] = .next(try EnvoyMatcher(EnvoyDestinationPortInput(), ports, others: .chain(rest)))
         }
         for (address, destination) in self.virtual where map[address] == nil {
             map[address] = try .chain(name(destination))
         }
-        return try EnvoyMatcher(EnvoyDestinationIPInput(), map, others: others)
+        return try EnvoyMatcher(EnvoyDestinationIPInput(), map, others: .chain(others))
     }
 }
 
 extension EnvoyMatcher {
-    /// Selects by one property of a connection. `others` is the filter chain for all other values.
-    fileprivate init(_ input: some Message, _ map: [String: OnMatch], others: String) throws {
+    /// Selects by one property of a connection. `others` is for all other values.
+    fileprivate init(_ input: some Message, _ map: [String: OnMatch], others: OnMatch) throws {
+        self.init(any: try Google_Protobuf_Any(encoding: input), map, others: others)
+    }
+
+    /// - Parameter map: must not be empty, unless `others` is another matcher.
+    init(any input: Google_Protobuf_Any, _ map: [String: OnMatch], others: OnMatch) {
+        // Envoy refuses an empty map.
+        if map.isEmpty {
+            self = others.matcher
+            return
+        }
         self.init()
-        self.matcherTree.input = try EnvoyTypedExtensionConfig("input", input)
+        self.matcherTree.input.name = "input"
+        self.matcherTree.input.typedConfig = input
         self.matcherTree.exactMatchMap.map = map
-        self.onNoMatch = try .chain(others)
+        self.onNoMatch = others
     }
 }
 
 extension EnvoyMatcher.OnMatch {
-    fileprivate static func chain(_ name: String) throws -> EnvoyMatcher.OnMatch {
+    static func chain(_ name: String) throws -> EnvoyMatcher.OnMatch {
         var match = EnvoyMatcher.OnMatch()
-        match.action = try EnvoyTypedExtensionConfig(name, Google_Protobuf_StringValue(name))
+        match.action.name = name
+        match.action.typedConfig = try Google_Protobuf_Any(encoding: Google_Protobuf_StringValue(name))
         return match
     }
-}
 
-extension EnvoyTypedExtensionConfig {
-    fileprivate init(_ name: String, _ content: some Message) throws {
-        self.init()
-        self.name = name
-        self.typedConfig = try Google_Protobuf_Any(encoding: content)
+    static func next(_ matcher: EnvoyMatcher) -> EnvoyMatcher.OnMatch {
+        var match = EnvoyMatcher.OnMatch()
+        match.matcher = matcher
+        return match
     }
 }
 
@@ -161,7 +196,7 @@ extension EnvoyListenerFilter {
 }
 
 extension EnvoyCluster {
-    fileprivate static func originalDestination(_ name: String) -> EnvoyCluster {
+    static func originalDestination(_ name: String) -> EnvoyCluster {
         var cluster = EnvoyCluster()
         cluster.name = name
         cluster.connectTimeout = Google_Protobuf_Duration(UpstreamSettings().connectTimeout)

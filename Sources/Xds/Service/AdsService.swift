@@ -1,4 +1,6 @@
+import Cluster
 import GRPC
+import LocalAgent
 import Logging
 import NIOCore
 import Synchronization
@@ -14,6 +16,7 @@ final class AdsService: Sendable {
 
     private struct State {
         var streams: [UInt64: AdsStream] = [:]
+        var refused = RefusedProxies()
         var lastID: UInt64 = 0
         var isStopping = false
     }
@@ -28,6 +31,8 @@ final class AdsService: Sendable {
     }
 
     var streams: [AdsStream] { self.state.withLock { Array($0.streams.values) } }
+
+    var refused: [ProxyStream] { self.state.withLock { $0.refused.status(at: SystemClock.wallTime()) } }
 
     /// Ends every stream. The clients continue with what they have and connect again later.
     func stop() {
@@ -51,6 +56,7 @@ final class AdsService: Sendable {
     // MARK: - One stream
 
     private func serve(_ call: ServerCall, _ variant: AdsSession.Variant) async throws(GRPCError) {
+        var client: ProxyNode?
         do throws(XdsError) {
             let stream = try self.open(call, variant)
             defer { self.state.withLock { $0.streams[stream.id] = nil } }
@@ -58,13 +64,25 @@ final class AdsService: Sendable {
                 if stream.proxy != nil { return }
                 stream.mailbox.end(.badRequest("no request with the id of the proxy arrived in time"))
             }
-            let result = await self.converse(stream)
+            let result = await self.converse(stream, with: &client)
             deadline.cancel()
             if let proxy = stream.proxy { await self.configurations.close(stream, for: proxy.id) }
             if let result { throw result }
         } catch {
+            self.report(error, of: client)
             throw GRPCError(error)
         }
+    }
+
+    private func report(_ error: XdsError, of client: ProxyNode?) {
+        if error == .shuttingDown { return }
+        let (id, version) = (String((client?.id ?? "").prefix(512)), String((client?.version ?? "").prefix(64)))
+        let now = SystemClock.wallTime()
+        guard self.state.withLock({ $0.refused.note(error, of: id, envoyVersion: version, at: now) }) else { return }
+        self.logger.log(
+            level: error.isNormal ? .info : .warning,
+            error.isNormal ? "a proxy gets no more configuration" : "refused a proxy",
+            metadata: ["proxy": "\(id)", "reason": "\(error)"])
     }
 
     private func open(_ call: ServerCall, _ variant: AdsSession.Variant) throws(XdsError) -> AdsStream {
@@ -82,7 +100,8 @@ final class AdsService: Sendable {
 
     /// Handles one event after the other, and sends all answers to an event before the next one. Returns the error that
     /// ended the stream, or nil if the client ended it.
-    private func converse(_ stream: AdsStream) async -> XdsError? {
+    /// - Parameter client: set to who the client says that it is, even if it is refused.
+    private func converse(_ stream: AdsStream, with client: inout ProxyNode?) async -> XdsError? {
         while true {
             do {
                 switch await stream.mailbox.next() {
@@ -90,6 +109,7 @@ final class AdsService: Sendable {
                 case .resources(let resources): try await self.take(.resources(resources), stream)
                 case .message(let bytes):
                     let message = try stream.variant.request(bytes)
+                    client = client ?? message.proxy
                     if let error = await self.identify(message.proxy, stream) { return error }
                     if let request = message.request { try await self.take(.request(request), stream) }
                 }
@@ -113,10 +133,10 @@ final class AdsService: Sendable {
         do throws(XdsError) {
             try await self.configurations.open(stream, for: proxy.id)
         } catch {
-            self.logger.warning("refused a proxy", metadata: ["proxy": "\(proxy.id)", "reason": "\(error)"])
             return error
         }
         stream.proxy = proxy
+        self.state.withLock { $0.refused.accepted(proxy.id) }
         return nil
     }
 
@@ -125,7 +145,9 @@ final class AdsService: Sendable {
             switch directive {
             case .send(let response): try await stream.call.send(stream.variant.bytes(response))
             case .refused(let type, let names, let reason):
-                self.logger.warning(
+                // The resources of a larger response are sent again one at a time. Then the log names the bad one.
+                self.logger.log(
+                    level: names.count > 1 ? .debug : .warning,
                     "a proxy refused a new configuration and keeps the old one",
                     metadata: [
                         "proxy": "\(stream.proxy?.id ?? "")", "type": "\(type.name)",
@@ -140,12 +162,12 @@ extension GRPCError {
     /// The error that Envoy writes to its log.
     fileprivate init(_ error: XdsError) {
         switch error {
-        case .unknownProxy(let text): self = .status(.notFound, text)
-        case .notAProxy(let text): self = .status(.failedPrecondition, text)
-        case .badRequest(let text), .badCertificate(let text): self = .status(.invalidArgument, text)
-        case .overloaded(let text): self = .status(.resourceExhausted, text)
-        case .denied(let text): self = .status(.permissionDenied, text)
-        case .shuttingDown: self = .status(.unavailable, "this agent is stopping")
+        case .unknownProxy, .deregistered, .changed: self = .status(.notFound, error.description)
+        case .notAProxy: self = .status(.failedPrecondition, error.description)
+        case .badRequest, .badCertificate: self = .status(.invalidArgument, error.description)
+        case .overloaded: self = .status(.resourceExhausted, error.description)
+        case .denied: self = .status(.permissionDenied, error.description)
+        case .shuttingDown: self = .status(.unavailable, error.description)
         }
     }
 }

@@ -34,6 +34,10 @@ public struct XdsListener: Sendable {
 public typealias ProxyAuthorizer =
     @Sendable (_ token: String, _ service: String, _ client: String) async throws(XdsError) -> Void
 
+/// Returns those of the services that a token may write, and records no refusals. Throws only if the rights are unknown.
+public typealias WritableServices =
+    @Sendable (_ token: String, _ services: [String]) async throws(XdsError) -> Set<String>
+
 /// Configures the Envoy proxies on this machine.
 public final class Xds: Sendable {
     private let configurations: ProxyConfigurations
@@ -44,6 +48,7 @@ public final class Xds: Sendable {
     ///   - domain: the domain of the mesh's DNS names.
     ///   - fallback: applies between services if no intention matches.
     ///   - streamsMax: the maximum number of proxies. Further ones are refused.
+    ///   - writable: for the tokens with which terminating gateways were registered.
     ///   - tally: counts the calls that the proxies report.
     ///   - loadKeys: for the issuers of tokens.
     ///   - isSettled: returns after a start whether the catalog has everything that is registered here.
@@ -51,12 +56,13 @@ public final class Xds: Sendable {
         cluster: any ClusterAccess, agent: any LocalAgentAccess, credentials: any MeshCredentials,
         store: any ProxyStore, domain: String = "consul", fallback: Intention.Action = .deny, streamsMax: Int = 16_384,
         authorizer: @escaping ProxyAuthorizer = { _, _, _ throws(XdsError) in },
+        writable: @escaping WritableServices = { _, _ throws(XdsError) in [] },
         loadKeys: @escaping TokenKeyLoader = { _ in throw XdsError.badRequest("there is no way to load keys") },
         tally: TrafficTally = TrafficTally(), isSettled: @escaping @Sendable () async -> Bool = { true }, logger: Logger
     ) {
         self.configurations = ProxyConfigurations(
             cluster: cluster, agent: agent, credentials: credentials, store: store, domain: domain, fallback: fallback,
-            authorizer: authorizer, loadKeys: loadKeys, isSettled: isSettled, logger: logger)
+            authorizer: authorizer, writable: writable, loadKeys: loadKeys, isSettled: isSettled, logger: logger)
         self.service = AdsService(self.configurations, streamsMax: streamsMax, logger: logger)
         var settings = GRPCServer.Settings()
         // A proxy that reconnects may arrive before its old connection is known to be dead.
@@ -95,9 +101,15 @@ public final class Xds: Sendable {
         await self.server.stop(within: .seconds(2))
     }
 
-    /// In order of the proxies' ids.
-    public var streams: [ProxyStream] {
-        self.service.streams.compactMap(\.status).sorted { ($0.proxyID, $0.since) < ($1.proxyID, $1.since) }
+    /// The ids of the proxies that have a stream.
+    public var connected: Set<String> { Set(self.service.streams.compactMap { $0.proxy?.id }) }
+
+    /// The connected proxies, and the refused ones that still try. In order of their ids.
+    public func status() async -> [ProxyStream] {
+        let problems = await self.configurations.status()
+        var streams = self.service.streams.compactMap(\.status)
+        for position in streams.indices { streams[position].problems = problems[streams[position].proxyID] ?? [] }
+        return (streams + self.service.refused).sorted { ($0.proxyID, $0.since) < ($1.proxyID, $1.since) }
     }
 
     private static func address(_ listener: XdsListener) throws -> SocketAddress {

@@ -52,8 +52,15 @@ struct ConnectExplain: AsyncParsableCommand {
             Source: source, Destination: destination, Protocol: chain.Protocol,
             Request: request.map { .init(Method: $0.method, Path: $0.path) },
             Route: walk.route.map { .init(Place: $0.place, Count: $0.count, Match: $0.match.text) }, Ways: ways,
-            Notes: await agent.notes(on: source, to: destination),
+            Notes: await agent.notes(on: source, to: destination) + Self.notes(on: ways),
             Works: !ways.isEmpty && ways.allSatisfy { $0.works || $0.Share == 0 })
+    }
+
+    private static func notes(on ways: [WayReport.Way]) -> [String] {
+        let gateway = ways.flatMap(\.Targets).compactMap { $0.Gateways?.first }.first
+        return gateway.map {
+            ["`serai connect status` on \($0.Node) shows whether the gateway \($0.Service) has a problem"]
+        } ?? []
     }
 
     /// Nil if no flag describes a request.
@@ -88,6 +95,8 @@ private struct ExplainingAgent {
             var Upstreams: [Upstream]?
         }
         struct Service: Decodable {
+            var ID: String
+            var Service: String
             var Kind: String?
             var Address: String
             var Port: Int
@@ -97,6 +106,8 @@ private struct ExplainingAgent {
         var Node: Node
         var Service: Service
         var Checks: [Check]
+
+        var isGateway: Bool { self.Service.Kind == "terminating-gateway" }
 
         func isHealthy(_ onlyPassing: Bool) -> Bool {
             !self.Checks.contains { $0.Status == "critical" || (onlyPassing && $0.Status == "warning") }
@@ -144,24 +155,87 @@ private struct ExplainingAgent {
             found.Problem = "datacenter \(target.Datacenter) can't be reached"
             return found
         }
-        let fitting = try await self.rows(of: target.Service, filter)
+        let all = try await self.rows(of: target.Service, "")
+        let inMesh = all.filter { !$0.isGateway }
+        let fitting = filter.isEmpty ? inMesh : try await self.rows(of: target.Service, filter).filter { !$0.isGateway }
         found.Instances = fitting.filter { $0.isHealthy(target.Subset?.OnlyPassing ?? false) }.map(\.instance)
-        if !found.Instances.isEmpty { return found }
+        var problems: [String] = []
         if !fitting.isEmpty {
-            found.Problem = "none of \(fitting.count) instances is healthy"
-            return found
+            problems.append("none of \(fitting.count) instances is healthy")
+        } else if !inMesh.isEmpty {
+            problems.append(
+                "none of \(inMesh.count) instances fits the filter, which sees the tags and metadata of sidecars")
         }
-        let all = filter.isEmpty ? 0 : try await self.rows(of: target.Service, "").count
-        found.Problem =
-            all == 0
-            ? "no instance in the mesh"
-            : "none of \(all) instances fits the filter, which sees the tags and metadata of sidecars"
+        if all.isEmpty {
+            let isOutside = try await self.outside(target).count > 0
+            problems.append(
+                "no instance in the mesh"
+                    + (isOutside
+                        ? ": it has no sidecar, and no terminating gateway that leads to it is registered" : ""))
+        } else if let problem = try await self.add(all.filter(\.isGateway), to: &found, target) {
+            problems.append(problem)
+        }
+        if found.Instances.isEmpty { found.Problem = problems.joined(separator: "; ") }
         return found
     }
 
-    private func rows(of service: String, _ filter: String) async throws -> [Row] {
+    /// Adds the instances behind terminating gateways. Returns why none is reached.
+    private func add(
+        _ gateways: [Row], to found: inout WayReport.Target, _ target: AgentChain.Target
+    ) async throws -> String? {
+        guard let name = gateways.first?.Service.Service else { return nil }
+        let outside = try await self.outside(target)
+        let healthy = gateways.filter { $0.isHealthy(false) }
+        if outside.count == 0 { return "no instance behind the terminating gateway \(name)" }
+        if outside.healthy.isEmpty {
+            return "none of \(outside.count) instances behind the terminating gateway \(name) is healthy"
+        }
+        if healthy.isEmpty { return "the terminating gateway \(name) has no healthy instance" }
+        if let problem = try await self.problem(ofAll: healthy, with: target.Service) { return problem }
+        found.Instances += outside.healthy
+        found.Gateways = healthy.map {
+            .init(Service: $0.Service.Service, Node: $0.Node.Node, Address: $0.instance.Address)
+        }
+        return nil
+    }
+
+    /// The instances that a terminating gateway would connect to.
+    private func outside(_ target: AgentChain.Target) async throws -> (count: Int, healthy: [WayReport.Instance]) {
+        struct Defaults: Decodable {
+            struct Destination: Decodable {
+                var Addresses: [String]
+                var Port: Int
+            }
+            var Destination: Destination?
+        }
+        let path = "/v1/config/service-defaults/\(PercentEncoding.of(target.Service))"
+        // Most services have no entry. Without the right to read it, the instances are hidden, too.
+        let entry = try await self.client.send(.GET, path)
+        if entry.status == 200, let destination = try entry.decoded(Defaults.self).Destination {
+            let addresses = destination.Addresses.map { "\(ProxyDefinition.Address.port(host: $0, destination.Port))" }
+            return (addresses.count, addresses.map { .init(Node: "", Address: $0) })
+        }
+        let rows = try await self.rows(of: target.Service, target.Subset?.Filter ?? "", in: "service")
+        return (rows.count, rows.filter { $0.isHealthy(target.Subset?.OnlyPassing ?? false) }.map(\.instance))
+    }
+
+    /// Only a gateway's own agent knows whether its tokens may represent a service. Nil if some gateway may work.
+    private func problem(ofAll gateways: [Row], with service: String) async throws -> String? {
+        let proxies = try await self.client.demand(.GET, "/v1/agent/connect/proxies", failing: "Error querying proxies")
+            .decoded([ConnectStatus.Proxy].self)
+        let ids = gateways.map(\.Service.ID)
+        // Gateways on other nodes may have the same id.
+        guard Set(ids).count == ids.count else { return nil }
+        let problems = ids.compactMap { id in
+            proxies.first { $0.ProxyID == id }?.Problems?.first { $0.Service == service.asciiLowercased }
+        }
+        return problems.count == ids.count ? problems.first?.Text : nil
+    }
+
+    /// - Parameter list: `connect` for the endpoints in the mesh, or `service` for the service's own instances.
+    private func rows(of service: String, _ filter: String, in list: String = "connect") async throws -> [Row] {
         try await self.client.demand(
-            .GET, "/v1/health/connect/\(PercentEncoding.of(service))",
+            .GET, "/v1/health/\(list)/\(PercentEncoding.of(service))",
             query: filter.isEmpty ? [] : [("filter", filter)],
             failing: "Error reading the instances of \(service)"
         ).decoded([Row].self)

@@ -4,10 +4,15 @@ import Foundation
 struct ConnectStatus: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "status",
-        abstract: "Shows the proxies that the agent configures, and whether they accepted the configuration")
+        abstract: "Shows the proxies that the agent configures, and what keeps them from working")
     @OptionGroup(title: "HTTP API") var api: APIOptions
 
-    private struct Proxy: Decodable {
+    struct Proxy: Decodable {
+        struct Problem: Decodable {
+            var Service: String
+            var Text: String
+        }
+
         struct Resources: Decodable {
             struct Refusal: Decodable {
                 var Name: String
@@ -26,13 +31,17 @@ struct ConnectStatus: AsyncParsableCommand {
         var Since: String
         var LastAnswer: String
         var Unreachable: [String]
+        /// Both are nil from older agents.
+        var Connected: Bool?
+        var Problems: [Problem]?
         var Resources: [Resources]
     }
 
     func run() async throws {
         let client = try self.api.client()
         let answer = try await client.demand(
-            .GET, "/v1/agent/connect/proxies", query: Listing.query(self.api, []), failing: "Error querying proxies")
+            .GET, "/v1/agent/connect/proxies", query: Listing.query(self.api, [("refused", nil)]),
+            failing: "Error querying proxies")
         if self.api.format == .json { return Output.line(APIClient.trimmed(answer.text)) }
         let proxies = try JSONDecoder().decode([Proxy].self, from: Data(answer.body))
         if proxies.isEmpty { return Output.line("No Envoy is connected to this agent.") }
@@ -42,7 +51,7 @@ struct ConnectStatus: AsyncParsableCommand {
         ]
         for proxy in proxies {
             rows.append(
-                [proxy.ProxyID, proxy.Envoy, proxy.Since, proxy.LastAnswer]
+                [proxy.ProxyID, proxy.Envoy, proxy.Since, proxy.Connected == false ? "refused" : proxy.LastAnswer]
                     + types.map { type in
                         guard let resources = proxy.Resources.first(where: { $0.Type == type }) else { return "-" }
                         return "\(resources.Accepted)/\(resources.Wanted)" + (resources.Waiting ? " …" : "")
@@ -50,14 +59,17 @@ struct ConnectStatus: AsyncParsableCommand {
         }
         Output.line(Output.table(rows))
         for proxy in proxies {
+            for problem in proxy.Problems ?? [] {
+                Output.line("\(proxy.ProxyID.isEmpty ? "A proxy without an id" : proxy.ProxyID): \(problem.Text)")
+            }
             if EnvoyVersion.joinsHeaders(proxy.Envoy) {
                 Output.line(
                     "\(proxy.ProxyID) runs Envoy \(proxy.Envoy). A client that sends a header twice can bypass a rule that denies "
                         + "one of its values. Later versions of Envoy check each value.")
             }
-            for cluster in proxy.Unreachable {
+            for upstream in Set(proxy.Unreachable.map(Self.upstream)).sorted() {
                 Output.line(
-                    "\(proxy.ProxyID) has the upstream \(Self.upstream(cluster)), which has no healthy instance in the mesh"
+                    "\(proxy.ProxyID) has the upstream \(upstream), which has no healthy instance in the mesh"
                 )
             }
             for resources in proxy.Resources {

@@ -17,6 +17,13 @@ package struct WayReport: Codable, Sendable {
     }
 
     package struct Instance: Codable, Sendable {
+        /// "" for an address in a `Destination`.
+        package var Node: String
+        package var Address: String
+    }
+
+    package struct Gateway: Codable, Sendable {
+        package var Service: String
         package var Node: String
         package var Address: String
     }
@@ -28,6 +35,8 @@ package struct WayReport: Codable, Sendable {
         package var Filter: String
         /// The healthy instances that fit the filter.
         package var Instances: [Instance]
+        /// The terminating gateways that lead to some of them. Nil if all are in the mesh.
+        package var Gateways: [Gateway]?
         /// Why there are none. "" if there are some.
         package var Problem: String
     }
@@ -93,6 +102,10 @@ extension WayReport.Way {
             let beginning =
                 place > 0 ? "  Failover to " : isOnly ? "To " : "\(WayReport.percent(self.Share)) to "
             lines.append("\(beginning)\(target.name): \(target.state)")
+            for gateway in (target.Gateways ?? []).prefix(3) {
+                lines.append(
+                    "  Through the terminating gateway \(gateway.Service), \(gateway.Address) on \(gateway.Node)")
+            }
         }
         if let path = self.Path { lines.append("  The service gets the path \(path)") }
         if let isAllowed = self.Allowed {
@@ -112,7 +125,8 @@ extension WayReport.Target {
 
     fileprivate var state: String {
         if self.Instances.isEmpty { return self.Problem }
-        let shown = self.Instances.prefix(3).map { "\($0.Address) on \($0.Node)" }.joined(separator: ", ")
+        let shown = self.Instances.prefix(3).map { $0.Node.isEmpty ? $0.Address : "\($0.Address) on \($0.Node)" }
+            .joined(separator: ", ")
         let count = self.Instances.count == 1 ? "1 instance" : "\(self.Instances.count) instances"
         return "\(count), \(shown)" + (self.Instances.count > 3 ? " …" : "")
     }
