@@ -58,9 +58,10 @@ import Units
         #expect(try await self.failures(resets: resets) { .tcp(TCPProbe(host: "127.0.0.1", port: $0)) } == [])
     }
 
-    @Test(arguments: [false, true]) func aServiceThatAnswersWithoutReadingPasses(resets: Bool) async throws {
+    /// If the request arrives before the service closes, the answer is followed by RST.
+    @Test func aServiceThatAnswersWithoutReadingPasses() async throws {
         let reply = "HTTP/1.0 200 OK\r\nContent-Length: 2\r\n\r\nok"
-        let failures = try await self.failures(reply: reply, resets: resets) {
+        let failures = try await self.failures(reply: reply, resets: false) {
             .http(HTTPProbe(url: "http://127.0.0.1:\($0)/"))
         }
         #expect(failures == [])

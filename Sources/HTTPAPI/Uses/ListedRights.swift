@@ -68,6 +68,7 @@ enum ListedRights {
         "/v1/agent/services": all(.service),
         "/v1/agent/checks": { api, _ in [.init(.read, .service, .all), .read(.node, api.cluster.identity.nodeName)] },
         "/v1/agent/connect/proxies": all(.service),
+        "/v1/agent/connect/xds": { api, _ in [.read(.node, api.cluster.identity.nodeName)] },
         "/v1/internal/traffic": all(.service),
         "/v1/event/list": events,
         "/v1/internal/events": events,

@@ -187,11 +187,16 @@ extension AgentCore {
         if check.definition.isTTL {
             plan = CheckPlan(
                 id: check.row.id, kind: .ttl(remaining: remaining, lastOutput: check.report?.output ?? ""))
-        } else if let polled = try? check.definition.polledPlan(self.settings) {
-            plan = polled
         } else {
-            // This is a maintenance check, or its target was valid only in an earlier version. Then it stays critical.
-            return nil
+            do throws(LocalAgentError) {
+                // A maintenance check has no plan.
+                guard let polled = try check.definition.polledPlan(self.settings) else { return nil }
+                plan = polled
+            } catch {
+                // The target was valid only in an earlier version. The check stays critical, and says why.
+                if case .invalid(let reason) = error { check.row.output = reason }
+                return nil
+            }
         }
         let within = min(startsWithin ?? plan.interval, plan.interval)
         return .probe(plan, firstDelay: within == .zero ? .zero : self.spread.below(within))

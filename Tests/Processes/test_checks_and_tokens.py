@@ -1,0 +1,85 @@
+# takes: 30 s
+"""What the token of a service is enough for, and what goes on when it has ended."""
+
+import concurrent.futures
+
+import pytest
+from harness import Mesh, Token, eventually, run
+
+LEAF = "/v1/agent/connect/ca/leaf"
+
+
+@pytest.fixture
+def mesh(cluster):
+    with Mesh(cluster) as running:
+        yield running
+
+
+def end(cluster, token, node):
+    cluster.any_server().delete(f"/v1/acl/token/{token.accessor}")
+    eventually(lambda: node.ask("/v1/agent/services", token=token), lambda answer: answer.status == 403)
+
+
+def test_an_instance_leaves_dns_and_comes_back_after_its_token_has_ended(cluster, mesh):
+    node, token = cluster.agent(), cluster.token(services=["batch"])
+    workload = mesh.workload(lambda _: "batch")
+    check = {"TCP": f"127.0.0.1:{workload.port}", "Interval": "1s"}
+    node.put("/v1/agent/service/register", {"Name": "batch", "Check": check}, token=token)
+
+    def is_found():
+        return cluster.agent(2).dig("batch.service.consul") == [node.host]
+
+    eventually(is_found)
+    end(cluster, token, node)
+    workload.stop()
+    eventually(lambda: not is_found(), what="the dead instance has left DNS")
+    workload.start()
+    eventually(is_found, what="the instance is back")
+    node.put("/v1/agent/service/maintenance/batch?enable=true")
+    eventually(lambda: not is_found(), what="maintenance counts")
+    node.put("/v1/agent/service/deregister/batch")
+    assert cluster.any_server().get("/v1/catalog/service/batch") == []
+
+
+def test_an_ended_token_registers_nothing(cluster, mesh):
+    cluster.expect("the catalog refused")
+    node, token = cluster.agent(), cluster.token(services=["batch"])
+    node.put("/v1/agent/service/register", {"Name": "batch", "Check": {"TTL": "1h"}}, token=token)
+    end(cluster, token, node)
+    assert node.ask("/v1/agent/check/pass/service:batch", "PUT", token=token).status == 403
+    # The operator may ask the agent, but the definitions name the ended token for the catalog.
+    check = {"Name": "second", "ServiceID": "batch", "TTL": "1h", "Token": token.secret}
+    assert "ACL not found" in node.ask("/v1/agent/check/register", "PUT", check).text
+    service = {"Name": "batch", "Port": 81, "Token": token.secret}
+    assert "ACL not found" in node.ask("/v1/agent/service/register", "PUT", service).text
+    node.put("/v1/agent/check/pass/service:batch")
+    [row] = cluster.any_server().get("/v1/health/service/batch")
+    assert row["Service"]["Port"] == 0
+    assert {one["CheckID"]: one["Status"] for one in row["Checks"] if one["ServiceID"]} == {"service:batch": "passing"}
+
+
+@pytest.mark.parametrize("role", ["agents", "servers"])
+def test_the_right_to_write_a_service_is_enough_for_its_certificate(cluster, role):
+    node = getattr(cluster, role)[-1]
+    token = cluster.token('service "traefik" { policy = "write" }')
+    assert node.get(f"{LEAF}/traefik", token=token)["ServiceURI"].endswith("/svc/traefik")
+    assert node.ask(f"{LEAF}/other", token=token).status == 403
+    for stranger in [Token(), cluster.service_token("other")]:
+        assert node.ask(f"{LEAF}/traefik", token=stranger).status == 403
+
+
+def test_who_waits_gets_the_next_certificate_unless_the_token_has_ended(cluster):
+    node, lasting, ending = cluster.agent(), cluster.token(services=["edge"]), cluster.token(services=["edge"])
+    first = node.ask(f"{LEAF}/edge", token=ending)
+    path = f"{LEAF}/edge?index={first.index}&wait=60s"
+    with concurrent.futures.ThreadPoolExecutor() as pool:
+        refused = pool.submit(node.ask, path, token=ending, timeout=70)
+        assert node.ask(f"{LEAF}/edge?index={first.index}&wait=1s", token=lasting).body == first.body
+        end(cluster, ending, node)
+        renewed = pool.submit(node.ask, path, token=lasting, timeout=70)
+        # With a new root, all certificates are renewed.
+        key = run("openssl", "ecparam", "-name", "prime256v1", "-genkey", "-noout").stdout
+        change = {"Provider": "consul", "Config": {"PrivateKey": key}}
+        cluster.any_server().put("/v1/connect/ca/configuration", change)
+        assert renewed.result().json()["SerialNumber"] != first.json()["SerialNumber"]
+        assert refused.result().status == 403
