@@ -1,5 +1,6 @@
 """The archive for systems without a package. It can be unpacked into any folder, or into /usr/local."""
 
+import dataclasses
 import pathlib
 
 from . import tree
@@ -15,6 +16,7 @@ Install the program and start a cluster of one server for tests:
     sudo install bin/serai /usr/local/bin/
     serai agent -server -bootstrap-expect 1 -data-dir data
 
+cni/          the plugin consul-cni for Nomad's transparent proxies: a link to bin/serai
 man/          the manual: man man/serai.1
 completions/  completion scripts for bash, zsh and fish
 systemd/      the unit and configuration of the Debian package
@@ -26,6 +28,11 @@ To run Serai as a systemd service, as user serai and with the configuration in /
     sudo install -D -m 644 systemd/serai.hcl /etc/serai.d/serai.hcl
     sed 's,/usr/bin/serai,/usr/local/bin/serai,' systemd/serai.service | sudo tee /etc/systemd/system/serai.service
     sudo systemctl daemon-reload
+
+Nomad runs the program under two other names:
+
+    sudo ln -s /usr/local/bin/serai /usr/local/bin/consul
+    sudo ln -s /usr/local/bin/serai /opt/cni/bin/consul-cni
 """
 
 
@@ -34,6 +41,7 @@ def build(binary: Binary, source: Source, out: pathlib.Path) -> pathlib.Path:
     readme = README.format(version=source.version, machine=binary.needs.machine, glibc=binary.needs.glibc)
     entries = [
         Entry("bin/serai", binary.data, 0o755),
+        Entry("cni/consul-cni", target="../bin/serai"),
         Entry("LICENSE", licences()),
         Entry("README", readme.encode()),
         Entry("systemd/serai.service", (ROOT / "packaging/files/serai.service").read_bytes()),
@@ -44,6 +52,6 @@ def build(binary: Binary, source: Source, out: pathlib.Path) -> pathlib.Path:
     ]
     entries += [Entry(f"man/{page.path}", page.data) for page in binary.manual(source)]
     archive = out / f"{name}.tar.gz"
-    inside = [Entry(f"{name}/{entry.path}", entry.data, entry.mode) for entry in entries]
+    inside = [dataclasses.replace(entry, path=f"{name}/{entry.path}") for entry in entries]
     archive.write_bytes(tree.compressed(tree.tar(inside, source.time)))
     return archive

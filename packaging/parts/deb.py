@@ -31,6 +31,8 @@ def entries(binary: Binary, source: Source) -> list[Entry]:
     documents = "usr/share/doc/serai"
     found = [
         Entry("usr/bin/serai", binary.data, 0o755),
+        # Debian's folder for CNI plugins. Nomad runs this one for transparent proxies.
+        Entry("usr/lib/cni/consul-cni", target="../../bin/serai"),
         Entry("lib/systemd/system/serai.service", (FILES / "serai.service").read_bytes()),
         Entry("etc/serai.d/serai.hcl", (FILES / "serai.hcl").read_bytes()),
         Entry("etc/needrestart/conf.d/serai.conf", (FILES / "needrestart.conf").read_bytes()),
@@ -59,6 +61,7 @@ Maintainer: Serai <serai@localhost>
 Installed-Size: {(size + 1023) // 1024}
 Depends: {needs}
 Recommends: ca-certificates
+Suggests: nftables
 Section: admin
 Priority: optional
 {DESCRIPTION}"""
