@@ -14,8 +14,8 @@ AGENTS ?= 1
 ACL ?=
 PROXY ?= envoy
 
-.PHONY: up down mesh-demo test verify chaos bench simulate acceptance lint format pictures package dist build build-all needs-build needs-test \
-    needs-bench needs-chaos clean
+.PHONY: up down mesh-demo test test-nomad verify chaos bench simulate acceptance lint format pictures package dist build build-all needs-build \
+    needs-test needs-bench needs-chaos clean
 
 needs-build:
 	@.ci/need git libsqlite3-dev libssl-dev zlib1g-dev libjemalloc-dev
@@ -54,7 +54,12 @@ test: needs-test build-all
 	Tests/rooms
 	Tests/Processes/run
 
-# The same, and slower tests that rarely find anything.
+# A real Nomad runs the jobs of docs/nomad.md. NOMAD=path names it; else micromamba installs it.
+test-nomad: needs-test build
+	@.ci/need containernetworking-plugins iptables
+	Tests/Nomad/run
+
+# `test`, and slower tests that rarely find anything.
 verify: test needs-chaos
 	@.ci/need protobuf-compiler
 	Tests/EnvoySchemas/run
