@@ -1,0 +1,131 @@
+# takes: 60 s
+# needs: envoy
+"""Command lines from Consul's tutorials work, with the token of a service identity and TLS on HTTP and xDS."""
+
+import json
+import re
+
+import pytest
+from harness import SERAI, eventually, free_port, request, run, stays, tls_context
+
+
+def status(cluster, service):
+    return [check["Status"] for check in cluster.any_server().get(f"/v1/health/checks/{service}")]
+
+
+def test_a_sidecar_needs_only_its_token_and_the_address_for_http(cluster, mesh):
+    metrics = free_port()
+    api = mesh.register("api", proxy={"Config": {"Envoy_Prometheus_Bind_Addr": f"127.0.0.1:{metrics}"}})
+    variables = {name: value for name, value in api.node.environment(api.token).items() if "GRPC" not in name}
+    words = [SERAI, "connect", "envoy", f"-envoy-binary={mesh.envoy}", "-admin-bind=localhost:0"]
+    words += ["-envoy-version=1.14.2", "-enable-config-gen-logging", "--", "--concurrency", 1]
+    process = mesh.spawn("api-envoy", words, {**variables, "CONNECT_SIDECAR_FOR": "api"})
+    mesh.healthy("api")
+    assert "-envoy-version has no effect" in process.output
+    assert f"[DEBUG] the agent serves xDS at {api.node.host}:{api.node.port('grpc_tls')}, with TLS" in process.output
+
+    # The scrapes themselves are the requests. Envoy adds their durations to its histogram when it flushes.
+    def durations():
+        text = request(f"http://127.0.0.1:{metrics}/metrics").text
+        return sum(map(int, re.findall(r"^envoy_http_downstream_rq_time_count\{.*prometheus.*\} (\d+)$", text, re.M)))
+
+    first = eventually(durations, seconds=20, pause=0.5)
+    eventually(durations, lambda count: count > first, seconds=20, pause=0.5)
+
+
+def test_metrics_are_served_over_tls(cluster, mesh, folder):
+    certificate, key, port = folder / "ca/metrics.pem", folder / "metrics.key", free_port()
+    certificate.parent.mkdir()
+    subject = ["-subj", "/CN=metrics", "-addext", "subjectAltName=IP:127.0.0.1"]
+    run("openssl", "req", "-x509", "-newkey", "rsa:2048", "-nodes", *subject, "-keyout", key, "-out", certificate)
+    api = mesh.register("api", proxy={"Config": {"envoy_prometheus_bind_addr": f"127.0.0.1:{port}"}})
+    files = [f"-prometheus-cert-file={certificate}", f"-prometheus-key-file={key}"]
+    mesh.sidecar(api, *files, f"-prometheus-ca-path={certificate.parent}", "-prometheus-scrape-path=/scrape")
+    tls = tls_context(certificate.read_text())
+    eventually(lambda: request(f"https://127.0.0.1:{port}/scrape", tls=tls), lambda got: "envoy_server" in got.text)
+    assert not request(f"http://127.0.0.1:{port}/scrape").ok
+
+
+def test_an_api_gateway_without_an_address_passes_while_it_runs_and_is_removed_later(cluster, mesh):
+    node, token = cluster.agent(), cluster.service_token("front")
+    flags = ["-gateway=api", "-register", "-service=front", "-deregister-after-critical=1s"]
+    envoy = mesh.start_envoy(node, "front", token, flags)
+    eventually(lambda: status(cluster, "front"), lambda found: found == ["passing"])
+    # The agent could not have reached a port: Envoy has none.
+    envoy.wait()
+    assert not envoy.admin("/listeners").text.strip()
+    node.kill()
+    node.start()
+    eventually(envoy.stream)
+    stays(lambda: status(cluster, "front"), lambda found: found == ["passing"])
+    envoy.process.kill()
+    eventually(lambda: status(cluster, "front"), lambda found: not found, what="the gateway is deregistered")
+
+
+def test_a_gateway_whose_envoy_is_refused_does_not_pass(cluster, mesh):
+    cluster.expect("refused a proxy")
+    node = cluster.agent(2)
+    flags = ["-gateway=api", "-service=back"]
+    node.serai("connect", "envoy", *flags, "-register", "-bootstrap", token=cluster.service_token("back"))
+    mesh.start_envoy(node, "back", cluster.service_token("other"), flags)
+    eventually(lambda: node.logged("refused a proxy"))
+    stays(lambda: status(cluster, "back"), lambda found: found == ["critical"], seconds=3)
+
+
+@pytest.mark.parametrize("kind", ["ingress", "terminating"])
+def test_a_gateway_behind_nat_listens_at_its_bind_address_and_passes(cluster, mesh, kind):
+    node, port = cluster.agent(), free_port()
+    # Nothing is sent to these addresses: they only stand in the catalog.
+    flags = [f"-gateway={kind}", "-register", "-service=edge", f"-address=192.0.2.1:{port}", "-wan-address=192.0.2.2"]
+    flags += [f"-bind-address=main=127.0.0.21:{port}"]
+    envoy = mesh.start_envoy(node, "edge", cluster.service_token("edge"), flags)
+    eventually(lambda: status(cluster, "edge"), lambda found: found == ["passing"])
+    eventually(lambda: envoy.admin("/listeners").text, lambda text: text.count(f"::127.0.0.21:{port}") == 1)
+    tagged = cluster.any_server().get("/v1/catalog/service/edge")[0]["ServiceTaggedAddresses"]
+    assert tagged["wan"] == {"Address": "192.0.2.2", "Port": 8443}
+    assert tagged["lan"] == {"Address": "192.0.2.1", "Port": port}
+
+
+def test_what_cant_be_obeyed_is_named_and_registers_nothing(cluster, mesh):
+    api = mesh.register("api")
+    node, gateway = api.node, ["-gateway=ingress", "-register"]
+    for flag, others in [
+        ("-mesh-gateway", []),
+        ("-expose-servers", gateway),
+        ("-address=192.0.2.1:80", gateway),
+        ("-prometheus-key-file=key", gateway),
+        ("-grpc-ca-file=/nowhere", gateway),
+        ("-node-name=server-1", ["-proxy-id=api-sidecar-proxy"]),
+    ]:
+        done = node.serai("connect", "envoy", flag, *others, "-envoy-binary=false", check=False)
+        assert done.returncode == 1
+        assert re.search(f"{flag.partition('=')[0]}|/nowhere", done.stderr), done.stderr
+    assert "ingress-gateway" not in node.get("/v1/agent/services")
+    flags = ["-proxy-id=api-sidecar-proxy", f"-node-name={node.name}", "-wan-address=192.0.2.2", "-bootstrap"]
+    done = node.serai("connect", "envoy", *flags, token=api.token)
+    assert json.loads(done.stdout)["node"]["id"] == "api-sidecar-proxy"
+    assert done.stderr == "-wan-address has no effect without -register\n"
+
+
+@pytest.mark.usefixtures("mesh")
+def test_a_service_is_registered_with_its_socket(cluster):
+    token = cluster.service_token("local")
+    cluster.agent().serai("services", "register", "-name=local", "-socket=/run/local.sock", token=token)
+    assert cluster.any_server().get("/v1/catalog/service/local")[0]["ServiceSocketPath"] == "/run/local.sock"
+
+
+def test_templates_of_a_token_are_appended_and_replaced(cluster, folder):
+    token, file = cluster.token(services=["web"]), folder / "templates.hcl"
+    file.write_text('TemplatedPolicy "builtin/node" { Name = "n1" }')
+
+    def after(*flags):
+        words = ["acl", "token", "update", f"-accessor-id={token.accessor}", "-format=json", *flags]
+        changed = json.loads(cluster.agent().serai(*words).stdout)
+        assert changed["ServiceIdentities"] == [{"ServiceName": "web"}]
+        return sorted(one["TemplateName"].removeprefix("builtin/") for one in changed["TemplatedPolicies"])
+
+    assert after("-append-templated-policy=builtin/dns") == ["dns"]
+    assert after("-append-templated-policy=builtin/service", "-var=name:api") == ["dns", "service"]
+    assert after(f"-append-templated-policy-file={file}") == ["dns", "node", "service"]
+    assert after("-replace-templated-policy=builtin/service", "-var=name:db") == ["service"]
+    assert after(f"-replace-templated-policy-file={file}") == ["node"]
