@@ -14,8 +14,7 @@ import pytest
 
 sys.path.insert(0, str(pathlib.Path(__file__).resolve().parent.parent / "cluster/lib"))
 sys.path.insert(0, str(pathlib.Path(__file__).resolve().parent / "Processes/lib"))
-from chromium import Browser
-from harness import OPEN, PRODUCTION, Cluster, Mesh, Setting, find_envoy
+from harness import OPEN, PRODUCTION, Browser, Cluster, Mesh, Node, Setting, find_envoy
 
 NUMBERS = itertools.count(1)
 
@@ -75,10 +74,29 @@ def mesh(cluster: Cluster, envoy: str) -> Iterator[Mesh]:
         yield running
 
 
+@pytest.fixture(params=["server", "agent"])
+def node(request: pytest.FixtureRequest, cluster: Cluster) -> Node:
+    """The test runs twice: with a server, and with a client agent."""
+    return cluster.any_server() if request.param == "server" else cluster.agent()
+
+
 @pytest.fixture(scope="module")
-def browser() -> Iterator[Browser]:
-    with Browser(new_folder()) as running:
+def authorities() -> list[pathlib.Path]:
+    """The certificates that `browser` trusts beside the cluster's CA."""
+    return []
+
+
+@pytest.fixture(scope="module")
+def chromium(cluster: Cluster, authorities: list[pathlib.Path]) -> Iterator[Browser]:
+    with Browser(new_folder(), [cluster.servers[0].ca_file, *authorities]) as running:
         yield running
+
+
+@pytest.fixture
+def browser(chromium: Browser) -> Iterator[Browser]:
+    """Afterwards its pages are closed. The test fails if one had an error that `browser.expect` has not allowed."""
+    yield chromium
+    chromium.finish()
 
 
 @pytest.hookimpl(wrapper=True)

@@ -10,7 +10,9 @@ A cluster has the setting of production unless you choose another one. A step th
 `Tests/conftest.py` offers the same as fixtures of pytest.
 """
 
+from .browsers import Browser, Page, element, elements
 from .clusters import OPEN, PRODUCTION, Cluster, Setting
+from .interface import READER, Interface
 from .meshes import Instance, Mesh
 from .nodes import Node, Token
 from .processes import ROOT, SERAI, Process, free_port, run
@@ -20,7 +22,8 @@ from .web import Answer, Connection, request, tls_context
 from .workloads import Request, Workload
 
 __all__ = [
-    "OPEN", "PRODUCTION", "ROOT", "SERAI", "Answer", "Cluster", "Connection", "Envoy", "Failed", "Instance", "Load",
-    "Mesh", "Node", "Process", "Proxy", "Request", "Setting", "Token", "Workload", "eventually", "find_envoy",
-    "free_port", "request", "run", "stays", "tls_context",
+    "OPEN", "PRODUCTION", "READER", "ROOT", "SERAI", "Answer", "Browser", "Cluster", "Connection", "Envoy", "Failed",
+    "Instance", "Interface", "Load", "Mesh", "Node", "Page", "Process", "Proxy", "Request", "Setting", "Token",
+    "Workload", "element", "elements", "eventually", "find_envoy", "free_port", "request", "run", "stays",
+    "tls_context",
 ]  # fmt: skip
