@@ -118,11 +118,11 @@ extension EntryChecks {
         }
     }
 
-    private mutating func limits(_ fields: EntryFields, at path: String) {
+    mutating func limits(_ fields: EntryFields, at path: String) {
         self.notNegative("MaxConnections", "MaxPendingRequests", "MaxConcurrentRequests", of: fields, at: path)
     }
 
-    private mutating func health(_ fields: EntryFields, at path: String) {
+    mutating func health(_ fields: EntryFields, at path: String) {
         self.notNegative("MaxFailures", of: fields, at: path)
         for name in ["EnforcingConsecutive5xx", "MaxEjectionPercent"] {
             self.demand((0...100).contains(fields.integer(name) ?? 0), path + name, "must be a percentage")
@@ -139,11 +139,15 @@ extension EntryChecks {
             fields.text("MutualTLSMode") != "permissive", "MutualTLSMode", "not offered: mutual TLS is always demanded")
         self.oneOf(["none", "local", "remote"], "Mode", of: fields.object("MeshGateway"), at: "MeshGateway.")
         self.notOffered("EnvoyExtensions", of: fields, "proxies get no extensions yet")
+        var ports: Set<Int?> = []
         for (place, path) in fields.object("Expose").list("Paths").enumerated() {
             let at = "Expose.Paths[\(place)]."
             self.demand(path.text("Path").hasPrefix("/"), at + "Path", "must begin with '/'")
             self.port("LocalPathPort", of: path, at: at)
             self.port("ListenerPort", of: path, at: at)
+            self.demand(
+                ports.insert(path.integer("ListenerPort")).inserted, at + "ListenerPort",
+                "another path has the same port")
             self.oneOf(["http", "http2"], "Protocol", of: path, at: at)
         }
     }
@@ -154,6 +158,12 @@ extension EntryChecks {
             self.notOffered(name, of: config, at: "Config.", "what proxies are sent can't be replaced by text")
         }
         self.tracing(config, at: "Config.")
+        let read = EntryFields(fields.proxyConfig)
+        self.tracing(read, at: "Config.")
+        let address = read.text("bind_address")
+        self.demand(
+            ["", "localhost"].contains(address) || IPAddress(address) != nil, "Config.bind_address",
+            "must be an IP address, not \(quote(address))")
         self.shared(fields)
         let logs = fields.object("AccessLogs")
         self.oneOf(["stdout", "stderr", "file"], "Type", of: logs, at: "AccessLogs.")
@@ -163,7 +173,7 @@ extension EntryChecks {
             !logs.has("JSONFormat") || !logs.has("TextFormat"), "AccessLogs.TextFormat", "excludes JSONFormat")
         if logs.has("JSONFormat") {
             let json = try? HCLDocument.parse(Array(logs.text("JSONFormat").utf8), syntax: .json, file: "JSONFormat")
-            self.demand(json != nil, "AccessLogs.JSONFormat", "must be a JSON object")
+            self.demand(json?.fields != nil, "AccessLogs.JSONFormat", "must be a JSON object")
         }
         for name in ["JSONFormat", "TextFormat"] { self.format(logs.text(name), at: "AccessLogs." + name) }
         self.notOffered("FailoverPolicy", of: fields, "there is one datacenter")

@@ -24,6 +24,9 @@ struct EntryFields: Sendable {
         }
     }
 
+    /// For fields where zero differs from a missing value.
+    func integerOrZero(_ name: String) -> Int? { self.has(name) ? self.integer(name) ?? 0 : nil }
+
     func decimal(_ name: String) -> Double {
         switch self[name] {
         case .integer(let number): Double(number)

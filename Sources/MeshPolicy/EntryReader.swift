@@ -36,7 +36,8 @@ struct EntryReader {
                 value = try self.value(field.value, wanted.shape, at: path + wanted.name)
             }
             if value.isZero {
-                guard wanted.isAlwaysShown || wanted.isKeptEmpty && value.fields != nil else { continue }
+                let isKept = wanted.isKeptEmpty && value.fields != nil || wanted.isKeptZero && value.content != .null
+                guard wanted.isAlwaysShown || isKept else { continue }
                 if value.content == .null { value = wanted.shape.nothing }
             }
             fields.append(HCLField(wanted.name, value))
@@ -59,8 +60,9 @@ struct EntryReader {
     }
 
     /// Ignores case and underscores.
-    private static func isSame(_ written: String, _ name: String) -> Bool {
-        written.asciiLowercased.utf8.filter { $0 != 0x5F }.elementsEqual(name.asciiLowercased.utf8)
+    static func isSame(_ written: String, _ name: String) -> Bool {
+        written.asciiLowercased.utf8.lazy.filter { $0 != 0x5F }
+            .elementsEqual(name.asciiLowercased.utf8.lazy.filter { $0 != 0x5F })
     }
 
     private mutating func value(

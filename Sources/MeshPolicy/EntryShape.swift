@@ -30,6 +30,8 @@ struct EntryField: Sendable {
     var isAlwaysShown: Bool
     /// True when an empty object differs from a missing one.
     var isKeptEmpty = false
+    /// True when `false` or 0 differs from a missing value.
+    var isKeptZero = false
 
     init(_ name: String, _ shape: EntryShape, isAlwaysShown: Bool = false) {
         self.name = name
@@ -67,6 +69,27 @@ extension [EntryField] {
             var field = field
             field.isKeptEmpty = true
             return field
+        }
+    }
+
+    /// The same fields, but `false` and 0 are kept.
+    var keptZero: [EntryField] {
+        self.map { field in
+            var field = field
+            field.isKeptZero = true
+            return field
+        }
+    }
+
+    /// The paths of all single values, such as `Routes.Match.HTTP.PathExact`.
+    var paths: [String] {
+        self.flatMap { field in
+            switch field.shape {
+            case .object(let inner), .list(let inner), .map(let inner): inner.paths.map { "\(field.name).\($0)" }
+            case .text, .flag, .integer, .decimal, .duration, .signedDuration, .texts, .integers, .textMap, .anything,
+                .settings:
+                [field.name]
+            }
         }
     }
 

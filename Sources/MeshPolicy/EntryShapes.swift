@@ -6,6 +6,9 @@ import Units
 extension ConfigEntry.Kind {
     var shape: [EntryField] { Self.shapes[self] ?? [] }
 
+    /// The paths of all fields that an entry of this kind can have, such as `Routes.Match.HTTP.PathExact`.
+    package var fieldPaths: [String] { self.shape.paths }
+
     /// Created once.
     private static let shapes: [ConfigEntry.Kind: [EntryField]] = Dictionary(
         uniqueKeysWithValues: allCases.map { kind in
@@ -62,7 +65,7 @@ extension ConfigEntry.Kind {
     private static let meshGateway = EntryField.object("MeshGateway", EntryField.text("Mode"))
 
     private static let transparentProxy = EntryField.object(
-        "TransparentProxy", EntryField.integers("OutboundListenerPort"), EntryField.flags("DialedDirectly"))
+        "TransparentProxy", EntryField.integers("OutboundListenerPort"), EntryField.flags("DialedDirectly").keptZero)
 
     private static let expose = EntryField.object(
         "Expose", EntryField.flags("Checks"),
@@ -80,7 +83,8 @@ extension ConfigEntry.Kind {
 
     static let passiveHealthCheck = EntryField.object(
         "PassiveHealthCheck", EntryField.durations("Interval"),
-        EntryField.integers("MaxFailures", "EnforcingConsecutive5xx", "MaxEjectionPercent"),
+        EntryField.integers("MaxFailures"),
+        EntryField.integers("EnforcingConsecutive5xx", "MaxEjectionPercent").keptZero,
         EntryField.durations("BaseEjectionTime"))
 
     private static let upstream =
@@ -131,7 +135,8 @@ extension ConfigEntry.Kind {
             EntryField.object(
                 "Incoming",
                 EntryField.object(
-                    "RequestNormalization", EntryField.flags("InsecureDisablePathNormalization", "MergeSlashes"),
+                    "RequestNormalization", EntryField.flags("InsecureDisablePathNormalization"),
+                    EntryField.flags("MergeSlashes").keptZero,
                     EntryField.text("PathWithEscapedSlashesAction", "HeadersWithUnderscoresAction")))),
         EntryField.object("Peering", EntryField.flags("PeerThroughMeshGateways")),
     ].flatMap { $0 }

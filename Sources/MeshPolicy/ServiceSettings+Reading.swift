@@ -4,7 +4,8 @@ import Units
 extension ServiceSettings {
     /// Applies the lowest layer. `Config` has its own names for settings that are fields in `service-defaults`.
     mutating func take(proxyDefaults fields: EntryFields) {
-        let config = fields.object("Config")
+        let written = fields.proxyConfig
+        let config = EntryFields(written)
         if let known = ServiceProtocol(rawValue: config.text("protocol").asciiLowercased) { self.protocol = known }
         if let timeout = config.milliseconds("local_connect_timeout_ms") { self.localConnectTimeout = timeout }
         if config.has("local_request_timeout_ms") {
@@ -17,7 +18,7 @@ extension ServiceSettings {
         self.balancesInboundConnections = config.text("balance_inbound_connections") == "exact_balance"
         if let timeout = config.milliseconds("connect_timeout_ms") { self.upstreamDefaults.connectTimeout = timeout }
         self.tracing = Tracing(config)
-        if fields.has("Config") { self.proxyConfig = Array(config.value.json.utf8) }
+        self.proxyConfig = written.values
         self.expose = ExposedPaths(fields.object("Expose"))
         self.redirection.take(fields)
         self.accessLogs = AccessLogs(fields.object("AccessLogs"))
@@ -84,8 +85,8 @@ extension PassiveHealthCheck {
         self.init()
         self.interval = fields.duration("Interval")
         self.maxFailures = fields.integer("MaxFailures")
-        self.enforcingConsecutive5xx = fields.integer("EnforcingConsecutive5xx")
-        self.maxEjectionPercent = fields.integer("MaxEjectionPercent")
+        self.enforcingConsecutive5xx = fields.integerOrZero("EnforcingConsecutive5xx")
+        self.maxEjectionPercent = fields.integerOrZero("MaxEjectionPercent")
         self.baseEjectionTime = fields.duration("BaseEjectionTime")
     }
 }
@@ -129,10 +130,13 @@ extension MeshSettings {
         let http = fields.object("HTTP")
         self.sanitizesForwardedClientCertificate = http.flag("SanitizeXForwardedClientCert")
         let normalization = http.object("Incoming").object("RequestNormalization")
-        if let action = RequestNormalization.EscapedSlashes(
-            rawValue: normalization.text("PathWithEscapedSlashesAction"))
-        {
+        if normalization.has("MergeSlashes") { self.normalization.mergesSlashes = normalization.flag("MergeSlashes") }
+        let escaped = normalization.text("PathWithEscapedSlashesAction")
+        if let action = RequestNormalization.EscapedSlashes(rawValue: escaped) {
             self.normalization.escapedSlashes = action
+        } else if escaped == "IMPLEMENTATION_SPECIFIC_DEFAULT" {
+            // This names Envoy's default, not ours.
+            self.normalization.escapedSlashes = .keep
         }
         if let action = RequestNormalization.Underscores(rawValue: normalization.text("HeadersWithUnderscoresAction")) {
             self.normalization.underscores = action

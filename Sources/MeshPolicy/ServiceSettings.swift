@@ -34,9 +34,8 @@ public struct ServiceSettings: Sendable, Equatable {
     public var rateLimits = RateLimits()
     /// Nil if requests are not traced.
     public var tracing: Tracing?
-    /// `Config` of the `proxy-defaults` as a JSON object. Envoy's bootstrap configuration uses it (for example
-    /// `envoy_prometheus_bind_addr`).
-    public var proxyConfig: [UInt8] = Array("{}".utf8)
+    /// The values of the `ProxyConfig` in `proxy-defaults`.
+    public var proxyConfig: [String: JSONValue] = [:]
     public var mesh = MeshSettings()
 
     public init() {}

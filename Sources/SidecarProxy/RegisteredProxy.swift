@@ -1,3 +1,4 @@
+import MeshPolicy
 import Units
 
 /// A `connect-proxy` service in the agent's API (`/v1/agent/service/…`, `/v1/agent/services`).
@@ -9,7 +10,7 @@ struct RegisteredProxy: Decodable, Sendable {
         var LocalServicePort: Int?
         var LocalServicePorts: [LocalPort]?
         var LocalServiceSocketPath: String?
-        var Config: Settings?
+        var Config: [String: JSONValue]?
         var Upstreams: [Upstream]?
     }
 
@@ -17,13 +18,6 @@ struct RegisteredProxy: Decodable, Sendable {
     struct LocalPort: Decodable, Sendable {
         var Name: String?
         var Port: Int?
-    }
-
-    /// The fields that matter here. Other fields are for Envoy.
-    struct Settings: Decodable, Sendable {
-        var bind_address: String?
-        var bind_port: Int?
-        var max_inbound_connections: Int?
     }
 
     struct Upstream: Decodable, Sendable {
@@ -47,8 +41,9 @@ struct RegisteredProxy: Decodable, Sendable {
             return nil
         }
         var definition = ProxyDefinition(service: service)
-        let port = proxy.Config?.bind_port ?? self.Port ?? 0
-        if port > 0 { definition.listen = .port(host: Self.text(proxy.Config?.bind_address) ?? "0.0.0.0", port) }
+        let config = ProxyConfig(proxy.Config ?? [:], of: .sidecar, at: "Config.").values
+        let port = config["bind_port"]?.integer.flatMap { $0 > 0 ? Int($0) : nil } ?? self.Port ?? 0
+        if port > 0 { definition.listen = .port(host: Self.text(config["bind_address"]?.text) ?? "0.0.0.0", port) }
         let host = Self.text(proxy.LocalServiceAddress) ?? "127.0.0.1"
         if let path = Self.text(proxy.LocalServiceSocketPath) {
             definition.application = .socket(path: path)
@@ -59,7 +54,7 @@ struct RegisteredProxy: Decodable, Sendable {
             guard let name = port.Name, let number = port.Port, (1...65_535).contains(number) else { continue }
             definition.ports[name.asciiLowercased] = .port(host: host, number)
         }
-        if let most = proxy.Config?.max_inbound_connections, most > 0 { definition.mostConnections = most }
+        if let most = config["max_inbound_connections"]?.integer, most > 0 { definition.mostConnections = Int(most) }
         definition.upstreams = (proxy.Upstreams ?? []).compactMap(\.definition)
         return definition
     }

@@ -162,8 +162,9 @@ public struct ProxySnapshot: Sendable, Equatable {
     private func written() throws -> ResourceSet {
         var set = ResourceSet()
         if let tracing = self.settings.tracing { set.insert(.cluster, try EncodedResource.collector(tracing)) }
+        let places = self.gatewayAddresses?.places ?? []
         if case .terminating(let services) = self.role {
-            for address in self.gatewayAddresses { try self.addWayOut(to: services, at: address, &set) }
+            for place in places { try self.addWayOut(to: services, at: place, &set) }
             return set
         }
         for cluster in self.clusters { set.insert(.cluster, try self.resource(cluster)) }
@@ -171,7 +172,7 @@ public struct ProxySnapshot: Sendable, Equatable {
         case .terminating: break
         case .api(let ports):
             for port in ports {
-                for address in self.gatewayAddresses { try self.addPort(port, at: address, to: &set) }
+                for place in places { try self.addPort(port, at: place.address, to: &set) }
             }
         case .sidecar(let rules):
             try self.addInbound(rules, to: &set)
@@ -183,7 +184,7 @@ public struct ProxySnapshot: Sendable, Equatable {
             if let redirected { try self.addOutbound(redirected, to: &set) }
         case .ingress(let listeners):
             for listener in listeners {
-                for address in self.gatewayAddresses { try self.addGateway(listener, at: address, to: &set) }
+                for place in places { try self.addGateway(listener, at: place.address, to: &set) }
             }
         }
         return set

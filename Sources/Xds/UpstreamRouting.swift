@@ -101,12 +101,7 @@ extension UpstreamRouting {
                 routes.append(try reader.route(route.match, route.action, to: route.next, limits: limits))
             }
         } else {
-            var action = RouteAction()
-            // A resolver's own time limit counts only if nothing stands before it.
-            if case .resolver(let resolver)? = chain.nodes[chain.start] {
-                action.requestTimeout = resolver.requestTimeout
-            }
-            routes = [try reader.route(RouteMatch(), action, to: chain.start, limits: limits)]
+            routes = [try reader.route(RouteMatch(), RouteAction(), to: chain.start, limits: limits)]
         }
         guard !routes.isEmpty else { throw ChainError("the router of \"\(chain.service)\" has no routes") }
         self.routes = routes
@@ -185,11 +180,11 @@ private struct ChainReader {
         route.hashPolicies = resolvers.lazy.compactMap(\.loadBalancer).map(\.hashPolicies).first { !$0.isEmpty } ?? []
         let services = try resolvers.map { resolver throws(ChainError) in try self.target(resolver.target).service }
         let own = services.map(limits)
-        route.requestTimeout =
-            action.requestTimeout
-            ?? longest(own.map { self.upstream.protocol.requestTimeout($0.request) }, ProxyDefaults.requestTimeout)
-        route.idleTimeout =
-            action.idleTimeout.flatMap { $0 == .zero ? nil : $0 } ?? longest(own.map(\.idle), ProxyDefaults.idleTimeout)
+        let timeouts = zip(resolvers, own).map {
+            $0.requestTimeout ?? self.upstream.protocol.requestTimeout($1.request)
+        }
+        route.requestTimeout = action.requestTimeout ?? longest(timeouts, ProxyDefaults.requestTimeout)
+        route.idleTimeout = action.idleTimeout ?? longest(own.map(\.idle), ProxyDefaults.idleTimeout)
         return route
     }
 

@@ -33,6 +33,19 @@ import Testing
         #expect(before.contains(#""x":{"Y_z":1}"#))
     }
 
+    @Test func anIndexThatDoesNotFitCountsBeforeOtherEntries() async {
+        _ = await self.desk.put("/v1/config", #"{"Kind":"service-defaults","Name":"a","Protocol":"http"}"#)
+        _ = await self.desk.put("/v1/config", #"{"Kind":"service-splitter","Name":"a","Splits":[{"Weight":100}]}"#)
+        let index = await self.desk.get("/v1/config/service-defaults/a")["X-Consul-Index"] ?? ""
+        let plain = #"{"Kind":"service-defaults","Name":"a","Protocol":"tcp"}"#
+        for wrong in ["0", "1"] {
+            #expect(await self.desk.put("/v1/config?cas=\(wrong)", plain).short == "200 false")
+            #expect(await self.desk.delete("/v1/config/service-defaults/a?cas=\(wrong)").short == "200 false")
+        }
+        #expect(await self.desk.put("/v1/config?cas=\(index)", plain).short.hasPrefix("500 discovery chain"))
+        #expect(await self.desk.delete("/v1/config/service-defaults/a?cas=\(index)").short.hasPrefix("500 discovery"))
+    }
+
     @Test func aWriteMayDependOnTheIndex() async {
         let entry = #"{"Kind":"service-defaults","Name":"a","Protocol":"http"}"#
         #expect(await self.desk.put("/v1/config?cas=5", entry).short == "200 false")

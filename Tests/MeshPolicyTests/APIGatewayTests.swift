@@ -94,6 +94,28 @@ struct APIGatewayTests {
         #expect(try status(.tcpRoute, "t").contains(#""Reason":"NoUpstreamServicesTargeted""#))
     }
 
+    @Test func aRouteThatDoesNotGetItsCallsSaysSo() throws {
+        var shelf = Shelf()
+        func status(_ kind: ConfigEntry.Kind, _ name: String) throws -> String {
+            shelf.registry.withStatus(try #require(shelf.registry.configEntry(kind, name).value)).text
+        }
+        try shelf.write(
+            #"{"Kind":"api-gateway","Name":"g","Listeners":[{"Name":"h","Port":80,"Protocol":"http"},{"Name":"t","Port":81,"Protocol":"tcp"}]}"#
+        )
+        for name in ["first", "second"] {
+            try shelf.write(
+                #"{"Kind":"tcp-route","Name":"\#(name)","Parents":[{"Name":"g"}],"Services":[{"Name":"db"}]}"#)
+        }
+        try shelf.write(
+            #"{"Kind":"http-route","Name":"r","Parents":[{"Name":"g"}],"Rules":[{"Services":[{"Name":"web"}]},{"Matches":[{"Method":"PUT"}]}]}"#
+        )
+        #expect(try !status(.tcpRoute, "first").contains(#""Status":"False""#))
+        #expect(try status(.tcpRoute, "second").contains(#"takes only one route, and has \"first\""#))
+        #expect(try status(.apiGateway, "g").contains(#""Type":"Conflicted","Status":"True","Reason":"RouteConflict""#))
+        #expect(try status(.httpRoute, "r").contains("Rules[1] leads to no service"))
+        #expect(shelf.registry.apiGateway("g")?.problems.count == 2)
+    }
+
     /// Tokens are checked for whole rules only. A newer version may have written such an entry.
     @Test func aStoredRuleThatDemandsATokenAdmitsNobody() throws {
         var shelf = Shelf()

@@ -70,6 +70,33 @@ struct APIGatewayTests {
         #expect(first.match.headers.contains { $0.name == ":method" })
     }
 
+    /// `billing` has the protocol `tcp`.
+    @Test func noRuleLeavesItsRequestsToAnother() throws {
+        let set = try self.resources(
+            #"{"Port":8080,"Protocol":"http"}"#,
+            self.route(
+                "a", "",
+                #"{"Matches":[{"Path":{"Match":"prefix","Value":"/billing"}}],"Services":[{"Name":"billing"}]}"#,
+                #"{"Matches":[{"Path":{"Match":"prefix","Value":"/none"}}]}"#,
+                #"{"Services":[{"Name":"web"},{"Name":"billing"}]}"#))
+        let routes = try set.read(.route, "8080", as: EnvoyRouteConfiguration.self).virtualHosts[0].routes
+            .filter(\.match.headers.isEmpty)
+        #expect(routes.map(\.match.prefix) == ["/billing", "/none", "/"])
+        #expect(routes.prefix(2).map(\.route.cluster) == [self.name("billing"), "nowhere"])
+        #expect(routes.last?.route.weightedClusters.clusters.map(\.name) == [self.name("web"), self.name("billing")])
+        #expect(try set.read(.cluster, "nowhere", as: EnvoyCluster.self).loadAssignment.endpoints.isEmpty)
+    }
+
+    @Test func aRuleWithoutAPathRewritesTheRoot() throws {
+        let set = try self.resources(
+            #"{"Port":8080,"Protocol":"http"}"#,
+            self.route("a", "", #"{"Filters":{"URLRewrite":{"Path":"/app"}},"Services":[{"Name":"web"}]}"#))
+        let routes = try set.read(.route, "8080", as: EnvoyRouteConfiguration.self).virtualHosts[0].routes
+            .filter(\.match.headers.isEmpty)
+        #expect(routes.map(\.match.pathSpecifier) == [.path("/"), .prefix("/")])
+        #expect(routes.map(\.route.prefixRewrite) == ["/app", "/app/"])
+    }
+
     @Test func aGatewayWithoutItsCertificatesIsClosed() throws {
         let route = self.route("a", "", #"{"Services":[{"Name":"web"}]}"#)
         let listener = { (name: String) in

@@ -12,17 +12,20 @@ enum ConfigHandlers {
         let json = try request.json(Self.decodingFailed)
         let entry: ConfigEntry
         do throws(ConfigEntryError) {
-            entry = try ConfigEntry(reading: HCLValue(json))
+            entry = try ConfigEntry(reading: HCLValue(json: json))
         } catch {
             throw APIError(error)
         }
         let index = try self.index(request)
         // A conflict tells about other entries.
         try request.require(entry.kind.needToWrite(entry.name))
-        if let conflict = try await api.view(.default).registry.conflict(writing: entry) {
-            throw APIError(500, conflict)
-        }
         let stored = try GatewayCertificates.sealed(entry, api).document
+        let registry = try await api.view(.default).registry
+        // The caller has seen an older entry. So it must read again, whatever its entry would conflict with.
+        if let index, index != (registry.configEntry(entry.kind, entry.name).value?.modifyIndex ?? 0) {
+            return .bool(request, false)
+        }
+        if let conflict = registry.conflict(writing: entry) { throw APIError(500, conflict) }
         let isWritten = try await api.write(request, needs: nil) {
             documents throws(ClusterError) in
             try await documents.put(stored, ifModifiedAt: index)
@@ -86,9 +89,9 @@ enum ConfigHandlers {
         let kind = try self.kind(text, status: 400)
         let index = try self.index(request)
         try request.require(kind.needToWrite(name))
-        if let conflict = try await api.view(.default).registry.conflict(deleting: kind, name) {
-            throw APIError(500, conflict)
-        }
+        let registry = try await api.view(.default).registry
+        if let index, index != registry.configEntry(kind, name).value?.modifyIndex { return .bool(request, false) }
+        if let conflict = registry.conflict(deleting: kind, name) { throw APIError(500, conflict) }
         let isDeleted = try await api.write(request, needs: nil) { documents throws(ClusterError) in
             try await documents.delete(kind.rawValue, ConfigEntry.documentName(name), ifModifiedAt: index)
         }

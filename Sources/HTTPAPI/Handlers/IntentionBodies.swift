@@ -35,7 +35,7 @@ struct IntentionBody {
             source: try fields.string("SourceName"), destination: try fields.string("DestinationName"),
             type: try fields.string("SourceType"), action: try fields.string("Action"),
             description: try fields.string("Description"), meta: try fields.stringMap("Meta"),
-            permissions: HCLValue(fields["Permissions"] ?? .null))
+            permissions: HCLValue(json: fields["Permissions"] ?? .null))
     }
 }
 

@@ -30,6 +30,8 @@ enum CanonicalJSON {
             switch ordered[place].name {
             case "Expose": ordered[place].value = .object(self.expose(fields))
             case "MeshGateway": ordered[place].value = .object(self.order(fields, by: ["Mode"]))
+            case "TransparentProxy":
+                ordered[place].value = .object(self.order(fields, by: ["OutboundListenerPort", "DialedDirectly"]))
             default: break
             }
         }

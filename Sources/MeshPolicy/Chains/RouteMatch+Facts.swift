@@ -9,7 +9,7 @@ extension RouteMatch {
             && self.parameters.allSatisfy { $0.fits(parameter: request.firstParameter($0.name)) }
     }
 
-    private func pathFits(_ request: RequestFacts) -> Bool {
+    fileprivate func pathFits(_ request: RequestFacts) -> Bool {
         let test: TextTest?
         switch self.path {
         case nil: return true
@@ -69,13 +69,16 @@ extension RouteAction {
     /// - Parameter match: the one that took the request.
     public func apply(to request: RequestFacts, takenBy match: RouteMatch) -> RequestFacts {
         var request = request
-        if !self.prefixRewrite.isEmpty {
+        if !self.prefixRewrite.isEmpty,
+            let rewrite = match.rewrites(to: self.prefixRewrite).first(where: { $0.match.pathFits(request) })
+        {
             let length =
-                switch match.path {
+                switch rewrite.match.path {
                 case .exact(let text), .prefix(let text): text.utf8.count
-                case .regex, nil: 0
+                case .regex: request.pathAlone.utf8.count
+                case nil: 1
                 }
-            request.path = self.prefixRewrite + String(decoding: request.path.utf8.dropFirst(length), as: UTF8.self)
+            request.path = rewrite.replacement + String(decoding: request.path.utf8.dropFirst(length), as: UTF8.self)
         }
         return self.requestHeaders.apply(to: request)
     }

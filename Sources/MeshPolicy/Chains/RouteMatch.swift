@@ -45,7 +45,7 @@ public struct RouteMatch: Sendable, Equatable {
 
 /// The changes and limits that a route applies to a request.
 public struct RouteAction: Sendable, Equatable {
-    /// Replaces the matched path or prefix. Empty for no change.
+    /// Replaces the matched path or prefix, see `RouteMatch.rewrites`. Empty for no change.
     public var prefixRewrite = ""
     /// For a whole request. Nil means the default, and zero means no timeout.
     public var requestTimeout: Nanoseconds?

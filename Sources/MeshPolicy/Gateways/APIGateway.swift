@@ -41,6 +41,8 @@ public struct APIGateway: Sendable, Equatable {
 
     public var name: String
     public var ports: [Port]
+    /// A sentence for each port that stays closed although it has routes, and for each route that does not work.
+    public var problems: [String]
 
     /// The services that the gateway leads to, each once.
     public var services: [String] {
@@ -79,17 +81,25 @@ extension Registry {
         let connections = self.configEntries(.tcpRoute).value.map { TCPRoute($0) }
         var numbers: [Int] = []
         for listener in listeners where !numbers.contains(listener.port) { numbers.append(listener.port) }
+        var problems: [String] = []
         let ports = numbers.compactMap { number -> APIGateway.Port? in
             let sharing = listeners.filter { $0.port == number }
             guard let first = sharing.first, let usage = sharing.usage(of: entry.name, requests, connections) else {
                 return nil
             }
             let certificates = sharing.flatMap(\.certificates).compactMap { self.certificate($0) }
+            for missing in sharing.flatMap(\.certificates) where self.certificate(missing) == nil {
+                problems.append("port \(number) needs the \(missing.kind) \(quote(missing.name)): write that entry")
+            }
             // Without its certificates, a listener with TLS would speak plain text.
-            if sharing.contains(where: \.usesTLS) && certificates.isEmpty { return nil }
+            if sharing.contains(where: \.usesTLS) && certificates.isEmpty {
+                problems.append("port \(number) stays closed: it has TLS, but no certificate")
+                return nil
+            }
+            problems += sharing.problems(of: entry.name, requests, connections)
             return APIGateway.Port(number: number, usage: usage, certificates: certificates, tls: first.tls)
         }
-        return APIGateway(name: entry.name, ports: ports)
+        return APIGateway(name: entry.name, ports: ports, problems: problems)
     }
 
     private func certificate(_ reference: (kind: String, name: String)) -> CertificateReference? {
@@ -141,12 +151,26 @@ struct GatewayListener {
 }
 
 extension [GatewayListener] {
+    /// What is wrong with the routes of listeners that share a port.
+    fileprivate func problems(of gateway: String, _ requests: [HTTPRoute], _ connections: [TCPRoute]) -> [String] {
+        let rivals = connections.bound(to: self, of: gateway)
+        var problems = rivals.dropFirst().map { route in
+            "the tcp-route \(quote(route.name)) gets no connections: \(quote(rivals[0].name)) has the same port"
+        }
+        for route in requests
+        where self.contains(where: {
+            $0.isHTTP && route.parents.includes($0, of: gateway) && !route.hosts(at: $0).isEmpty
+        }) {
+            if let problem = route.problem { problems.append("in the http-route \(quote(route.name)), \(problem)") }
+        }
+        return problems
+    }
+
     /// Nil if no route is bound.
     fileprivate func usage(of gateway: String, _ requests: [HTTPRoute], _ connections: [TCPRoute]) -> APIGateway.Usage?
     {
         if self.first?.isHTTP == false {
-            let bound = connections.first { route in self.contains { route.parents.includes($0, of: gateway) } }
-            return bound?.service.map { .connections($0) }
+            return connections.bound(to: self, of: gateway).first?.service.map { .connections($0) }
         }
         var hosts: [String: [APIGateway.Route]] = [:]
         for listener in self {

@@ -51,6 +51,8 @@ extension EntryChecks {
             self.oneOf(["inline-certificate", "file-system-certificate"], "Kind", of: certificate, at: path)
             self.demand(certificate.has("Kind"), path + "Kind", "is required")
             self.demand(certificate.has("Name"), path + "Name", "is required")
+            self.demand(
+                !certificate.has("SectionName"), path + "SectionName", "must be empty: certificates have no sections")
         }
         for name in ["MinVersion", "MaxVersion"] {
             self.oneOf(["TLS_AUTO", "TLSv1_2", "TLSv1_3"], name, of: fields, at: path)
@@ -118,8 +120,8 @@ extension EntryChecks {
         let filters = fields.object("Filters")
         self.tokens(of: filters, at: path + "Filters.")
         let rewrite = filters.object("URLRewrite").text("Path")
-        self.demand(rewrite.isEmpty || rewrite.hasPrefix("/"), path + "Filters.URLRewrite.Path", "must begin with '/'")
         self.line(rewrite, at: path + "Filters.URLRewrite.Path")
+        self.rewrite(rewrite, at: path + "Filters.URLRewrite.Path")
         self.retries(filters.object("RetryFilter"), at: path + "Filters.RetryFilter ")
         for name in ["Filters", "ResponseFilters"] {
             for (place, changes) in fields.object(name).list("Headers").enumerated() {
@@ -155,6 +157,13 @@ extension EntryChecks {
     private mutating func value(of fields: EntryFields, _ kinds: [String], at path: String) {
         self.oneOf(kinds, "Match", of: fields, at: path)
         self.line(fields.text("Value"), at: path + "Value")
+        self.demand(
+            fields.has("Match") || !fields.has("Value"), path + "Match",
+            "is required with a Value: one of \(kinds.joined(separator: ", "))")
+        // Envoy would refuse all routes of the port.
+        self.demand(
+            fields.has("Value") || !["prefix", "suffix", "regex"].contains(fields.text("Match")), path + "Value",
+            "is required")
         if fields.text("Match") == "regex" { self.expression("Value", of: fields, at: path) }
     }
 

@@ -34,6 +34,7 @@ extension EntryChecks {
 
     mutating func ingress(_ fields: EntryFields) {
         self.gatewayTLS(fields.object("TLS"), at: "TLS.")
+        self.limitsAndHealth(fields.object("Defaults"), at: "Defaults.")
         var ports: Set<Int> = []
         for (place, listener) in fields.list("Listeners").enumerated() {
             let path = "Listeners[\(place)]."
@@ -47,6 +48,11 @@ extension EntryChecks {
             self.gatewayTLS(listener.object("TLS"), at: path + "TLS.")
             self.services(of: listener, isHTTP: text != "tcp", port, at: path)
         }
+    }
+
+    private mutating func limitsAndHealth(_ fields: EntryFields, at path: String) {
+        self.limits(fields, at: path)
+        self.health(fields.object("PassiveHealthCheck"), at: path + "PassiveHealthCheck.")
     }
 
     private mutating func gatewayTLS(_ fields: EntryFields, at path: String) {
@@ -74,6 +80,7 @@ extension EntryChecks {
             self.hosts(of: service, isHTTP: isHTTP, port, &hosts, at: path)
             self.notOffered("TLS", of: service, at: path, "gateways show their own certificate")
             self.headerChanges(service, isHTTP: isHTTP, at: path)
+            self.limitsAndHealth(service, at: path)
         }
     }
 

@@ -9,7 +9,7 @@ public struct HTTPRoute: Sendable, Equatable {
         public var action: RouteAction
         public var requestHeaders: [HeaderChanges]
         public var responseHeaders: [HeaderChanges]
-        /// Chance decides, by weight.
+        /// Chance decides, by weight. Without any, the rule's requests are answered with 503.
         public var legs: [Leg]
         /// The token that requests must carry. The listener may demand another one.
         var token: TokenRequirement?
@@ -32,7 +32,12 @@ public struct HTTPRoute: Sendable, Equatable {
         self.name = entry.name
         self.parents = entry.fields.list("Parents").map { RouteParent($0) }
         self.hosts = entry.fields.texts("Hostnames").map(\.asciiLowercased)
-        self.rules = entry.fields.list("Rules").filter { !$0.wantsTokens }.map { Rule($0) }
+        self.rules = entry.fields.list("Rules").map { Rule($0) }
+    }
+
+    /// Nil if all rules lead to a service.
+    var problem: String? {
+        self.rules.firstIndex(where: \.legs.isEmpty).map { "Rules[\($0)] leads to no service: its requests get 503" }
     }
 
     /// The names that the route takes at a listener. Empty if none fits both.
@@ -53,12 +58,23 @@ public struct HTTPRoute: Sendable, Equatable {
 
 /// Which service gets the connections of an API gateway (`tcp-route`).
 struct TCPRoute {
+    var name: String
     var parents: [RouteParent]
     var service: String?
 
     init(_ entry: ConfigEntry) {
+        self.name = entry.name
         self.parents = entry.fields.list("Parents").map { RouteParent($0) }
         self.service = entry.fields.list("Services").first?.text("Name")
+    }
+}
+
+extension [TCPRoute] {
+    /// The routes with a service that name one of the listeners. Only the first one gets the connections.
+    func bound(to listeners: [GatewayListener], of gateway: String) -> [TCPRoute] {
+        self.filter { route in
+            route.service != nil && listeners.contains { !$0.isHTTP && route.parents.includes($0, of: gateway) }
+        }
     }
 }
 
@@ -102,8 +118,8 @@ extension HTTPRoute.Rule {
         action.retries.statusCodes = retries.integers("RetryOnStatusCodes")
         action.retries.onConnectFailure = retries.flag("RetryOnConnectFailure")
         action.requestTimeout = limits.requestTimeout("RequestTimeout")
-        action.idleTimeout = limits.duration("IdleTimeout")
-        let services = fields.list("Services")
+        action.idleTimeout = limits.requestTimeout("IdleTimeout")
+        let services = fields.wantsTokens ? [] : fields.list("Services")
         // A service's own path counts only where there is no other service.
         if services.count == 1, let path = services.first?.object("Filters").object("URLRewrite").text("Path"),
             !path.isEmpty

@@ -28,27 +28,37 @@ extension Registry {
             let missing = listener.certificates.first { kind, name in
                 ConfigEntry.Kind(rawValue: kind).flatMap { self.configEntry($0, name).value } == nil
             }
-            if let missing {
+            if missing != nil || listener.usesTLS && listener.certificates.isEmpty {
                 areValid = false
                 details.append(
                     GatewayCondition(
                         type: "ResolvedRefs", isTrue: false, reason: "InvalidCertificateRef",
-                        message: "certificate \(quote(missing.name)) not found", resource: resource))
+                        message: missing.map { "certificate \(quote($0.name)) not found" }
+                            ?? "TLS names no certificate", resource: resource))
             } else {
                 details.append(
                     GatewayCondition(
                         type: "ResolvedRefs", isTrue: true, reason: "ResolvedRefs", message: "resolved refs",
                         resource: resource))
             }
+            let isShared = self.tcpRoutes(at: listener, of: entry).count > 1
             details.append(
                 GatewayCondition(
-                    type: "Conflicted", isTrue: false, reason: "NoConflict",
-                    message: "listener has no route conflicts", resource: resource))
+                    type: "Conflicted", isTrue: isShared, reason: isShared ? "RouteConflict" : "NoConflict",
+                    message: isShared ? "a tcp listener takes only one route" : "listener has no route conflicts",
+                    resource: resource))
         }
         let accepted = GatewayCondition(
             type: "Accepted", isTrue: areValid, reason: areValid ? "Accepted" : "InvalidCertificates",
             message: areValid ? "gateway is valid" : "gateway references invalid certificates")
         return [accepted] + details
+    }
+
+    /// The routes that want the port of a listener. The first one has it.
+    private func tcpRoutes(at listener: GatewayListener, of gateway: ConfigEntry) -> [TCPRoute] {
+        if listener.isHTTP { return [] }
+        let sharing = gateway.fields.list("Listeners").map { GatewayListener($0) }.filter { $0.port == listener.port }
+        return self.configEntries(.tcpRoute).value.map { TCPRoute($0) }.bound(to: sharing, of: gateway.name)
     }
 
     private func conditions(ofRoute entry: ConfigEntry) -> [GatewayCondition] {
@@ -59,7 +69,10 @@ extension Registry {
             type: "Accepted", isTrue: hasServices, reason: hasServices ? "Accepted" : "NoUpstreamServicesTargeted",
             message: hasServices ? "route is valid" : "route must target at least one upstream service")
         let route = HTTPRoute(entry)
-        return [accepted]
+        let unresolved = (hasServices ? route.problem : nil).map {
+            GatewayCondition(type: "ResolvedRefs", isTrue: false, reason: "NoUpstreamServicesTargeted", message: $0)
+        }
+        return [accepted, unresolved].compactMap { $0 }
             + route.parents.map { parent in
                 let resource = GatewayCondition.Resource(name: parent.gateway, section: parent.listener)
                 var bound = GatewayCondition(
@@ -70,13 +83,17 @@ extension Registry {
                     bound.message = "gateway was not found"
                     return bound
                 }
-                let fits = gateway.fields.list("Listeners").map { GatewayListener($0) }.contains { listener in
+                let fitting = gateway.fields.list("Listeners").map { GatewayListener($0) }.filter { listener in
                     listener.isHTTP == isHTTP && [parent].includes(listener, of: gateway.name)
                         && (!isHTTP || !route.hosts(at: listener).isEmpty)
                 }
-                if !fits {
+                let holders = fitting.compactMap { self.tcpRoutes(at: $0, of: gateway).first?.name }
+                if fitting.isEmpty {
                     (bound.isTrue, bound.reason) = (false, "FailedToBind")
                     bound.message = "no listener of the gateway takes this route: compare protocol, name and hosts"
+                } else if let other = holders.first(where: { $0 != entry.name }) {
+                    (bound.isTrue, bound.reason) = (false, "FailedToBind")
+                    bound.message = "a tcp listener takes only one route, and has \(quote(other))"
                 }
                 return bound
             }

@@ -83,7 +83,7 @@ extension TokenProvider.Place {
 }
 
 extension TokenProvider.Keys {
-    fileprivate init?(_ fields: EntryFields) {
+    init?(_ fields: EntryFields) {
         let (local, remote) = (fields.object("Local"), fields.object("Remote"))
         if local.has("JWKS") {
             self = .written(decodedText(local.text("JWKS")).flatMap { TokenProvider.keySet(Array($0.utf8)) } ?? "")

@@ -11,6 +11,7 @@ final class PolicyReader {
     private var knownChains: [String: Result<DiscoveryChain, ChainError>] = [:]
     private var knownRules: [String: DestinationRules] = [:]
     private var knownSettings: [String: ServiceSettings] = [:]
+    private lazy var timeouts = self.registry.routeTimeouts(&self.chains)
 
     /// - Parameter facts: only those count that are equal for all proxies.
     init(_ registry: Registry, _ facts: MeshFacts) {
@@ -26,6 +27,10 @@ final class PolicyReader {
 
     func rules(toward service: String) -> DestinationRules {
         self.known(service, \.knownRules) { self.registry.rules(toward: service, fallback: self.facts.fallback).value }
+    }
+
+    func routeTimeouts(toward service: String) -> RouteTimeouts {
+        self.timeouts[service.asciiLowercased] ?? RouteTimeouts()
     }
 
     /// As seen from this datacenter, without overrides.

@@ -48,13 +48,13 @@ extension ProxySnapshot {
         let registry = reader.registry
         let identity = ServiceIdentity(
             trustDomain: facts.trustDomain, datacenter: facts.datacenter, service: registration.service)
-        let settings = reader.settings(of: registration.service)
+        let settings = registration.settings(over: reader.settings(of: registration.service))
         switch registration.kind {
         case .sidecar:
             self.init(
                 identity: identity, registration: registration, settings: settings,
                 role: .sidecar(reader.rules(toward: registration.service)),
-                upstreams: registration.upstreams.compactMap { Upstream($0, settings, reader, facts) })
+                upstreams: registration.upstreams.map { Upstream($0, settings, reader, facts) })
             let redirection = registration.redirection(settings)
             if redirection.isOn { self.redirect(redirection, reader, facts) }
         case .ingressGateway:
@@ -77,7 +77,7 @@ extension ProxySnapshot {
                 role: .terminating(services ?? []), upstreams: [])
         }
         self.route(reader, facts, after: last)
-        self.problems += self.unusableSettings(facts)
+        self.completeSettings(reader, facts)
         self.issuers = registry.tokenProviders(self.tokenProviders).map { provider in
             var keys = facts.tokenKeys[provider.keys]
             if case .written(let text) = provider.keys { keys = text }
@@ -85,6 +85,7 @@ extension ProxySnapshot {
             let known = last?.issuers.first { sameName($0.provider.name, provider.name) }
             return TokenIssuer(provider: provider, keys: keys ?? known?.keys ?? "")
         }
+        self.noteMissingIssuers(self.tokenProviders)
     }
 
     /// In lower case.
@@ -113,26 +114,6 @@ extension ProxySnapshot {
                 self.upstreams[position] = kept
             }
         }
-    }
-
-    /// The parts of the registration that get no listener or no endpoints.
-    private func unusableSettings(_ facts: MeshFacts) -> [Problem] {
-        var found = self.registration.upstreams.compactMap { upstream -> Problem? in
-            // A transparent proxy needs no listener for an upstream.
-            let flaw = self.redirected == nil || upstream.isQuery ? upstream.flaw : nil
-            let isElsewhere = !upstream.datacenter.isEmpty && !sameName(upstream.datacenter, facts.datacenter)
-            let reason = flaw ?? (isElsewhere ? "the datacenter \(upstream.datacenter) can't be reached" : nil)
-            return reason.map {
-                Problem(summary: "an upstream of a proxy can't be used", service: upstream.service, reason: $0)
-            }
-        }
-        if self.registration.kind == .terminatingGateway, self.registration.port == 0 {
-            found.append(
-                Problem(
-                    summary: "a terminating gateway accepts no connections", service: self.registration.service,
-                    reason: "its registration has no port"))
-        }
-        return found
     }
 
     /// Each service once, with the settings of the first listener that names it.
@@ -171,11 +152,9 @@ extension ProxySnapshot.Upstream {
             idleTimeout: target.localIdleTimeout, bind: nil)
     }
 
-    /// Nil for a prepared query, which this version does not support, and for an upstream without a valid listening address.
-    fileprivate init?(
+    fileprivate init(
         _ upstream: ProxyRegistration.Upstream, _ own: ServiceSettings, _ reader: PolicyReader, _ facts: MeshFacts
     ) {
-        if upstream.flaw != nil { return nil }
         let target = reader.settings(of: upstream.service)
         var settings = own.upstream(upstream.service)
         settings.take(upstream.config)
@@ -191,18 +170,6 @@ extension ProxySnapshot.Upstream {
         self.port = port
         // The settings say what the default port speaks.
         self.protocol = .tcp
-    }
-}
-
-extension ProxyRegistration.Upstream {
-    /// Why the upstream gets no listener. Nil if it gets one.
-    fileprivate var flaw: String? {
-        if self.isQuery { return "prepared queries are not supported as upstreams. Use a service-resolver" }
-        if self.service.isEmpty { return "it has no DestinationName" }
-        if case .port(let address, let port) = self.bind, !(1...65_535).contains(port) || address.isEmpty {
-            return "it has no LocalBindPort"
-        }
-        return nil
     }
 }
 
@@ -260,9 +227,7 @@ extension UpstreamSettings {
         if let name = config["protocol"]?.text, let known = ServiceProtocol(rawValue: name.asciiLowercased) {
             self.protocol = known
         }
-        if let time = config["connect_timeout_ms"]?.count {
-            self.connectTimeout = .milliseconds(UInt64(min(time, 1_000_000_000)))
-        }
+        if let time = config["connect_timeout_ms"]?.milliseconds, time > .zero { self.connectTimeout = time }
         if let balance = config["balance_outbound_connections"]?.text {
             self.balancesConnections = balance == "exact_balance"
         }

@@ -15,6 +15,7 @@ extension ProxySnapshot {
             let name = "\(port.number)"
             let (route, leadsTo) = try self.route(name, hosts)
             set.insert(.route, try EncodedResource(name, route, clusters: leadsTo))
+            if leadsTo.contains(MeshName.nowhere) { set.insert(.cluster, try .nowhere()) }
             clusters = leadsTo
             chain.filters = [try self.edgeRequests(route: name, self.tokenFilters(port.tokens))]
         case .connections(let service):
@@ -47,7 +48,7 @@ extension ProxySnapshot {
             host.domains = [settings.name]
             host.requestBodyBufferLimit = Google_Protobuf_UInt64Value(ProxyDefaults.body)
             for written in settings.routes {
-                guard let route = self.route(written) else { continue }
+                let route = self.route(written)
                 clusters.formUnion(route.legs.map(\.cluster))
                 var messages = try route.messages(self.clustersWithFailover)
                 if let token = written.token {
@@ -66,13 +67,14 @@ extension ProxySnapshot {
     }
 
     /// A route of the gateway, followed by the splits and resolvers of its services. Their own routers are left out, because
-    /// only one router can decide. Nil if no service speaks HTTP.
-    private func route(_ written: APIGateway.Route) -> UpstreamRouting.Route? {
+    /// only one router can decide. No rule is left out, because a later one would get its requests. So a service whose protocol
+    /// is `tcp` gets them, too: its sidecar passes the bytes on.
+    private func route(_ written: APIGateway.Route) -> UpstreamRouting.Route {
         let rule = written.rule
         var legs: [UpstreamRouting.Leg] = []
         var inner: [UpstreamRouting.Route] = []
         for leg in rule.legs {
-            guard let upstream = self.upstream(leg.service), upstream.protocol.isHTTP,
+            guard let upstream = self.upstream(leg.service),
                 let last = upstream.effectiveRouting.routes.last
             else { continue }
             inner.append(last)
@@ -88,10 +90,15 @@ extension ProxySnapshot {
                             .followed(by: HeaderEdits(leg.responseHeaders + rule.responseHeaders))))
             }
         }
-        guard !legs.isEmpty else { return nil }
-        var route = UpstreamRouting.Route(legs: legs)
+        var route = UpstreamRouting.Route(legs: legs.isEmpty ? [UpstreamRouting.Leg(cluster: MeshName.nowhere)] : legs)
         route.match = written.match
         route.prefixRewrite = rule.action.prefixRewrite
+        // With `/docs` to `/public/`, the request `/docs../secret` would become `/public/../secret`.
+        if case .prefix(let prefix)? = written.match.path, !prefix.hasSuffix("/"), route.prefixRewrite.hasSuffix("/"),
+            route.prefixRewrite != "/"
+        {
+            route.match.headers.append(RouteMatch.Test(name: ":path", value: .prefix(prefix + ".."), isInverted: true))
+        }
         route.retries = rule.action.retries
         route.hashPolicies = inner.lazy.map(\.hashPolicies).first { !$0.isEmpty } ?? []
         route.requestTimeout =
@@ -102,6 +109,15 @@ extension ProxySnapshot {
 }
 
 extension EncodedResource {
+    /// A cluster without instances. Its requests are answered with 503.
+    fileprivate static func nowhere() throws -> EncodedResource {
+        var cluster = EnvoyCluster()
+        cluster.name = MeshName.nowhere
+        cluster.type = .static
+        cluster.loadAssignment = EnvoyClusterLoadAssignment(cluster.name, [])
+        return try EncodedResource(cluster.name, cluster)
+    }
+
     /// A certificate in files on the gateway's machine. Envoy reads them again when one is replaced.
     static func certificate(_ reference: CertificateReference, _ chain: String, _ key: String) throws -> EncodedResource
     {

@@ -19,6 +19,11 @@ extension ProxySnapshot {
 }
 
 extension AccessLogs {
+    /// False if the default format replaces the one that was written.
+    var hasReadableFormat: Bool { self.jsonFormat.isEmpty || self.jsonFields != nil }
+
+    private var jsonFields: Google_Protobuf_Struct? { try? Google_Protobuf_Struct(jsonString: self.jsonFormat) }
+
     fileprivate var message: EnvoyAccessLog {
         get throws {
             var log = EnvoyAccessLog()
@@ -49,7 +54,7 @@ extension AccessLogs {
         if !self.textFormat.isEmpty {
             format.textFormatSource.inlineString =
                 self.textFormat.hasSuffix("\n") ? self.textFormat : self.textFormat + "\n"
-        } else if !self.jsonFormat.isEmpty, let fields = try? Google_Protobuf_Struct(jsonString: self.jsonFormat) {
+        } else if !self.jsonFormat.isEmpty, let fields = self.jsonFields {
             format.jsonFormat = fields
         } else {
             format.jsonFormat.fields = Self.standard.mapValues { Google_Protobuf_Value(stringValue: $0) }

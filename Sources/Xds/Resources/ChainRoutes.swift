@@ -26,15 +26,19 @@ extension UpstreamRouting {
 }
 
 extension UpstreamRouting.Route {
-    /// One for WebSockets and one for all other requests.
     /// - Parameter crossing: the clusters with failover targets.
     func messages(_ crossing: Set<String>) throws -> [EnvoyRoute] {
+        try self.match.rewrites(to: self.prefixRewrite).flatMap { try self.messages($0, crossing) }
+    }
+
+    /// One for WebSockets and one for all other requests.
+    private func messages(_ rewrite: RouteMatch.Rewrite, _ crossing: Set<String>) throws -> [EnvoyRoute] {
         var both = try EnvoyRoute.all(
             to: self.legs.first?.cluster ?? "", timeout: self.requestTimeout, idle: self.idleTimeout)
         for position in both.indices {
-            both[position].match.take(self.match)
+            both[position].match.take(rewrite.match)
             both[position].divide(among: self.legs)
-            both[position].route.prefixRewrite = self.prefixRewrite
+            both[position].route.prefixRewrite = rewrite.replacement
             both[position].route.hashPolicy = self.hashPolicies.map(EnvoyRouteAction.HashPolicy.init)
             both[position].route.retryPolicy.add(self.retries)
             if self.legs.contains(where: { crossing.contains($0.cluster) }) {

@@ -58,7 +58,9 @@ extension ProxySnapshot {
     }
 
     private var localConnectTimeout: Nanoseconds {
-        self.registration.milliseconds("local_connect_timeout_ms") ?? self.settings.localConnectTimeout
+        // As in Consul, zero means the default.
+        self.registration.milliseconds("local_connect_timeout_ms").flatMap { $0 > .zero ? $0 : nil }
+            ?? self.settings.localConnectTimeout
     }
 }
 
@@ -110,7 +112,9 @@ extension EnvoyOutlierDetection {
 }
 
 extension ProxyRegistration {
-    func milliseconds(_ key: String) -> Nanoseconds? {
-        self.config[key]?.count.map { .milliseconds(UInt64(min($0, 1_000_000_000))) }
-    }
+    func milliseconds(_ key: String) -> Nanoseconds? { self.config[key]?.milliseconds }
+}
+
+extension JSONValue {
+    var milliseconds: Nanoseconds? { self.count.map { .milliseconds(UInt64(min($0, 1_000_000_000))) } }
 }

@@ -1,28 +1,9 @@
 import EnvoyProtocol
-import LocalAgent
 import MeshPolicy
 import SwiftProtobuf
 import Units
 
 extension ProxySnapshot {
-    /// The address of the registration, unless `Config` contains other addresses (see Consul's documentation on the
-    /// gateway options of Envoy proxies). Within a network namespace, the registered address may not exist.
-    var gatewayAddresses: [String] {
-        let config = self.registration.config
-        var addresses: [String] = []
-        if config["envoy_gateway_no_default_bind"] != .bool(true) {
-            addresses.append(listeningAddress(self.registration.address) ?? "0.0.0.0")
-        }
-        for (_, place) in (config["envoy_gateway_bind_addresses"]?.fields ?? [:]).sorted(by: { $0.key < $1.key }) {
-            let text = place.fields["address"] ?? place.fields["Address"]
-            if let address = text?.text.flatMap(listeningAddress), !addresses.contains(address) {
-                addresses.append(address)
-            }
-        }
-        // "0.0.0.0" includes all other addresses.
-        return addresses.contains("0.0.0.0") ? ["0.0.0.0"] : addresses
-    }
-
     /// A listener for clients from outside the mesh, without filter chains.
     func edge(_ protocol: ServiceProtocol, at address: String, _ port: Int) throws -> EnvoyListener {
         var listener = EnvoyListener()
@@ -85,10 +66,14 @@ extension ProxySnapshot {
         route.ignorePortInHostMatching = true
         var taken: Set<String> = []
         var clusters: [String] = []
-        for service in settings.services {
+        // A service that is named keeps its own settings, even if `*` stands before it.
+        let named = settings.services.filter { $0.name != Intention.anyone }
+        for service in named + settings.services.filter({ $0.name == Intention.anyone }) {
             let targets =
-                service.name == Intention.anyone ? self.upstreams : [self.upstream(service.name)].compactMap { $0 }
-            for upstream in targets where upstream.protocol == settings.protocol {
+                service.name == Intention.anyone
+                ? self.upstreams.filter { $0.protocol == settings.protocol }
+                : [self.upstream(service.name)].compactMap { $0 }
+            for upstream in targets {
                 let hosts =
                     service.hosts.isEmpty
                     ? ["\(upstream.service).ingress.*"] : service.hosts.map(IngressGateway.name(ofHost:))

@@ -31,7 +31,7 @@ extension ProxySnapshot {
             EnvoyDownstreamTlsContext(fromMesh: self.settings.mesh.incomingTLS, protocol: spoken))
         chain.transportSocketConnectTimeout = Google_Protobuf_Duration(
             max(
-                self.registration.milliseconds("handshake_timeout_ms") ?? ProxyDefaults.handshakeTimeout,
+                self.config("handshake_timeout_ms")?.milliseconds ?? ProxyDefaults.handshakeTimeout,
                 .milliseconds(1)))
         if spoken.isHTTP {
             chain.filters =
@@ -72,10 +72,10 @@ extension ProxySnapshot {
     }
 
     private var publicAddress: (String, Int) {
-        let port = self.registration.config["bind_port"]?.count ?? self.registration.port
-        let own = self.registration.config["bind_address"]?.text ?? ""
+        let port = self.config("bind_port")?.count.flatMap { $0 > 0 ? $0 : nil } ?? self.registration.port
+        let own = self.config("bind_address")?.text.flatMap(listeningAddress)
         // Other proxies connect to the registered address, which may be a host name.
-        return (listeningAddress(own.isEmpty ? self.registration.address : own) ?? "0.0.0.0", port)
+        return (own ?? listeningAddress(self.registration.address) ?? "0.0.0.0", port)
     }
 
     private var balancesInbound: Bool {
@@ -146,8 +146,7 @@ extension ProxySnapshot {
     /// Opens exactly these paths for clients without a certificate, such as metrics collectors and health checks.
     func addExposedPaths(to set: inout ResourceSet) throws {
         for path in self.exposedPaths where (1...65_535).contains(path.listenerPort) && !path.path.isEmpty {
-            let port = path.localPort > 0 ? path.localPort : self.registration.localPort
-            let cluster = port == self.registration.localPort ? MeshName.localApp : MeshName.exposedCluster(port)
+            let (port, cluster) = self.cluster(of: path)
             if cluster != MeshName.localApp {
                 set.insert(
                     .cluster,
@@ -170,6 +169,16 @@ extension ProxySnapshot {
             route.virtualHosts[0].routes[0].match.path = path.path
             set.insert(.route, try EncodedResource(name, route, clusters: [cluster]))
         }
+    }
+
+    /// The service's own cluster fits, unless the path has another port or is the only thing that needs HTTP/2.
+    private func cluster(of path: ProxyRegistration.ExposedPath) -> (port: Int, name: String) {
+        let own = self.registration.localPort
+        let port = path.localPort > 0 ? path.localPort : own
+        let needsOther = path.protocol == .http2 && port > 0 && ![.http2, .grpc].contains(self.spokenProtocol)
+        if port == own, !needsOther { return (port, MeshName.localApp) }
+        let isMixed = self.exposedPaths.contains { $0.localPort == port && $0.protocol != .http2 }
+        return (port, MeshName.exposedCluster(port, isSecond: isMixed && path.protocol == .http2))
     }
 
     private var exposedPaths: [ProxyRegistration.ExposedPath] {

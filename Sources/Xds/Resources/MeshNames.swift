@@ -52,6 +52,9 @@ enum MeshName {
     /// The filter chain that refuses every connection.
     static let closed = "closed"
 
+    /// The cluster for rules of a gateway that name no service.
+    static let nowhere = "nowhere"
+
     /// The cluster for redirected connections to addresses outside of the mesh.
     static let originalDestination = "original-destination"
 
@@ -98,5 +101,8 @@ enum MeshName {
         return "exposed_path_" + String(String.UnicodeScalarView(letters)) + "\(path.listenerPort)"
     }
 
-    static func exposedCluster(_ port: Int) -> String { "exposed_cluster_\(port)" }
+    /// - Parameter isSecond: true for HTTP/2 at a port that also gets HTTP/1.1.
+    static func exposedCluster(_ port: Int, isSecond: Bool) -> String {
+        "exposed_cluster_\(port)" + (isSecond ? "_http2" : "")
+    }
 }

@@ -28,7 +28,7 @@ extension EnvoyRoute {
     /// - Parameters:
     ///   - timeout: for a whole request. Zero means none.
     ///   - idle: without any data. Zero means none. If it is nil, WebSockets and requests without a timeout may be idle
-    ///     forever.
+    ///     forever, and other requests at least as long as their timeout.
     static func all(to cluster: String, timeout: Nanoseconds?, idle: Nanoseconds?) throws -> [EnvoyRoute] {
         let timeout = timeout ?? ProxyDefaults.requestTimeout
         var upgrade = EnvoyHeaderMatcher()
@@ -37,7 +37,8 @@ extension EnvoyRoute {
         var sockets = try EnvoyRoute(to: cluster, timeout: timeout, idle: idle ?? .zero)
         sockets.match.headers = [upgrade]
         let requests = try EnvoyRoute(
-            to: cluster, timeout: timeout, idle: idle ?? (timeout == .zero ? .zero : ProxyDefaults.idleTimeout))
+            to: cluster, timeout: timeout,
+            idle: idle ?? (timeout == .zero ? .zero : max(timeout, ProxyDefaults.idleTimeout)))
         return [sockets, requests]
     }
 

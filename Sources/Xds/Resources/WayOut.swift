@@ -8,11 +8,10 @@ import Units
 // filter chain of its own, with its own certificate and rules.
 
 extension ProxySnapshot {
-    func addWayOut(to services: [OutsideService], at address: String, _ set: inout ResourceSet) throws {
-        guard (1...65_535).contains(self.registration.port) else { return }
+    func addWayOut(to services: [OutsideService], at place: MeshInstance.Place, _ set: inout ResourceSet) throws {
         var listener = EnvoyListener()
-        listener.name = MeshName.listener("default", address, self.registration.port)
-        listener.address = EnvoyAddress(address, self.registration.port)
+        listener.name = MeshName.listener("default", place.address, place.port)
+        listener.address = EnvoyAddress(place.address, place.port)
         listener.trafficDirection = .outbound
         listener.keepAlive()
         listener.perConnectionBufferLimitBytes = Google_Protobuf_UInt32Value(ProxyDefaults.buffer)

@@ -1,4 +1,5 @@
 import Foundation
+import MeshPolicy
 import Units
 
 /// The ports that a proxy was registered with.
@@ -52,9 +53,10 @@ struct RedirectedProxy: Sendable {
                 "Error! The proxy \"\(id)\" does not expect redirected connections. Set its Mode to transparent, in its registration or in the service-defaults of \(service)"
             )
         }
-        let config = (shared?.Config ?? [:]).merging(block.Config ?? [:]) { _, own in own }
-        self.inboundPort =
-            config["bind_port"].flatMap { if case .number(let port) = $0 { Int(port) } else { nil } } ?? proxy.Port ?? 0
+        let config = ProxyConfig(shared?.Config ?? [:], of: .defaults, at: "Config.").values
+            .merging(ProxyConfig(block.Config ?? [:], of: .sidecar, at: "Config.").values) { _, own in own }
+        let bound = Int(config["bind_port"]?.integer ?? 0)
+        self.inboundPort = bound > 0 ? bound : proxy.Port ?? 0
         let ports = [block.TransparentProxy, own?.TransparentProxy, shared?.TransparentProxy]
         self.outboundPort = ports.lazy.compactMap { $0?.OutboundListenerPort }.first { $0 > 0 }
         let exposed = [block.Expose, own?.Expose, shared?.Expose].lazy.compactMap { $0?.Paths }.first { !$0.isEmpty }

@@ -105,11 +105,23 @@ private func match(_ change: (inout RouteMatch) -> Void) -> RouteMatch {
         action.prefixRewrite = "/"
         let prefix = match { $0.path = .prefix("/api/") }
         #expect(action.apply(to: request("/api/cart?id=7"), takenBy: prefix).path == "/cart?id=7")
-        // A known trap: without the final slash in the prefix, the path gets two.
         let short = match { $0.path = .prefix("/api") }
-        #expect(action.apply(to: request("/api/cart"), takenBy: short).path == "//cart")
+        #expect(action.apply(to: request("/api/cart"), takenBy: short).path == "/cart")
         let exact = match { $0.path = .exact("/api") }
         #expect(action.apply(to: request("/api?id=7"), takenBy: exact).path == "/?id=7")
+    }
+
+    @Test(arguments: [
+        ("/v1", "/", "/v1", "/"), ("/v1", "/", "/v1/", "/"), ("/v1", "/", "/v1/cart?a=/", "/cart?a=/"),
+        ("/v1", "/v2/", "/v1/cart", "/v2/cart"), ("/v1", "/v2", "/v1/cart", "/v2/cart"), ("/v1", "/v2", "/v1x", "/v2x"),
+        ("/v1/", "/v2", "/v1/cart", "/v2/cart"), ("/v1/", "/v2", "/v1/?a", "/v2?a"), ("/", "/v2", "/cart", "/v2/cart"),
+        ("/", "/v2", "/", "/v2"), ("/v1/", "/v2/", "/v1//cart", "/v2//cart"),
+        ("/v1/", "/find?q=", "/v1/a", "/find?q=a"),
+    ])
+    func oneSlashStaysAfterARewrite(prefix: String, replacement: String, path: String, expected: String) {
+        var action = RouteAction()
+        action.prefixRewrite = replacement
+        #expect(action.apply(to: request(path), takenBy: match { $0.path = .prefix(prefix) }).path == expected)
     }
 
     @Test func changesOfHeadersRemoveBeforeTheyAdd() {

@@ -15,7 +15,9 @@ struct ChainSettings: Sendable {
     }
 
     init(proxyDefaults fields: EntryFields) {
-        self.protocolText = fields.object("Config").text("protocol").asciiLowercased
+        // An unknown protocol is kept, because chains show it.
+        let written = fields.object("Config").text("protocol").asciiLowercased
+        self.protocolText = fields.proxyConfig.values["protocol"]?.text ?? written
         self.meshGatewayMode = fields.object("MeshGateway").text("Mode")
         self.externalServerName = ""
     }

@@ -66,6 +66,7 @@ extension EntryChecks {
             "\(path) cannot make use of PrefixRewrite without configuring either PathExact or PathPrefix")
         self.demand(
             Self.isLine(destination.text("PrefixRewrite")), "", "\(path) PrefixRewrite contains a control character")
+        self.rewrite(destination.text("PrefixRewrite"), at: path + " PrefixRewrite")
         self.retries(destination, at: path + " ")
         self.headerChanges(destination, isHTTP: true, at: path + " ")
     }
@@ -83,6 +84,12 @@ extension EntryChecks {
         self.demand(
             (0...Int(UInt32.max)).contains(fields.integer("NumRetries") ?? 0), "",
             "\(path)NumRetries must be a number from 0 to \(UInt32.max)")
+    }
+
+    /// The new beginning of a path. Services would refuse the requests that other texts make.
+    mutating func rewrite(_ text: String, at path: String) {
+        self.demand(text.isEmpty || text.hasPrefix("/"), path, "must begin with '/'")
+        self.demand(!text.contains(" ") && !text.contains("#"), path, "write a space as %20, and '#' as %23")
     }
 
     mutating func line(_ text: String, at path: String) {

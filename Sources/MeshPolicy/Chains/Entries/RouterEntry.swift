@@ -58,7 +58,7 @@ extension RouteAction {
         self.init()
         self.prefixRewrite = fields.text("PrefixRewrite")
         self.requestTimeout = fields.requestTimeout("RequestTimeout")
-        self.idleTimeout = fields.duration("IdleTimeout")
+        self.idleTimeout = fields.requestTimeout("IdleTimeout")
         self.retries.count = fields.integer("NumRetries")
         self.retries.onConnectFailure = fields.flag("RetryOnConnectFailure")
         self.retries.conditions = fields.texts("RetryOn")

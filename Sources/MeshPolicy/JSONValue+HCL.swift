@@ -3,7 +3,7 @@ import Units
 
 extension HCLValue {
     /// Converts JSON to the tree type of configuration files.
-    init(_ json: JSONValue) { self.init(Self.content(of: json), at: .start) }
+    public init(json: JSONValue) { self.init(Self.content(of: json), at: .start) }
 
     private static func content(of json: JSONValue) -> Content {
         switch json {
@@ -19,14 +19,28 @@ extension HCLValue {
                 return .text(text)
             }
         case .string(let text): return .text(text)
-        case .array(let elements): return .list(elements.map { HCLValue($0) })
+        case .array(let elements): return .list(elements.map { HCLValue(json: $0) })
         case .object(let fields):
             // If a field occurs twice, the last one counts.
             var last: [[UInt8]: Int] = [:]
             for (place, field) in fields.enumerated() { last[Array(field.name.utf8)] = place }
             return .object(
                 fields.enumerated().filter { last[Array($0.element.name.utf8)] == $0.offset }
-                    .map { HCLField($0.element.name, HCLValue($0.element.value)) })
+                    .map { HCLField($0.element.name, HCLValue(json: $0.element.value)) })
+        }
+    }
+}
+
+extension JSONValue {
+    init(_ value: HCLValue) {
+        switch value.content {
+        case .null: self = .null
+        case .bool(let flag): self = .bool(flag)
+        case .integer(let number): self = .number("\(number)")
+        case .number(let number): self = .number("\(number)")
+        case .text(let text): self = .string(text)
+        case .list(let items): self = .array(items.map { JSONValue($0) })
+        case .object(let fields): self = .object(fields.map { Field(name: $0.name, value: JSONValue($0.value)) })
         }
     }
 }

@@ -1,0 +1,27 @@
+extension RouteMatch {
+    /// A route of Envoy, which replaces the bytes that its match took.
+    public struct Rewrite: Sendable, Equatable {
+        public var match: RouteMatch
+        /// Empty for no change.
+        public var replacement: String
+    }
+
+    /// The routes that replace the matched beginning of a path, in order. Together they take the requests of this match.
+    ///
+    /// Exactly one slash stays between the new beginning and the next segment. With a single route, `/v1` to `/` would turn
+    /// `/v1/cart` into `//cart`, and `/v1/` to `/v2` would turn it into `/v2cart`.
+    public func rewrites(to replacement: String) -> [Rewrite] {
+        let whole = Rewrite(match: self, replacement: replacement)
+        // After a question mark, the rest of the path becomes a part of the query.
+        guard case .prefix(let prefix) = self.path ?? .prefix("/"), !replacement.isEmpty, !replacement.contains("?"),
+            prefix.hasSuffix("/") != replacement.hasSuffix("/")
+        else { return [whole] }
+        var narrower = whole
+        if replacement.hasSuffix("/") {
+            narrower.match.path = .prefix(prefix + "/")
+            return [narrower, whole]
+        }
+        narrower.match.path = .exact(prefix)
+        return [narrower, Rewrite(match: self, replacement: replacement + "/")]
+    }
+}

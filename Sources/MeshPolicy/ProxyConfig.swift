@@ -1,0 +1,187 @@
+import HCL
+import Units
+
+/// A `Config` block: of the `proxy-defaults`, of a proxy's registration, or of one of its upstreams. These blocks are stored as
+/// they were written. This reads them like Consul: keys in any case, numbers and flags as text, and HCL's blocks as lists.
+public struct ProxyConfig: Sendable, Equatable {
+    /// Whose block it is.
+    public enum Owner: Sendable, CaseIterable {
+        case defaults, sidecar, gateway, upstream
+    }
+
+    /// The settings that have an effect, with the names in `ProxyConfig.keys` and with values of the right type.
+    public private(set) var values: [String: JSONValue] = [:]
+    /// A sentence for each of the other settings. It contains the key.
+    public private(set) var withoutEffect: [String] = []
+
+    /// - Parameter path: of the block, for the sentences. It ends with a dot.
+    public init(_ written: [String: JSONValue], of owner: Owner, at path: String) {
+        self.init(HCLValue(json: JSONValue(written)), of: owner, at: path)
+    }
+
+    init(_ written: HCLValue, of owner: Owner, at path: String) {
+        var spellings: [String: String] = [:]
+        for field in written.fields ?? [] where field.value.content != .null {
+            guard let key = Self.keys.first(where: { $0.isSpelled(field.name) }) else {
+                if !field.value.isBlank { self.ignore(path + field.name, Self.whyUnused(field.name)) }
+                continue
+            }
+            guard key.owners.contains(owner) else {
+                self.ignore(path + field.name, "only \(key.readers) reads it")
+                continue
+            }
+            // The usual spelling counts, or else the first one.
+            if let other = spellings[key.name] {
+                let (kept, ignored) = field.name == key.name ? (field.name, other) : (other, field.name)
+                self.ignore(path + ignored, "\(kept) is the same setting")
+                if ignored == field.name { continue }
+            }
+            spellings[key.name] = field.name
+            self.take(field.value, as: key, at: path)
+        }
+    }
+
+    private mutating func take(_ written: HCLValue, as key: Key, at path: String) {
+        var reader = EntryReader()
+        let value: HCLValue
+        do throws(ConfigEntryError) {
+            let field = HCLField(key.name, written.withBlocksJoined)
+            guard let read = try reader.object([field], [key.field], at: path).first else { return }
+            value = read.value
+        } catch {
+            return self.ignore(path + key.name, error.text)
+        }
+        for unknown in reader.unknown { self.ignore(unknown, Self.unknown) }
+        if value.content == .text("") { return }
+        if case .text(let text) = value.content, !key.choices.isEmpty {
+            guard key.choices.contains(text.asciiLowercased) else {
+                return self.ignore(path + key.name, "\(quote(text)) is none of \(key.choices.joined(separator: ", "))")
+            }
+            self.values[key.name] = .string(text.asciiLowercased)
+        } else if case .integer(..<0) = value.content {
+            // As in routes, a negative time limit means none.
+            guard ["local_request_timeout_ms", "local_idle_timeout_ms"].contains(key.name) else {
+                return self.ignore(path + key.name, "it must not be negative")
+            }
+            self.values[key.name] = .number("0")
+        } else {
+            self.values[key.name] = JSONValue(value)
+        }
+    }
+
+    private mutating func ignore(_ path: String, _ why: String) {
+        self.withoutEffect.append("\(path) has no effect: \(why)")
+    }
+
+    /// The paths of all settings that have an effect in such a block, such as `limits.max_connections`.
+    package static func fieldPaths(of owner: Owner) -> [String] {
+        self.keys.filter { $0.owners.contains(owner) }.map(\.field).paths
+    }
+}
+
+// MARK: - The keys
+
+extension ProxyConfig {
+    fileprivate struct Key: Sendable {
+        var field: EntryField
+        var owners: Set<Owner>
+        /// In lower case. Empty for any value.
+        var choices: [String] = []
+
+        var name: String { self.field.name }
+
+        /// Consul knows most keys in CamelCase, too. It has older names for the keys of gateways.
+        func isSpelled(_ written: String) -> Bool {
+            guard self.name.hasPrefix("envoy_") else { return EntryReader.isSame(written, self.name) }
+            return written.asciiLowercased.replacing("envoy_mesh_gateway_", with: "envoy_gateway_") == self.name
+        }
+
+        var readers: String {
+            if self.owners.contains(.upstream) { return "an upstream" }
+            if self.owners.contains(.sidecar) { return self.owners.contains(.gateway) ? "a proxy" : "a sidecar" }
+            return self.owners.contains(.gateway) ? "a gateway" : "the entry proxy-defaults"
+        }
+    }
+
+    private static func group(_ owners: Set<Owner>, _ fields: [EntryField]..., choices: [String] = []) -> [Key] {
+        Array(fields.joined()).keptZero.map { Key(field: $0, owners: owners, choices: choices) }
+    }
+
+    /// `serai connect envoy` writes these into Envoy's bootstrap configuration, and checks their values.
+    package static let bootstrapKeys = [
+        "envoy_dogstatsd_url", "envoy_extra_static_clusters_json", "envoy_extra_static_listeners_json",
+        "envoy_extra_stats_sinks_json", "envoy_prometheus_bind_addr", "envoy_stats_bind_addr",
+        "envoy_stats_flush_interval", "envoy_stats_tags", "envoy_statsd_url",
+    ]
+
+    private static let keys: [Key] = [
+        Self.group(
+            [.defaults, .sidecar, .upstream], EntryField.text("protocol"),
+            choices: ServiceProtocol.allCases.map(\.rawValue)),
+        Self.group(Set(Owner.allCases), EntryField.integers("connect_timeout_ms")),
+        Self.group(
+            [.defaults, .sidecar], EntryField.text("bind_address"),
+            EntryField.integers(
+                "bind_port", "handshake_timeout_ms", "local_connect_timeout_ms", "local_idle_timeout_ms",
+                "local_request_timeout_ms", "max_inbound_connections")),
+        Self.group([.defaults, .sidecar], EntryField.text("balance_inbound_connections"), choices: ["exact_balance"]),
+        Self.group(
+            [.defaults, .gateway],
+            EntryField.flags("envoy_gateway_no_default_bind", "envoy_gateway_bind_tagged_addresses"),
+            EntryField.map("envoy_gateway_bind_addresses", EntryField.text("address"), EntryField.integers("port"))),
+        Self.group(
+            [.defaults], EntryField.text("opentelemetry_address"), [EntryField("opentelemetry_percent", .decimal)]),
+        Self.group([.upstream], EntryField.text("balance_outbound_connections"), choices: ["exact_balance"]),
+        Self.group(
+            [.upstream],
+            EntryField.object(
+                "limits", EntryField.integers("max_connections", "max_pending_requests", "max_concurrent_requests")),
+            EntryField.object(
+                "passive_health_check", EntryField.durations("interval", "base_ejection_time"),
+                EntryField.integers("max_failures"),
+                EntryField.integers("enforcing_consecutive_5xx", "max_ejection_percent").keptZero)),
+        Self.group([.defaults, .sidecar, .gateway], Self.bootstrapKeys.map { EntryField($0, .anything) }),
+    ].flatMap { $0 }
+
+    private static let unknown = "Serai does not know this key"
+
+    /// For keys that Consul knows.
+    private static func whyUnused(_ written: String) -> String {
+        let name = written.asciiLowercased
+        if name.hasPrefix("envoy_gateway_remote_tcp_") { return "keepalive is always on, with fixed times" }
+        if name.hasSuffix("_json") || name.hasSuffix("_json_tpl") {
+            return "what proxies are sent can't be replaced by text"
+        }
+        return switch name {
+        case "envoy_dns_discovery_type": "gateways always use all addresses of a host name (STRICT_DNS)"
+        case "max_request_headers_kb": "proxies keep their own limit"
+        case "mesh_gateway": ConfigEntry.noMeshGateways
+        default: Self.unknown
+        }
+    }
+}
+
+extension EntryFields {
+    /// The settings in `Config` of the `proxy-defaults`.
+    var proxyConfig: ProxyConfig { ProxyConfig(self.object("Config").value, of: .defaults, at: "Config.") }
+
+    init(_ config: ProxyConfig) { self.init(HCLValue(json: JSONValue(config.values))) }
+}
+
+extension HCLValue {
+    /// True if it says nothing: it is a zero value, or an object of such values.
+    var isBlank: Bool { self.isZero || self.fields?.allSatisfy(\.value.isBlank) == true }
+
+    /// Several blocks of HCL with the same name are a list of objects. Together they mean one object.
+    fileprivate var withBlocksJoined: HCLValue {
+        guard case .list(let items) = self.content, !items.isEmpty, items.allSatisfy({ $0.fields != nil }) else {
+            return self
+        }
+        return HCLValue(.object(items.flatMap { $0.fields ?? [] }))
+    }
+}
+
+extension JSONValue {
+    /// True if it says nothing: it is a zero value, or an object of such values. Go's clients send many of these.
+    public var isBlank: Bool { HCLValue(json: self).isBlank }
+}
