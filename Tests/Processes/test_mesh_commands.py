@@ -86,6 +86,18 @@ def test_a_gateway_behind_nat_listens_at_its_bind_address_and_passes(cluster, me
     assert tagged["lan"] == {"Address": "192.0.2.1", "Port": port}
 
 
+def test_a_gateway_listens_at_both_of_its_addresses(cluster, mesh):
+    lan, wan = free_port(), free_port()
+    template = '{{ GetAllInterfaces | include "address" "^127.0.0.1$" | attr "address" }}'
+    flags = ["-gateway=terminating", "-register", "-service=exit", f"-address={template}:{lan}"]
+    flags += [f"-wan-address=127.0.0.22:{wan}"]
+    envoy = mesh.start_envoy(cluster.agent(), "exit", cluster.service_token("exit"), flags)
+    eventually(
+        lambda: {line.rpartition("::")[2] for line in envoy.admin("/listeners").text.splitlines()},
+        lambda found: found == {f"127.0.0.1:{lan}", f"127.0.0.22:{wan}"},
+    )
+
+
 def test_what_cant_be_obeyed_is_named_and_registers_nothing(cluster, mesh):
     api = mesh.register("api")
     node, gateway = api.node, ["-gateway=ingress", "-register"]
