@@ -37,8 +37,11 @@ extension Caller {
             isAnonymous: self.kind == .anonymous, accessor: self.accessor, label: self.label,
             method: self.method, expiration: self.expiration, defaultPolicy: self.rights.defaultPolicy.rawValue,
             parts: parts)
+        // Equal callers must give equal bytes, because agents compare them.
+        let encoder = JSONEncoder()
+        encoder.outputFormatting = .sortedKeys
         // Texts, numbers and flags can always be encoded.
-        return [UInt8]((try? JSONEncoder().encode(wire)) ?? Data())
+        return [UInt8]((try? encoder.encode(wire)) ?? Data())
     }
 
     /// Nil for bytes that this version can't read. A rule that it does not know could be a denial.

@@ -11,6 +11,9 @@ final class AgentAccess: Sendable {
     let callers: any CallerDirectory
     let slots: AccessTokenSlots
     private let keeper: AccessUseKeeper?
+    /// Nil on a server, and without access control.
+    private let proxyRights: ProxyRightsFile?
+    private let writing = Mutex<Task<Void, Never>?>(nil)
     private let run = Mutex<Task<Void, Never>?>(nil)
     private let work: @Sendable () async -> Void
 
@@ -21,6 +24,7 @@ final class AgentAccess: Sendable {
         self.keeper = keeper
         guard configuration.access.isEnabled else {
             self.callers = OpenDoors(uses: keeper?.uses)
+            self.proxyRights = nil
             self.work = {}
             return
         }
@@ -29,13 +33,16 @@ final class AgentAccess: Sendable {
             self.callers = ServerCallers(
                 server, settings: configuration.access, slots: slots, uses: keeper?.uses,
                 firstSecret: configuration.initialManagementToken, clock: { SystemClock.wallTime() })
+            self.proxyRights = nil
             server.take(self.callers)
             let secret = configuration.initialManagementToken
             self.work = { if !secret.isEmpty { await Self.createFirstToken(secret, server, logger) } }
         case .agent(let link):
+            let file = ProxyRightsFile(configuration, logger)
+            self.proxyRights = file
             let callers = AgentCallers(
                 forwarder: link, node: link.identity.nodeName, settings: configuration.access, slots: slots,
-                uses: keeper?.uses, clock: { SystemClock.wallTime() })
+                uses: keeper?.uses, stored: file.callers, clock: { SystemClock.wallTime() })
             self.callers = callers
             self.work = { await callers.follow() }
         }
@@ -90,11 +97,14 @@ final class AgentAccess: Sendable {
 
     func start(_ agent: LocalAgent) {
         self.run.withLock { $0 = Task { [work = self.work] in await work() } }
+        if let file = self.proxyRights { self.writing.withLock { $0 = Task { await file.write() } } }
         self.keeper?.start(agent, self.callers)
     }
 
     func stop() async {
         self.run.withLock { $0 }?.cancel()
+        self.proxyRights?.callers.finish()
+        await self.writing.withLock { $0 }?.value
         await self.keeper?.stop()
     }
 }

@@ -37,6 +37,7 @@ final class AgentProxies: Sendable {
                     known = caller
                     let need = AccessQuestion.write(.service, service)
                     if !caller.permits(need) { throw .refused(caller.refusal(of: need)) }
+                    callers.store(token)
                     callers.uses?.note(need, by: caller, .proxy, from: client)
                 } catch {
                     if case .refused = error { audit?.refuse(service, to: known, at: client) }

@@ -14,6 +14,8 @@ public final class AgentCallers: CallerDirectory {
     private let clock: @Sendable () -> UInt64
     private let state: Mutex<KnownCallers>
     private let recovery: Caller
+    /// Nil unless the down policy extends the rights that are known.
+    private let stored: StoredCallers?
 
     private static let askingTime = Nanoseconds.seconds(3)
     private static let followingTime = Nanoseconds.seconds(60)
@@ -21,13 +23,14 @@ public final class AgentCallers: CallerDirectory {
     /// - Parameter node: the name of this node.
     package init(
         forwarder: any RequestForwarder, node: String, settings: AccessSettings, slots: AccessTokenSlots,
-        uses: AccessUses? = nil,
+        uses: AccessUses? = nil, stored: StoredCallers? = nil,
         now: @escaping @Sendable () -> Instant = { SystemClock.now() }, clock: @escaping @Sendable () -> UInt64
     ) {
         self.forwarder = forwarder
         self.settings = settings
         self.slots = slots
         self.uses = uses
+        self.stored = [.extendCache, .asyncCache].contains(settings.downPolicy) ? stored : nil
         self.now = now
         self.clock = clock
         self.state = Mutex(KnownCallers(settings: settings))
@@ -49,6 +52,26 @@ public final class AgentCallers: CallerDirectory {
     public func find(_ token: String, from sender: TokenSender) async throws(CallerFailure) -> Caller {
         if let caller = self.known(token) { return caller }
         let secret = self.used(token)
+        do throws(CallerFailure) {
+            // The servers count unknown tokens. This node's own token does not count for its clients.
+            return try await self.ask(about: secret, client: token.isEmpty ? "" : sender.address)
+        } catch {
+            switch error {
+            case .refused: self.stored?.remove(secret)
+            case .unreachable: if let caller = self.stored?.caller(of: secret, at: self.clock()) { return caller }
+            }
+            throw error
+        }
+    }
+
+    public func store(_ token: String) {
+        let (secret, moment) = (self.used(token), self.moment)
+        guard let stored, let last = self.state.withLock({ $0.last(TokenMark(secret)) }) else { return }
+        let age = min(moment.now.since(last.asked).rawValue, moment.wallTime)
+        stored.add(last.caller, of: secret, confirmed: moment.wallTime - age)
+    }
+
+    private func ask(about secret: String, client: String) async throws(CallerFailure) -> Caller {
         let (mark, began) = (TokenMark(secret), self.moment)
         let question: KnownCallers.Question
         switch try self.state.withLock({ state throws(CallerFailure) in try state.find(mark, at: began) }) {
@@ -57,11 +80,11 @@ public final class AgentCallers: CallerDirectory {
         }
         let answer: Result<Caller, ClusterError>
         do throws(ClusterError) {
-            // The servers count unknown tokens. This node's own token does not count for its clients.
-            let client = token.isEmpty ? "" : sender.address
             let request = CallerQuestions.rights(of: secret, since: question.since, client: client)
             let reply = try await self.forwarder.forward(request, timeout: Self.askingTime)
-            answer = .success(try CallerQuestions.caller(in: reply))
+            let caller = try CallerQuestions.caller(in: reply)
+            self.stored?.update(caller, of: secret, confirmed: began.wallTime)
+            answer = .success(caller)
         } catch {
             answer = .failure(error)
         }

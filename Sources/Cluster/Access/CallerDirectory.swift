@@ -20,10 +20,15 @@ public protocol CallerDirectory: AnyObject, Sendable {
     /// The caller of a request. Throws `CallerFailure.refused` for an unknown, deleted or expired token.
     /// - Parameter sender: unknown tokens count for its address. After too many, the refusal is `tooManyUnknownTokens`.
     func find(_ token: String, from sender: TokenSender) async throws(CallerFailure) -> Caller
+
+    /// Stores the rights that `find` has just returned for a token, for a start of this node while no server answers.
+    func store(_ token: String)
 }
 
 extension CallerDirectory {
     public var uses: AccessUses? { nil }
+
+    public func store(_ token: String) {}
 
     /// The caller with a token that no client has just sent.
     public func find(_ token: String) async throws(CallerFailure) -> Caller {

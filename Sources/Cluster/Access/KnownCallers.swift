@@ -68,6 +68,11 @@ package struct KnownCallers: Sendable {
         return entry.caller
     }
 
+    /// The last rights that are known, however old they are, and when a server was asked for them.
+    mutating func last(_ token: TokenMark) -> (caller: Caller, asked: Instant)? {
+        self.entries[token].map { ($0.caller, $0.asked) }
+    }
+
     package mutating func find(_ token: TokenMark, at moment: Moment) throws(CallerFailure) -> Finding {
         if let caller = self.known(token, at: moment) { return .known(caller) }
         if let lost = self.lost, moment.now.since(lost) < Self.pauseAfterLoss {

@@ -4,7 +4,7 @@ import shutil
 import sys
 from typing import Any
 
-from .nodes import Node
+from .nodes import Node, Token
 from .processes import ROOT, Process, run
 from .waiting import Failed, eventually
 from .web import Answer, request
@@ -28,10 +28,10 @@ class Proxy:
     def __init__(self, node: Node, id: str, process: Process) -> None:
         self.node, self.id, self.process = node, id, process
 
-    def wait(self) -> None:
+    def wait(self, token: Token | None = None) -> None:
         """Returns when the proxy accepts connections."""
-        path = f"/v1/agent/health/service/id/{self.id}"
-        eventually(lambda: self.node.ask(path), lambda answer: answer.ok, what=f"the checks of {self.id} pass")
+        path, what = f"/v1/agent/health/service/id/{self.id}", f"the checks of {self.id} pass"
+        eventually(lambda: self.node.ask(path, token=token), lambda answer: answer.ok, what=what)
 
 
 class Envoy(Proxy):
@@ -52,16 +52,17 @@ class Envoy(Proxy):
         lines = (line.rpartition(": ") for line in self.admin("/stats").text.splitlines())
         return sum(int(value) for full, _, value in lines if name in full and value.isdigit())
 
-    def stream(self) -> Any:
+    def stream(self, token: Token | None = None) -> Any:
         """What the agent says of this Envoy's stream. None if there is none."""
-        return next((one for one in self.node.get("/v1/agent/connect/proxies") if one["ProxyID"] == self.id), None)
+        streams = self.node.get("/v1/agent/connect/proxies", token=token)
+        return next((one for one in streams if one["ProxyID"] == self.id), None)
 
-    def wait(self) -> None:
+    def wait(self, token: Token | None = None) -> None:
         """Returns when Envoy has accepted all that the agent has for it, and runs with it."""
 
         def has_accepted(stream: Any) -> bool:
             kinds = {kind["Type"]: kind for kind in stream["Resources"]} if stream else {}
             return "listeners" in kinds and all(kind["Accepted"] == kind["Wanted"] for kind in kinds.values())
 
-        eventually(self.stream, has_accepted, what=f"{self.id} is configured by {self.node}")
+        eventually(lambda: self.stream(token), has_accepted, what=f"{self.id} is configured by {self.node}")
         eventually(lambda: self.admin("/ready"), lambda answer: answer.ok, what=f"{self.id} is ready")
