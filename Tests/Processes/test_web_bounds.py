@@ -176,11 +176,11 @@ def test_the_first_page_loads_few_scripts_and_all_pages_are_small(browser, node,
     page.ask("Network.clearBrowserCache")
     page.load("now?size")
     page.headline("a is failing")
-    # The scripts of other pages come 2 s later, so that one can go there when nobody answers any more.
-    page.until("performance.getEntries().filter(one => one.name.endsWith('.js')).length >= 25")
+    page.has_all_scripts()
     files = page.evaluate("performance.getEntries().filter(one => one.name.includes('/ui/')).map(one => one.toJSON())")
     scripts = {one["name"].rpartition("/")[2]: one for one in files if one["name"].endswith(".js")}
     first = {name for name, one in scripts.items() if one["startTime"] < scripts["main.js"]["responseEnd"] + 1500}
+    assert len(scripts) >= 25, "one can't go to other pages when nobody answers any more"
     # Only access control needs these two.
     assert 5 < len(first - {"login.js", "tokens.js"}) < 15
     assert 10_000 < sum(one["encodedBodySize"] for one in files) < MOST_BYTES

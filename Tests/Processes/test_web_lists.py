@@ -60,8 +60,7 @@ def reader(cluster):
 def probed(page):
     """Waits until the page has all its scripts and answers, and then counts what it does."""
     page.has("main .critical")
-    page.until("performance.getEntries().some(one => one.name.endsWith('/grants.js'))", 90)
-    page.settle()
+    page.has_all_scripts()
     page.evaluate(PROBE)
     return page
 

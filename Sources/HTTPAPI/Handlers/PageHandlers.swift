@@ -28,14 +28,26 @@ enum PageHandlers {
         var files: [String: File] = [:]
         var place = 0
         while let file = web_ui_file(place)?.pointee {
-            let bytes = ByteBuffer(bytes: UnsafeRawBufferPointer(start: file.bytes, count: file.size))
+            let name = String(cString: file.name)
+            var bytes = ByteBuffer(bytes: UnsafeRawBufferPointer(start: file.bytes, count: file.size))
             // People on slow lines wait for these files.
+            if name.hasSuffix(".js") { bytes = ByteBuffer(string: withoutComments(String(buffer: bytes))) }
             let body = KeptBody(bytes, compressed: GzipEncoder.pack(bytes))
-            files[String(cString: file.name)] = File(type: String(cString: file.type), body: body)
+            files[name] = File(type: String(cString: file.type), body: body)
             place += 1
         }
         return files
     }()
+
+    /// Empties the lines that are one whole comment, which saves a tenth of the compressed size. Line numbers stay.
+    /// So no line within a string of a script may look like a comment.
+    private static func withoutComments(_ script: String) -> String {
+        script.split(separator: "\n", omittingEmptySubsequences: false).map { line -> Substring in
+            let text = line.drop { $0 == " " }
+            let isBlock = text.hasPrefix("/**") && text.firstRange(of: "*/")?.upperBound == text.endIndex
+            return isBlock || text.hasPrefix("// ") ? "" : line
+        }.joined(separator: "\n")
+    }
 
     /// FNV-1a hash of all files. It is a part of their addresses, so browsers can keep them until they change.
     private static let version: String = {

@@ -60,6 +60,11 @@ class Interface(Page):
 
         eventually(unanswered, lambda addresses: not addresses, what="the page has all answers")
 
+    def has_all_scripts(self) -> None:
+        """Waits for the scripts of the other pages, which come 2 s later. Those of Access are the last."""
+        self.until("performance.getEntries().some(one => one.name.endsWith('/grants.js'))", 90)
+        self.settle()
+
     def barriers_at(self, path: str, selector: str) -> list[str]:
         """The `barriers` of a page, which must show such an element."""
         self.visit(path)
