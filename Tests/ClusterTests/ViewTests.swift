@@ -191,6 +191,28 @@ extension PeerResponse {
         }
     }
 
+    @Test func aForbiddenViewIsARefusalUntilAnotherServerPermitsIt() async throws {
+        let source = Source()
+        source.put("a/1", "one")
+        source.state.withLock { $0.refusal = (403, "not for agents") }
+        let views = self.views(of: source)
+        defer { views.stop() }
+        await #expect(throws: ClusterError.refused(status: 403, text: "not for agents")) {
+            try await views.view(of: self.topic, timeout: .seconds(60))
+        }
+        source.state.withLock { $0.refusal = nil }
+        views.serverChanged()
+        try await self.await(["one"], in: views, self.topic)
+    }
+
+    @Test func aServerWithoutALeaderIsNotReportedAsMissing() async {
+        let source = Source()
+        source.state.withLock { $0.refusal = (1, "not the leader") }
+        let views = self.views(of: source) { $0.firstTime = .milliseconds(500) }
+        defer { views.stop() }
+        await #expect(throws: ClusterError.noLeader) { try await views.view(of: self.topic, timeout: .seconds(60)) }
+    }
+
     @Test func aServerThatDoesNotKnowATopicIsAskedForOneThatHasAllOfIt() async throws {
         let source = Source()
         source.state.withLock { $0.firstUnknownKind = ViewTopic.meshNames.kind }

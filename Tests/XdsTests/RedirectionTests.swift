@@ -12,7 +12,7 @@ struct RedirectionTests {
 
     private func snapshot(
         _ entries: String..., places: [String: [MeshInstance.Place]] = [:],
-        change: (inout ProxyRegistration) -> Void = { _ in }
+        shared: Set<MeshInstance.Place> = [], change: (inout ProxyRegistration) -> Void = { _ in }
     ) throws -> ProxySnapshot {
         var registration = ProxyRegistration()
         registration.service = "web"
@@ -21,21 +21,30 @@ struct RedirectionTests {
         change(&registration)
         var facts = MeshFacts(trustDomain: trustDomain, datacenter: "dc1", fallback: .deny)
         facts.callable = ["api", "db"]
+        facts.sharedPlaces = shared
         for (service, known) in places { facts.places[service, default: .init()].instances = Set(known) }
         let http = #"{"Kind":"service-defaults","Name":"api","Protocol":"http"}"#
         return ProxySnapshot(registration, try Registry(entries: [http] + entries), facts)
     }
 
     /// The filter chain for a connection to an address.
-    private func chain(_ listener: EnvoyListener, _ address: String, _ port: Int) throws -> String {
-        func name(_ match: EnvoyMatcher.OnMatch) throws -> String {
-            if case .matcher(let inner) = match.onMatch {
-                return try name(inner.matcherTree.exactMatchMap.map["\(port)"] ?? inner.onNoMatch)
-            }
+    /// - Parameter serverName: for a connection with TLS.
+    private func chain(
+        _ listener: EnvoyListener, _ address: String, _ port: Int, serverName: String? = nil, isHTTP: Bool = false
+    ) throws -> String {
+        let inputs = [
+            "DestinationIPInput": address, "DestinationPortInput": "\(port)", "ServerNameInput": serverName ?? "",
+            "TransportProtocolInput": serverName == nil ? "raw_buffer" : "tls",
+            "ApplicationProtocolInput": isHTTP ? "'http/1.1'" : "",
+        ]
+        func name(_ matcher: EnvoyMatcher) throws -> String {
+            let input = try #require(matcher.matcherTree.input.typedConfig.typeURL.split(separator: ".").last)
+            let value = try #require(inputs[String(input)])
+            let match = matcher.matcherTree.exactMatchMap.map[value] ?? matcher.onNoMatch
+            if case .matcher(let inner) = match.onMatch { return try name(inner) }
             return try Google_Protobuf_StringValue(serializedBytes: match.action.typedConfig.value).value
         }
-        let matcher = listener.filterChainMatcher
-        return try name(matcher.matcherTree.exactMatchMap.map[address] ?? matcher.onNoMatch)
+        return try name(listener.filterChainMatcher)
     }
 
     @Test func theOriginalAddressDecides() throws {
@@ -87,11 +96,64 @@ struct RedirectionTests {
         #expect(cluster.type == .originalDst && cluster.hasTransportSocket)
     }
 
+    private func destination(_ service: String, _ addresses: String, protocol: String = "tcp") -> String {
+        #"{"Kind":"service-defaults","Name":"\#(service)","Protocol":"\#(`protocol`)","#
+            + #""Destination":{"Addresses":[\#(addresses)],"Port":443}}"#
+    }
+
     @Test func addressesOfServicesOutsideOfTheCatalog() throws {
-        let entry =
-            #"{"Kind":"service-defaults","Name":"db","Destination":{"Addresses":["192.0.2.7","db.example.com"],"Port":5432}}"#
-        let listener = try self.snapshot(entry).resources().read(.listener, Self.listener, as: EnvoyListener.self)
-        #expect(try self.chain(listener, "192.0.2.7", 5432) == "db")
+        let set = try self.snapshot(self.destination("db", #""192.0.2.7""#)).resources()
+        let listener = try set.read(.listener, Self.listener, as: EnvoyListener.self)
+        #expect(try self.chain(listener, "192.0.2.7", 443) == "db")
+        #expect(listener.listenerFilters.count == 1)
+    }
+
+    @Test func aHostNameIsReadFromTheConnection() throws {
+        let set = try self.snapshot(
+            self.destination("db", #""DB.example""#), self.destination("api", #""api.example""#, protocol: "http")
+        ).resources()
+        let listener = try set.read(.listener, Self.listener, as: EnvoyListener.self)
+        #expect(try self.chain(listener, "192.0.2.1", 443, serverName: "db.example") == "db")
+        #expect(try self.chain(listener, "192.0.2.1", 443, isHTTP: true) == "hosts_443_http1")
+        #expect(
+            try self.chain(listener, "192.0.2.1", 443, serverName: "b.example", isHTTP: true) == "original-destination")
+        #expect(try self.chain(listener, "192.0.2.1", 443) == "original-destination")
+        #expect(try self.chain(listener, "192.0.2.1", 444, serverName: "db.example") == "original-destination")
+        #expect(
+            try self.chain(listener, VirtualAddress(for: "api", attempt: 0).text, 443, serverName: "db.example")
+                == "api")
+        let hosts = try set.read(.route, "hosts_443_http1", as: EnvoyRouteConfiguration.self).virtualHosts
+        #expect(hosts.map(\.domains) == [["api.example"], ["db.example"], ["*"]])
+        #expect(
+            hosts.map { $0.routes.last?.route.cluster }
+                == [apiCluster, apiCluster.replacing("api", with: "db"), "original-destination-http1"])
+    }
+
+    @Test func eachOfSeveralAddressesHasAServerNameOfItsOwn() throws {
+        let set = try self.snapshot(self.destination("db", #""192.0.2.7","db.example""#)).resources()
+        let listener = try set.read(.listener, Self.listener, as: EnvoyListener.self)
+        let clusters = [
+            try self.chain(listener, "192.0.2.7", 443),
+            try self.chain(listener, "192.0.2.1", 443, serverName: "db.example"),
+        ]
+        let names = try clusters.map { name in
+            let cluster = try set.read(.cluster, name, as: EnvoyCluster.self)
+            return try EnvoyUpstreamTlsContext(serializedBytes: cluster.transportSocket.typedConfig.value).sni
+        }
+        #expect(Set(names).count == 2 && names.allSatisfy { $0.contains(".address.db.default.dc1.") })
+    }
+
+    @Test func anAddressOfSeveralServicesLeadsToNone() throws {
+        let place = MeshInstance.Place(address: "10.0.0.5", port: 8080)
+        let both = try self.snapshot(places: ["api": [place], "db": [place]])
+        let withStranger = try self.snapshot(places: ["api": [place]], shared: [place])
+        for snapshot in [both, withStranger] {
+            let listener = try snapshot.resources().read(.listener, Self.listener, as: EnvoyListener.self)
+            #expect(try self.chain(listener, "10.0.0.5", 8080) == "closed")
+            #expect(try self.chain(listener, VirtualAddress(for: "api", attempt: 0).text, 8080) == "api")
+        }
+        #expect(both.problems.map(\.service) == ["api", "db"])
+        #expect(withStranger.problems.map(\.service) == ["api"])
     }
 
     @Test func theRegistrationDecidesBeforeTheEntries() throws {

@@ -1,6 +1,7 @@
 import Certificates
 import EnvoyProtocol
 import GRPC
+import LocalAgent
 import Logging
 import NIOPosix
 import Protocol
@@ -225,6 +226,35 @@ import Xds
             try await next().resources.map(\.name)
         }
         #expect(names == ["local_app"])
+    }
+
+    /// Its token was checked only for the old service.
+    @Test func aStreamEndsWhenItsIDBelongsToAnotherService() async throws {
+        self.agent.set([self.sidecar("proxy", of: "web")])
+        let test = self
+        let error = await #expect(throws: GRPCError.self) {
+            try await self.converse(as: "proxy") { _, next in
+                _ = try await next()
+                test.agent.set([test.sidecar("proxy", of: "billing")])
+                _ = try await next()
+            }
+        }
+        #expect(error?.message == #""proxy" is now registered for another service: connect again"#)
+    }
+
+    @Test func aRefusalIsNewOnceAndShownWhileTheProxyTries() {
+        var refused = RefusedProxies()
+        let attempts: [(error: XdsError, second: UInt64)] = [
+            (.denied("no"), 0), (.denied("no"), 30), (.denied("no"), 70), (.notAProxy("broken"), 80),
+        ]
+        let news = attempts.map { refused.note($0.error, of: "web", envoyVersion: "", at: $0.second * 1_000_000_000) }
+        #expect(news == [true, false, false, true])
+        _ = refused.note(.deregistered("gone"), of: "gone", envoyVersion: "", at: 80_000_000_000)
+        #expect(
+            refused.status(at: 90_000_000_000).flatMap(\.problems).map(\.text) == [
+                "the agent refuses this proxy: broken"
+            ])
+        #expect(refused.status(at: 200_000_000_000).isEmpty)
     }
 
     // MARK: - Certificates

@@ -76,6 +76,37 @@ struct TerminatingGatewayTests {
         #expect(route.virtualHosts[0].routes.allSatisfy { $0.route.autoHostRewrite.value })
     }
 
+    @Test func eachOfSeveralAddressesCanBeNamed() throws {
+        let set = try self.resources(
+            #"{"Name":"bank"}"#,
+            #"{"Kind":"service-defaults","Name":"bank","Destination":{"Addresses":["a.example","b.example"],"Port":443}}"#
+        )
+        let hosts = try self.listener(set).filterChains.dropLast().map { chain in
+            try set.read(.cluster, "outside~" + chain.name, as: EnvoyCluster.self).loadAssignment.endpoints
+                .flatMap(\.lbEndpoints).map(\.endpoint.address.socketAddress.address)
+        }
+        #expect(hosts == [["a.example", "b.example"], ["a.example"], ["b.example"]])
+    }
+
+    /// The gateway chooses the service by the server name.
+    @Test func aCallerNamesTheFailoverTargetThatIsBehindAGateway() throws {
+        var registration = ProxyRegistration()
+        registration.service = "web"
+        var upstream = ProxyRegistration.Upstream()
+        upstream.service = "mail"
+        upstream.bind = .port(address: "127.0.0.1", port: 9191)
+        registration.upstreams = [upstream]
+        let registry = try Registry(entries: [
+            #"{"Kind":"service-resolver","Name":"mail","Failover":{"*":{"Service":"hosted"}}}"#
+        ])
+        var facts = MeshFacts(trustDomain: trustDomain, datacenter: "dc1", fallback: .deny)
+        facts.serverNames = [self.name("mail"): self.name("hosted")]
+        #expect(ProxySnapshot(registration, registry, facts).clusters.map(\.serverName) == [self.name("hosted")])
+        // The name of a target that the chain no longer has counts for nothing.
+        facts.serverNames = [self.name("mail"): self.name("former")]
+        #expect(ProxySnapshot(registration, registry, facts).clusters.map(\.serverName) == [self.name("mail")])
+    }
+
     /// Envoy refuses a cluster whose files it can't read. The others must not suffer.
     @Test func aClusterWithFilesHasAFormWithout() throws {
         let set = try self.resources(#"{"Name":"db","CAFile":"/ca.pem"}"#)
