@@ -49,6 +49,8 @@ public enum ClusterError: Error, Sendable, Equatable {
     case noLeader
     /// A client agent can't reach any server: HTTP 500 `No known Consul servers`.
     case noServers
+    /// A client agent reaches a server, but one of them does not accept the other: HTTP 500 with this text.
+    case notAccepted(String)
     /// The request may have been applied or not. Its deadline passed, or the connection broke too late for a retry.
     case outcomeUnknown(String)
     /// A limit was reached: HTTP 429, or 503 if only the leader could have answered. Both have Retry-After.
@@ -69,7 +71,7 @@ extension ClusterError: CustomStringConvertible {
         switch self {
         case .noLeader: "No cluster leader"
         case .noServers: "No known Consul servers"
-        case .outcomeUnknown(let text), .diskFull(let text), .refused(_, let text): text
+        case .notAccepted(let text), .outcomeUnknown(let text), .diskFull(let text), .refused(_, let text): text
         case .overloaded: "too many requests"
         case .notAServer: "only a server can do this"
         case .shuttingDown: "this node is stopping"

@@ -48,6 +48,7 @@ extension APIError {
         switch error {
         case .noLeader: self.init(500, "No cluster leader")
         case .noServers: self.init(500, "No known Consul servers")
+        case .notAccepted(let text): self.init(500, text)
         case .outcomeUnknown(let text): self.init(500, "outcome unknown: \(text)")
         case .overloaded(leaderOnly: false):
             self.init(429, "rate limit exceeded, try again later or against a different server", retryAfter: 1)
@@ -61,7 +62,7 @@ extension APIError {
         case .shuttingDown: self.init(503, "shutting down", retryAfter: 1)
         }
         switch error {
-        case .noLeader, .noServers, .overloaded, .diskFull: self.isNotPlaced = true
+        case .noLeader, .noServers, .notAccepted, .overloaded, .diskFull: self.isNotPlaced = true
         case .outcomeUnknown, .refused, .notAServer, .shuttingDown: break
         }
     }

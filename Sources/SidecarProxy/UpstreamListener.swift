@@ -82,7 +82,9 @@ struct UpstreamListener: Sendable {
         let own = credentials.identity
         let wanted = target.service.asciiLowercased
         let prefix = target.port.isEmpty ? "" : PortName.prefix(target.port)
-        let name = target.serverName ?? "\(prefix)\(wanted).default.\(own.datacenter).internal.\(own.trustDomain)"
+        let name =
+            target.serverName?.asciiLowercased
+            ?? "\(prefix)\(wanted).default.\(own.datacenter).internal.\(own.trustDomain)"
         return try NIOSSLClientHandler._makeSSLClientHandler(
             // Without the name, a connection to a named port would reach the default port.
             context: credentials.client, serverHostname: Self.isHostname(name) || !prefix.isEmpty ? name : nil
@@ -99,12 +101,14 @@ struct UpstreamListener: Sendable {
         }
     }
 
-    /// Consul's gateways route connections by this name. Services can have names that TLS does not permit here.
+    /// Terminating gateways route connections by this name. Services can have names that TLS does not permit here.
     private static func isHostname(_ name: String) -> Bool {
         name.utf8.count <= 253
             && name.split(separator: ".", omittingEmptySubsequences: false).allSatisfy { label in
                 (1...63).contains(label.utf8.count)
-                    && label.utf8.allSatisfy { $0 == 0x2D || (0x30...0x39).contains($0) || (0x61...0x7A).contains($0) }
+                    && label.utf8.allSatisfy {
+                        $0 == 0x2D || $0 == 0x5F || (0x30...0x39).contains($0) || (0x61...0x7A).contains($0)
+                    }
             }
     }
 }

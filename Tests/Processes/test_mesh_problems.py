@@ -1,4 +1,4 @@
-# takes: 40 s
+# takes: 45 s
 # needs: envoy
 """What keeps a proxy from working is one warning in the log, and `connect status` shows it."""
 
@@ -98,3 +98,13 @@ def test_a_caller_refuses_the_sidecar_of_another_service(mesh, uses_envoy):
 
     eventually(has_refused, what="the caller has refused the certificate")
     assert "/for-api" not in [request.path for request in other.workload.requests]
+
+
+def test_an_agent_says_once_why_it_has_no_server(mesh):
+    agent, message = mesh.cluster.agent(), "no server can be used"
+    before = len(warnings(agent, message))
+    for server in mesh.cluster.servers:
+        server.kill()
+    lines = eventually(lambda: warnings(agent, message)[before:])
+    assert "can't reach" in lines[0]
+    stays(lambda: warnings(agent, message)[before:], lambda found: found == lines[:1])

@@ -48,6 +48,8 @@ package struct KnownCallers: Sendable {
     private var newest: UInt64 = 0
     /// When no server could be reached for the last time.
     private var lost: Instant?
+    /// Why no server answered then.
+    private var loss = ClusterError.noServers
 
     /// After a failure, requests use the rights that are known, and don't wait for a server, for this long.
     private static let pauseAfterLoss = Nanoseconds.seconds(2)
@@ -76,7 +78,7 @@ package struct KnownCallers: Sendable {
     package mutating func find(_ token: TokenMark, at moment: Moment) throws(CallerFailure) -> Finding {
         if let caller = self.known(token, at: moment) { return .known(caller) }
         if let lost = self.lost, moment.now.since(lost) < Self.pauseAfterLoss {
-            return .known(try self.withoutServers(token, .noServers, at: moment))
+            return .known(try self.withoutServers(token, self.loss, at: moment))
         }
         return .ask(Question(token: token, since: self.newest, epoch: self.epoch))
     }
@@ -102,7 +104,7 @@ package struct KnownCallers: Sendable {
             self.entries[question.token] = nil
             throw .refused(AccessRefusal(text))
         case .failure(let error):
-            self.lost = moment.now
+            (self.lost, self.loss) = (moment.now, error)
             return try self.withoutServers(question.token, error, at: moment)
         }
     }

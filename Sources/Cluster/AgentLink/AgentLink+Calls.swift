@@ -62,7 +62,7 @@ extension AgentLink: ClusterAccess, RequestForwarder {
         do throws(ClusterError) {
             try await attempts.pause(at: SystemClock.now())
         } catch .noLeader {
-            throw self.serverInUse.isEmpty ? .noServers : .noLeader
+            throw self.serverInUse.isEmpty ? self.withoutServer : .noLeader
         }
     }
 
@@ -209,7 +209,7 @@ extension AgentLink: ClusterAccess, RequestForwarder {
 
     /// Sends one request to the server in use, without a retry. Returns any answer.
     func ask(_ request: PeerRequest, timeout: Nanoseconds) async throws(ClusterError) -> PeerResponse {
-        guard let (pool, server) = self.takeServer() else { throw .noServers }
+        guard let (pool, server) = self.takeServer() else { throw self.withoutServer }
         do throws(TransportError) {
             return try await pool.call(request, to: server, timeout: timeout)
         } catch {

@@ -78,6 +78,15 @@ extension AgentLink {
     private func pauseBetweenSearches() async {
         let began = self.state.withLock { $0.searchBegan } ?? SystemClock.now()
         let isLong = SystemClock.now() > began + .seconds(5)
+        let failure = self.state.withLock { state -> String? in
+            guard isLong, !state.isSearchReported, !state.isStopping, state.refusals.isEmpty else { return nil }
+            state.isSearchReported = true
+            return state.lastFailure
+        }
+        if let failure {
+            self.logger.warning(
+                "no server can be used: proxies and stale reads get no changes", metadata: ["reason": "\(failure)"])
+        }
         try? await Task.sleep(nanoseconds: isLong ? .random(in: 500_000_000...1_000_000_000) : 100_000_000)
     }
 

@@ -42,6 +42,12 @@ public final class AgentLink: Sendable {
         var pause: Task<Void, Never>?
         /// The time since when no server was usable. Nil while the server in use works.
         var searchBegan: Instant?
+        /// By address: why the last attempt to use a server was refused. Empty while a server is in use.
+        var refusals: [String: String] = [:]
+        /// Why the last attempt to use a server failed.
+        var lastFailure = "no address of a server is known"
+        /// True if the log says that the running search takes long.
+        var isSearchReported = false
         /// The addresses in the file of known servers.
         var written: [String] = []
     }
@@ -311,15 +317,50 @@ public final class AgentLink: Sendable {
         request.leaseKeep.node = self.settings.nodeName
         request.leaseKeep.nodeID = self.nodeID.rawValue
         if let coordinate = self.surveyor.coordinate { request.leaseKeep.coordinate = coordinate.message }
-        guard let response = try? await wire.pool.call(request, to: server, timeout: Self.leaseTimeout) else {
+        let response: PeerResponse
+        do throws(TransportError) {
+            response = try await wire.pool.call(request, to: server, timeout: Self.leaseTimeout)
+        } catch {
+            if !Task.isCancelled { self.state.withLock { $0.lastFailure = "\(error)" } }
+            switch error {
+            case .refused(_, let reason): self.note(refusal: reason, at: server)
+            case .unreachable: self.note(refusal: nil, at: server)
+            default: break
+            }
             return .silent
         }
-        if !response.error.isEmpty { return .refused(response.error) }
-        self.state.withLock { $0.isInCatalog = response.errorCode != Self.unknownNode }
+        self.note(refusal: response.errorCode == 403 ? response.error : nil, at: server)
+        if !response.error.isEmpty {
+            self.state.withLock { $0.lastFailure = "\(server): \(response.error)" }
+            return .refused(response.error)
+        }
+        self.state.withLock { state in
+            state.isInCatalog = response.errorCode != Self.unknownNode
+            state.refusals = [:]
+            state.isSearchReported = false
+        }
         if self.settings.hasCoordinates {
             self.surveyor.begin(at: response.ack.hasCoordinate ? Coordinate(response.ack.coordinate) : nil)
         }
         return .kept
+    }
+
+    /// - Parameter refusal: nil if the server has not refused this agent.
+    private func note(refusal: String?, at server: String) {
+        let before = self.state.withLock { state in
+            defer { state.refusals[server] = refusal }
+            return state.refusals[server]
+        }
+        guard let refusal, refusal != before else { return }
+        self.logger.warning(
+            "the connection to a server is refused: this agent can't use it",
+            metadata: ["address": "\(server)", "reason": "\(refusal)"])
+    }
+
+    /// Why no server is in use.
+    var withoutServer: ClusterError {
+        guard let refusal = self.state.withLock({ $0.refusals.min { $0.key < $1.key } }) else { return .noServers }
+        return .notAccepted("The connection to the server at \(refusal.key) is refused: \(refusal.value)")
     }
 
     /// Measures the distances to the servers at intervals. Runs until cancelled.

@@ -42,7 +42,8 @@ enum RefusalWire {
     /// Encodes the error of a write that this server tried to execute for an agent.
     static func response(to error: ClusterError) -> PeerResponse {
         switch error {
-        case .noLeader, .noServers, .shuttingDown, .notAServer: Self.response(to: .notLeader(nil), mayApply: false)
+        case .noLeader, .noServers, .notAccepted, .shuttingDown, .notAServer:
+            Self.response(to: .notLeader(nil), mayApply: false)
         case .outcomeUnknown: Self.response(to: .timedOut, mayApply: true)
         case .overloaded: Self.response(to: .overloaded, mayApply: false)
         case .diskFull(let text): .failure(Self.diskFull, text, notProposed: true)

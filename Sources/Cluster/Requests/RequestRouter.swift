@@ -283,7 +283,7 @@ package struct RequestRouter<Ports: RouterPorts>: Sendable {
     private func explained(_ error: ClusterError) async -> ClusterError {
         switch error {
         case .noLeader, .diskFull, .outcomeUnknown: error.explained(by: await self.ports.fullDisks())
-        case .noServers, .overloaded, .refused, .notAServer, .shuttingDown: error
+        case .noServers, .notAccepted, .overloaded, .refused, .notAServer, .shuttingDown: error
         }
     }
 

@@ -29,7 +29,7 @@ extension ClusterError {
         switch self {
         case .noLeader, .diskFull: return .diskFull(FullDisk.sentence(disks))
         case .outcomeUnknown(let text): return .outcomeUnknown("\(text); \(FullDisk.sentence(disks))")
-        case .noServers, .overloaded, .refused, .notAServer, .shuttingDown: return self
+        case .noServers, .notAccepted, .overloaded, .refused, .notAServer, .shuttingDown: return self
         }
     }
 }

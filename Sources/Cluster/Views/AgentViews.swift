@@ -209,8 +209,8 @@ package final class AgentViews: Sendable {
     private func take(_ result: Result<PeerResponse, ClusterError>, of view: AgentView) -> Bool {
         let now = SystemClock.now()
         switch result {
-        case .failure:
-            view.content.withLock { $0.failure = .noServers }
+        case .failure(let error):
+            view.content.withLock { $0.failure = if case .notAccepted = error { error } else { .noServers } }
             return false
         case .success(let response):
             if !response.error.isEmpty {
@@ -241,7 +241,7 @@ package final class AgentViews: Sendable {
         // A server that has no leader, is behind or is about to stop may answer soon, or another server will.
         case .overloaded: failure = .overloaded(leaderOnly: false)
         case .notLeader: failure = .noLeader
-        default: failure = response.errorCode == 503 ? .noServers : .outcomeUnknown(response.error)
+        default: failure = .outcomeUnknown(response.error)
         }
         view.content.withLock { $0.failure = failure }
     }
