@@ -9,6 +9,8 @@ public struct RedirectedConnections: Sendable, Equatable {
     public struct Places: Sendable, Equatable {
         /// IPv4 only.
         public var instances: Set<MeshInstance.Place> = []
+        /// The instances whose address is a host name, in lower case.
+        public var hosts: Set<MeshInstance.Place> = []
         /// The ports that have names, without the default ones. The names are in lower case.
         public var ports: [MeshInstance.Place: String] = [:]
         /// True if callers that name one instance reach exactly this one.
@@ -40,7 +42,7 @@ public struct RedirectedConnections: Sendable, Equatable {
     public var virtualPorts: [MeshInstance.Place: Destination] = [:]
     /// Addresses of instances.
     public var places: [MeshInstance.Place: Destination] = [:]
-    /// Host names of services outside of the catalog, in lower case. They count for connections to all other addresses.
+    /// Host names of services, in lower case. They count for connections to all other addresses.
     public var hosts: [MeshInstance.Place: Destination] = [:]
 }
 
@@ -60,6 +62,10 @@ extension ProxySnapshot {
             let isDirect = known.isDialedDirectly || settings.redirection.isDialedDirectly
             for place in known.instances {
                 claims.add(place, isDirect ? .instance(of: service) : .service(service), by: service)
+            }
+            // Reading names would hold up a TCP service that speaks first, also at its virtual address.
+            for place in known.hosts where upstream.protocol.isHTTP {
+                claims.add(place, .service(service), by: service)
             }
             self.addPorts(known.ports, of: upstream, at: addresses[service]?.text, to: &redirected, &claims)
             if let destination = settings.destination { self.add(destination, of: upstream, &claims) }

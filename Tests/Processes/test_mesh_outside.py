@@ -1,4 +1,4 @@
-# takes: 50 s
+# takes: 55 s
 # needs: envoy
 # root: the agent, Envoy and the service are different users
 """Calls reach services outside of the mesh through a terminating gateway, and never a service that was not meant.
@@ -96,12 +96,15 @@ def test_a_gateway_that_starts_after_a_caller_at_its_agent_finds_a_host_name(mes
     host(mesh, "named", port, address="localhost")
     link(mesh, "named")
     mesh.allow("web", "named")
-    web = mesh.service("web", node, upstreams=["named"])
+    mesh.use_http()
+    web = mesh.service("web", node, upstreams=["named"], proxy=TRANSPARENT)
     web.envoy.wait()
     assert "no terminating gateway that leads to it is registered" in explain(node, "web", "named").stdout
     gateway = mesh.gateway("terminating", "exit", node, services=["named"])
     assert web.reaches("named").text == "named"
     assert (gateway.stream()["Unreachable"], gateway.stream()["Problems"]) == ([], [])
+    mesh.redirect(web)
+    answers(lambda: mesh.call(web, f"http://{OUTSIDE}:{port}/", headers={"Host": "localhost"}), "named")
 
 
 def test_the_token_of_the_registration_decides_which_keys_a_gateway_gets(mesh):

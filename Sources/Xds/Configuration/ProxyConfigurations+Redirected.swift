@@ -39,7 +39,9 @@ extension ProxyConfigurations {
         for name in MeshDirectory.names(of: service, in: self.directory) {
             guard let known = self.catalog[name]?.places else { continue }
             // Under the other names, the service has only its sidecars.
-            if name == service { (places.instances, places.ports) = (known.instances, known.ports) }
+            if name == service {
+                (places.instances, places.hosts, places.ports) = (known.instances, known.hosts, known.ports)
+            }
             if known.isDialedDirectly { places.isDialedDirectly = true }
         }
         return places
@@ -63,11 +65,20 @@ extension RedirectedConnections.Places {
             // The rows contain canonical JSON, so this finds the setting without parsing it.
             if service.proxyJSON.contains(Self.directly) { self.isDialedDirectly = true }
             let address = service.address.isEmpty ? instance.node.address : service.address
-            guard service.kind.isEmpty, service.port > 0, isIPv4(address) else { continue }
+            guard service.kind.isEmpty, service.port > 0 else { continue }
+            if IPAddress(address) == nil, isHostName(address) {
+                self.hosts.insert(MeshInstance.Place(address: address.asciiLowercased, port: Int(service.port)))
+            }
+            guard isIPv4(address) else { continue }
             self.instances.insert(MeshInstance.Place(address: address, port: Int(service.port)))
             for port in service.ports where !port.isDefault {
                 self.ports[MeshInstance.Place(address: address, port: Int(port.port))] = port.name.asciiLowercased
             }
         }
     }
+}
+
+/// The catalog takes any text as an address. Envoy would read `*` as a pattern.
+private func isHostName(_ address: String) -> Bool {
+    !address.isEmpty && address.allSatisfy { $0.isASCII && ($0.isLetter || $0.isNumber || "-._".contains($0)) }
 }
