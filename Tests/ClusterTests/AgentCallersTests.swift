@@ -11,6 +11,7 @@ struct AgentCallersTests {
     private final class Link: RequestForwarder {
         let isLost = Mutex(false)
         let asked = Mutex(0)
+        let secret = Mutex("secret")
 
         func forward(
             _ request: PeerHTTPRequest, timeout: Nanoseconds
@@ -18,7 +19,7 @@ struct AgentCallersTests {
             if self.isLost.withLock({ $0 }) { throw .noServers }
             self.asked.withLock { $0 += 1 }
             var answer = PeerHTTPResponse()
-            guard request.headers.first?.value == "secret" else {
+            guard request.headers.first?.value == self.secret.withLock({ $0 }) else {
                 answer.status = 403
                 answer.body = .init("ACL not found".utf8)
                 return answer
@@ -44,13 +45,16 @@ struct AgentCallersTests {
     private let link = Link()
     private let clock = Clock()
 
-    private func callers(_ change: (inout AccessSettings) -> Void = { _ in }) -> AgentCallers {
+    private func callers(
+        stored: StoredCallers? = nil, _ change: (inout AccessSettings) -> Void = { _ in }
+    ) -> AgentCallers {
         var settings = AccessSettings()
         (settings.isEnabled, settings.defaultPolicy) = (true, .deny)
         change(&settings)
         return AgentCallers(
-            forwarder: self.link, node: "n", settings: settings, slots: AccessTokenSlots(),
-            now: { [clock = self.clock] in clock.now.withLock { $0 } }, clock: { 0 })
+            forwarder: self.link, node: "n", settings: settings, slots: AccessTokenSlots(), stored: stored,
+            now: { [clock = self.clock] in clock.now.withLock { $0 } },
+            clock: { [clock = self.clock] in clock.now.withLock { $0 }.since(.start).rawValue })
     }
 
     @Test("An answer is used for the token's time, and a refusal is never kept")
@@ -112,6 +116,52 @@ struct AgentCallersTests {
         self.link.isLost.withLock { $0 = false }
         self.clock.pass(3)
         #expect(try await callers.find("secret").kind == .token)
+    }
+
+    /// An agent that starts with what another one has stored, and finds no server.
+    private func restarted(
+        _ before: StoredCallers, _ change: (inout AccessSettings) -> Void = { _ in }
+    ) throws -> AgentCallers {
+        let stored = StoredCallers(lifetime: .seconds(86_400))
+        try stored.restore(try before.bytes())
+        self.link.isLost.withLock { $0 = true }
+        return self.callers(stored: stored, change)
+    }
+
+    @Test("Stored rights outlast a restart without servers, until a day after a server has last confirmed them")
+    func storedRights() async throws {
+        let stored = StoredCallers(lifetime: .seconds(86_400))
+        let callers = self.callers(stored: stored)
+        _ = try await callers.find("secret")
+        await #expect(throws: CallerFailure.unreachable(.noServers)) { try await self.restarted(stored).find("secret") }
+        callers.store("secret")
+        #expect(!String(decoding: try stored.bytes(), as: UTF8.self).contains("secret"))
+        self.clock.pass(7200)
+        self.link.isLost.withLock { $0 = false }
+        _ = try await callers.find("secret")
+
+        self.clock.pass(86_399)
+        let later = try self.restarted(stored)
+        let caller = try await later.find("secret")
+        #expect(caller.permits(.read(.key, "a")) && !caller.permits(.write(.key, "a")))
+        await #expect(throws: CallerFailure.unreachable(.noServers)) { try await later.find("other") }
+        let closed = try self.restarted(stored) { $0.downPolicy = .deny }
+        #expect(try await closed.find("secret").permits(.read(.key, "a")) == false)
+        later.store("secret")
+        self.clock.pass(1)
+        await #expect(throws: CallerFailure.unreachable(.noServers)) { try await later.find("secret") }
+    }
+
+    @Test("A token that a server has refused does not come back with a restart")
+    func storedRightsEnd() async throws {
+        let stored = StoredCallers(lifetime: .seconds(86_400))
+        let callers = self.callers(stored: stored)
+        _ = try await callers.find("secret")
+        callers.store("secret")
+        self.link.secret.withLock { $0 = "another" }
+        self.clock.pass(31)
+        await #expect(throws: CallerFailure.refused(.unknownToken)) { try await callers.find("secret") }
+        await #expect(throws: CallerFailure.unreachable(.noServers)) { try await self.restarted(stored).find("secret") }
     }
 
     @Test("The down policy can allow or deny everything instead")
