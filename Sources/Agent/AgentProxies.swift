@@ -47,6 +47,7 @@ final class AgentProxies: Sendable {
             writable: { token, services throws(XdsError) in
                 do throws(CallerFailure) {
                     let caller = try await callers.find(token)
+                    callers.store(token)
                     let writable = services.filter { caller.permits(.write(.service, $0)) }
                     for service in writable {
                         callers.uses?.note(.write(.service, service), by: caller, .proxy, from: "")

@@ -24,6 +24,9 @@ struct RegisteredProxy: Decodable, Sendable {
         var DestinationType: String?
         var DestinationName: String?
         var DestinationPort: String?
+        var DestinationPeer: String?
+        var DestinationNamespace: String?
+        var DestinationPartition: String?
         var Datacenter: String?
         var LocalBindAddress: String?
         var LocalBindPort: Int?
@@ -68,12 +71,16 @@ struct RegisteredProxy: Decodable, Sendable {
 }
 
 extension RegisteredProxy.Upstream {
-    /// Nil for upstreams that only Envoy supports, such as prepared queries.
+    /// Nil for upstreams that can't be reached, such as prepared queries.
     fileprivate var definition: ProxyDefinition.Upstream? {
         guard let name = self.DestinationName, !name.isEmpty, ["", "service"].contains(self.DestinationType ?? "")
         else {
             return nil
         }
+        // These must not lead to the service that has the same name here.
+        guard (self.DestinationPeer ?? "").isEmpty, ["", "default"].contains(self.DestinationNamespace ?? ""),
+            ["", "default"].contains(self.DestinationPartition ?? "")
+        else { return nil }
         let address = self.LocalBindAddress.flatMap { $0.isEmpty ? nil : $0 } ?? "127.0.0.1"
         let listen: ProxyDefinition.Address
         if let path = self.LocalBindSocketPath, !path.isEmpty {

@@ -44,7 +44,7 @@ public actor SidecarProxy {
     private func report(unusable: [String]) {
         for name in unusable where !self.unusable.contains(name) {
             self.logger.warning(
-                "an upstream gets no listener: it must name a service, not a prepared query, and have a LocalBindPort",
+                "an upstream gets no listener: it needs a LocalBindPort, and no prepared query, peer, namespace or partition",
                 metadata: ["upstream": "\(name)"])
         }
         self.unusable = unusable

@@ -1,4 +1,4 @@
-# takes: 55 s
+# takes: 70 s
 # needs: envoy, envoy 1.36.4
 """Calls go on while an agent, the leader or every server is gone. Afterwards intentions bind as before.
 
@@ -9,7 +9,7 @@ import os
 import time
 
 import pytest
-from harness import Load, eventually, find_envoy
+from harness import Load, eventually, find_envoy, free_port
 
 OLDER = "1.36.4"
 OUTAGE = int(os.environ.get("OUTAGE", "10"))
@@ -36,9 +36,9 @@ def wait_for_servers(node):
     eventually(lambda: node.ask("/v1/kv/?keys"), lambda answer: answer.status in (200, 404), what="servers answer")
 
 
-def wait_until_saved(cluster, mesh):
+def wait_until_saved(mesh, agents):
     """Agents save the configuration of their proxies some time after a change. One save may be under way already."""
-    files = [agent.data / "proxies/mesh-certificates" for agent in cluster.agents]
+    files = [agent.data / "proxies/mesh-certificates" for agent in agents]
     for other in ("first", "second"):
         since = time.time()
         mesh.allow(other, "api")
@@ -73,7 +73,7 @@ def test_no_call_fails_when_the_leader_dies(cluster, mesh, web):
 
 
 def test_agents_that_start_without_any_server_configure_proxies_from_their_disks(cluster, mesh, web, api):
-    wait_until_saved(cluster, mesh)
+    wait_until_saved(mesh, cluster.agents)
     with Load(lambda: web.call("api")):
         for node in cluster.nodes:
             node.kill()
@@ -90,3 +90,28 @@ def test_agents_that_start_without_any_server_configure_proxies_from_their_disks
     cluster.start()
     wait_for_servers(web.node)
     check_that_intentions_bind(mesh, web)
+
+
+def test_a_terminating_gateway_keeps_the_rights_of_its_registration_after_a_start_without_servers(cluster, mesh):
+    """Nomad registers a gateway with its own token. Envoy's token has only the gateway's name."""
+    node, own = cluster.agent(2), cluster.service_token("exit")
+    destination = {"Addresses": ["127.0.0.1"], "Port": free_port()}
+    mesh.write({"Kind": "service-defaults", "Name": "bank", "Destination": destination})
+    mesh.write({"Kind": "terminating-gateway", "Name": "exit", "Services": [{"Name": "bank"}]})
+    definition = {"Kind": "terminating-gateway", "Name": "exit", "Port": free_port()}
+    node.put("/v1/agent/service/register", definition, token=cluster.service_token("exit", "bank"))
+
+    def start_gateway():
+        gateway = mesh.start_envoy(node, "exit", own, ["-gateway=terminating", "-proxy-id=exit"])
+        gateway.wait(own)
+        assert "bank-connect-leaf" in gateway.config()
+        return gateway
+
+    first = start_gateway()
+    wait_until_saved(mesh, [node])
+    for one in [*cluster.servers, node]:
+        one.kill()
+    node.start(wait=False)
+    first.wait(own)
+    first.process.stop()
+    start_gateway()

@@ -1,4 +1,4 @@
-# takes: 30 s
+# takes: 40 s
 # needs: envoy 1.36.4, postgresql
 """A service reaches a real PostgreSQL and an HTTPS server outside of the mesh, through a terminating gateway."""
 
@@ -110,3 +110,36 @@ def test_a_missing_file_cuts_off_only_the_service_that_needs_it(mesh, keys, web)
     assert ask_database(web.upstreams["database"]) == FROM_DATABASE
     link(mesh, keys, "ca.pem")
     web.reaches("bank")
+
+
+def test_later_proxies_at_an_agent_get_the_same_way_out_as_the_first(cluster, mesh):
+    """They share what the agent knows of a cluster: its host names, and which failover target is in use."""
+    port = mesh.workload(lambda _: "spare").port
+    row = {"Node": "named", "Address": "localhost", "Service": {"Service": "spare", "Port": port}}
+    cluster.any_server().put("/v1/catalog/register", row)
+    mesh.use_http()
+    mesh.write({"Kind": "terminating-gateway", "Name": "exit", "Services": [{"Name": "spare"}]})
+    mesh.write({"Kind": "service-resolver", "Name": "mail", "Failover": {"*": {"Service": "spare"}}})
+    mesh.allow("web", "spare")
+    node = cluster.agent(2)
+    mesh.gateway("terminating", "exit", node, services=["spare"])
+    assert mesh.service("web", upstreams=["mail"]).reaches("mail").text == "spare"
+    assert mesh.service("web", id="web-2", upstreams=["mail"]).reaches("mail").text == "spare"
+
+    flags = ["-gateway=terminating", "-register", "-service=exit", "-proxy-id=exit-2"]
+    token = cluster.service_token("exit", "spare")
+    second = mesh.start_envoy(node, "exit-2", token, [*flags, f"-address={node.host}:{free_port()}"])
+    eventually(lambda: second.admin("/clusters").text, lambda text: f"127.0.0.1:{port}" in text)
+
+
+def test_the_built_in_proxy_does_not_lead_the_upstream_of_a_peer_to_the_local_service(mesh):
+    mesh.allow("web", "*")
+    for name in ("api", "billing"):
+        mesh.service(name, envoy=False)
+    mesh.healthy("billing")
+    web = mesh.service(
+        "web", envoy=False, upstreams=[{"DestinationName": "billing", "DestinationPeer": "other"}, "api"]
+    )
+    web.reaches("api")
+    assert not web.call("billing").ok
+    assert "an upstream gets no listener" in web.proxy.process.tail(20)

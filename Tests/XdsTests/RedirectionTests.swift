@@ -179,4 +179,19 @@ struct RedirectionTests {
         let set = try snapshot.resources()
         #expect(set[.listener]["db:127.0.0.1:9191"] != nil && set[.listener][Self.listener] != nil)
     }
+
+    @Test func aRouteOrResolverKeepsTheAddressThatTheCallerHasNamed() throws {
+        let snapshot = try self.snapshot(
+            #"{"Kind":"service-defaults","Name":"db","Protocol":"http","#
+                + #""Destination":{"Addresses":["a.example","b.example"],"Port":80}}"#,
+            #"{"Kind":"service-resolver","Name":"db","ConnectTimeout":"9s"}"#,
+            #"{"Kind":"service-router","Name":"db","Routes":"#
+                + #"[{"Match":{"HTTP":{"PathPrefix":"/api"}},"Destination":{"Service":"api"}}]}"#)
+        let hosts = try snapshot.resources().read(.route, "hosts_80_http1", as: EnvoyRouteConfiguration.self)
+            .virtualHosts.dropLast()
+        #expect(hosts.map { $0.routes.first?.route.cluster } == [apiCluster, apiCluster])
+        let own = hosts.compactMap { host in snapshot.clusters.first { $0.name == host.routes.last?.route.cluster } }
+        #expect(Set(own.map(\.serverName)).count == 2)
+        #expect(own.allSatisfy { $0.serverName.contains(".address.db.") })
+    }
 }

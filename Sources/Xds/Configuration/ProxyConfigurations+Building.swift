@@ -57,7 +57,12 @@ extension ProxyConfigurations {
         self.proxies[id]?.clusters = clusters
         for (name, targets) in clusters where targets != proxy.clusters[name] {
             self.retain(name, targets)
-            if proxy.clusters[name] != nil { self.release(name) }
+            if proxy.clusters[name] != nil {
+                self.release(name)
+            } else if let known = self.destinations[name], known.serverName != nil || !known.hosts.isEmpty {
+                // Another proxy has this cluster already. The snapshot was made without what is known of it.
+                self.outdated.insert(id)
+            }
         }
         for name in proxy.clusters.keys where clusters[name] == nil { self.release(name) }
         self.undelivered.insert(id)

@@ -115,20 +115,28 @@ extension ProxyConfigurations {
                     reason: "the limit is \(Self.mostRepresented). Divide the services among several gateways"))
         }
         let services = Array(all.prefix(Self.mostRepresented))
-        do throws(XdsError) {
-            if let token = await self.token(of: registration) {
+        // If no server can be asked, nothing changes.
+        let unchanged = last ?? Grant(isComplete: false)
+        var knowsRegistration = true
+        if let token = await self.token(of: registration) {
+            do throws(XdsError) {
                 grant.permitted = try await self.writable(token, services)
+            } catch {
+                // The stream's token may be enough.
+                knowsRegistration = false
             }
+        }
+        do throws(XdsError) {
             for service in services where !grant.permitted.contains(service) {
                 if let problem = try await self.refusal(of: service, to: stream) {
+                    guard knowsRegistration else { return unchanged }
                     grant.problems.insert(problem)
                 } else {
                     grant.permitted.insert(service)
                 }
             }
         } catch {
-            // No server could be asked, so nothing changes.
-            return last ?? Grant(isComplete: false)
+            return unchanged
         }
         return grant
     }

@@ -184,6 +184,24 @@ extension UpstreamRouting {
         }
         return routing
     }
+
+    /// What the routes leave with the service itself goes to the address that the caller has named. Subsets, other services
+    /// and failover take precedence over the address.
+    fileprivate func narrowing(_ service: ProxySnapshot.Upstream, to address: ProxySnapshot.Upstream) -> UpstreamRouting
+    {
+        var routing = self
+        for (position, cluster) in self.clusters.enumerated()
+        where cluster.serverName == service.serverName && !cluster.hasFailover {
+            routing.clusters[position].name = address.cluster
+            routing.clusters[position].serverName = address.serverName
+            for route in self.routes.indices {
+                for (leg, written) in self.routes[route].legs.enumerated() where written.cluster == cluster.name {
+                    routing.routes[route].legs[leg].cluster = address.cluster
+                }
+            }
+        }
+        return routing
+    }
 }
 
 extension ProxySnapshot.Upstream {
@@ -191,10 +209,9 @@ extension ProxySnapshot.Upstream {
     fileprivate func routing(_ reader: PolicyReader, _ facts: MeshFacts) throws(ChainError) -> UpstreamRouting? {
         if !self.port.isEmpty { return nil }
         if !self.address.isEmpty {
-            // Routes, splits and failover take precedence over the address that the caller has named.
             var service = self
             service.address = ""
-            return try service.routing(reader, facts)
+            return try service.routing(reader, facts)?.narrowing(service, to: self)
         }
         let chain: DiscoveryChain
         if self.settings.protocol == nil, sameName(self.identity.datacenter, facts.datacenter) {
