@@ -80,9 +80,7 @@ extension Caller {
         for service: LogService, onNode node: String, in registry: Registry
     ) throws(AccessRefusal) {
         try self.require(.write(.service, service.name))
-        if let replaced = registry.nodeServices(node).value?.services.first(where: { $0.id == service.id }),
-            replaced.name != service.name
-        {
+        if let replaced = registry.instance(service.id, onNode: node), replaced.name != service.name {
             try self.require(.write(.service, replaced.name))
         }
         if let destination = ServiceInstance(service, node: node).proxiedService {
@@ -94,7 +92,7 @@ extension Caller {
         for check: LogCheck, onNode node: String, in registry: Registry
     ) throws(AccessRefusal) {
         let node = check.node.isEmpty ? node : check.node
-        let known = registry.nodeServices(node).value?.services.first { $0.id == check.serviceID }?.name
+        let known = registry.instance(check.serviceID, onNode: node)?.name
         // The registry ignores the name in the request. It counts only if the same write brings the service.
         let service = known ?? (check.serviceName.isEmpty ? check.serviceID : check.serviceName)
         try self.require(check.serviceID.isEmpty ? .write(.node, node) : .write(.service, service))
@@ -126,7 +124,7 @@ extension Caller {
         case .service(let service):
             if service.verb == .rowGet { return }
             var named = service.service
-            let known = registry.nodeServices(service.node).value?.services.first { $0.id == named.id }
+            let known = registry.instance(named.id, onNode: service.node)
             if named.name.isEmpty { named.name = known?.name ?? named.id }
             try self.requireRights(for: named, onNode: service.node, in: registry)
         case .check(let check):
@@ -146,6 +144,16 @@ extension Caller {
         case .kvCheckIndex, .kvCheckSession, .kvCheckNotExists, .UNRECOGNIZED: .init(.read, .key, .named(key))
         case .kvSet, .kvCas, .kvLock, .kvUnlock, .kvDelete, .kvDeleteCas: .init(.write, .key, .named(key))
         case .kvDeleteTree: .init(.write, .key, .beneath(key))
+        }
+    }
+}
+
+extension Registry {
+    /// The instance that a write with this id concerns. The catalog ignores the ASCII case of ids.
+    func instance(_ id: String, onNode node: String) -> ServiceInstance? {
+        let wanted = id.asciiLowercased
+        return self.nodeServices(node).value?.services.first {
+            $0.id.utf8.count == wanted.utf8.count && $0.id.asciiLowercased.utf8.elementsEqual(wanted.utf8)
         }
     }
 }

@@ -58,6 +58,22 @@ def test_an_ended_token_registers_nothing(cluster, mesh):
     assert {one["CheckID"]: one["Status"] for one in row["Checks"] if one["ServiceID"]} == {"service:batch": "passing"}
 
 
+@pytest.mark.parametrize("written", ["shop", "SHOP"])
+def test_an_id_in_any_letter_case_needs_the_right_for_its_service(cluster, written):
+    server, token = cluster.any_server(), cluster.service_token("mine")
+    node = {"Node": "outside", "Address": "192.0.2.9"}
+    server.put("/v1/catalog/register", {**node, "Service": {"Service": "shop"}})
+    for part in [
+        {"Service": {"ID": written, "Service": "mine"}},
+        {"Check": {"Name": "down", "ServiceID": written, "ServiceName": "mine", "Status": "critical"}},
+    ]:
+        body = {**node, "SkipNodeUpdate": True, **part}
+        assert server.ask("/v1/catalog/register", "PUT", body, token=token).status == 403
+    removal = [{"Service": {"Verb": "delete", "Node": "outside", "Service": {"ID": written, "Service": "mine"}}}]
+    assert not server.ask("/v1/txn", "PUT", removal, token=token).ok
+    assert len(server.get("/v1/health/service/shop?passing")) == 1
+
+
 @pytest.mark.parametrize("role", ["agents", "servers"])
 def test_the_right_to_write_a_service_is_enough_for_its_certificate(cluster, role):
     node = getattr(cluster, role)[-1]

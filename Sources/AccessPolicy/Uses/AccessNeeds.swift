@@ -36,7 +36,7 @@ public enum AccessNeeds {
             return [.init(.read, .key, kv.verb == .kvGetTree ? .beneath(key) : .named(key))]
         case .node(let node) where node.verb == .rowGet: return [.read(.node, node.node.name)]
         case .service(let service) where service.verb == .rowGet:
-            let known = registry.nodeServices(service.node).value?.services.first { $0.id == service.service.id }
+            let known = registry.instance(service.service.id, onNode: service.node)
             return known.map { [.read(.service, $0.name)] } ?? []
         case .check(let check) where check.verb == .rowGet:
             guard let known = registry.check(check.check.id, onNode: check.check.node) else { return [] }
