@@ -33,6 +33,22 @@ def test_a_sidecar_needs_only_its_token_and_the_address_for_http(cluster, mesh):
     eventually(durations, lambda count: count > first, seconds=20, pause=0.5)
 
 
+def test_the_address_for_statistics_opens_no_other_part_of_the_admin_interface(mesh):
+    port = free_port()
+    mesh.sidecar(mesh.register("api", proxy={"Config": {"envoy_stats_bind_addr": f"127.0.0.1:{port}"}})).wait()
+    for path in ["/stats", "/stats?format=json", "/stats/prometheus"]:
+        assert request(f"http://127.0.0.1:{port}{path}").ok
+    for path in ["/stats/../config_dump", "/stats/%2e%2e/config_dump", "/stats/prometheus/../../config_dump"]:
+        assert request(f"http://127.0.0.1:{port}{path}").status == 404
+
+
+def test_a_setting_that_is_not_text_is_named_and_stops_no_envoy(mesh):
+    api = mesh.register("api", proxy={"Config": {"envoy_stats_flush_interval": 10}})
+    done = api.node.serai("connect", "envoy", "-sidecar-for=api", "-bootstrap", token=api.token)
+    assert "stats_flush_interval" not in json.loads(done.stdout)
+    assert "Config.envoy_stats_flush_interval has no effect: it must be text" in done.stderr
+
+
 def test_metrics_are_served_over_tls(cluster, mesh, folder):
     certificate, key, port = folder / "ca/metrics.pem", folder / "metrics.key", free_port()
     certificate.parent.mkdir()
@@ -51,9 +67,9 @@ def test_an_api_gateway_without_an_address_passes_while_it_runs_and_is_removed_l
     flags = ["-gateway=api", "-register", "-service=front", "-deregister-after-critical=1s"]
     envoy = mesh.start_envoy(node, "front", token, flags)
     eventually(lambda: status(cluster, "front"), lambda found: found == ["passing"])
-    # The agent could not have reached a port: Envoy has none.
     envoy.wait()
-    assert not envoy.admin("/listeners").text.strip()
+    assert [check["Type"] for check in cluster.any_server().get("/v1/health/checks/front")] == ["ttl"]
+    assert request("http://127.0.0.1:8443/ready").ok
     node.kill()
     node.start()
     eventually(envoy.stream)

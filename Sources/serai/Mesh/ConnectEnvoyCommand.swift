@@ -65,8 +65,11 @@ struct ConnectEnvoy: AsyncParsableCommand {
         let kind = try self.gateway.kind()
         let addresses = try self.gateway.addresses()
         let agent = EnvoyAgent(client: try self.api.client())
-        var settings = try await self.settingsOfFlags(agent)
-        let proxy = try await self.proxy(kind, addresses, agent)
+        let about = try await agent.about()
+        var settings = try self.settingsOfFlags(about, agent)
+        let proxy =
+            self.gateway.register
+            ? try await self.register(addresses, about, agent) : try await self.proxy(kind, agent)
         self.step("the proxy is \(proxy.ID), for the service \(proxy.source)")
         (settings.proxyID, settings.service) = (proxy.ID, proxy.source)
         let shared = self.isLocalOnly ? [:] : try await agent.sharedSettings()
@@ -76,7 +79,7 @@ struct ConnectEnvoy: AsyncParsableCommand {
         self.step(settings.ready.map { "/ready is served at \($0.text)" } ?? "/ready is not served")
         if proxy.gateway != nil { settings.memory = EnvoyMemory.forGateway }
         if settings.admin.port == 0, settings.callsAdmin { settings.admin.port = try await self.freePort(settings) }
-        for text in proxy.unheard(settings.config) { Output.error("\(proxy.ID): \(text)") }
+        for text in proxy.unheard(settings.config) + settings.withoutEffect { Output.error("\(proxy.ID): \(text)") }
         for text in self.flagsWithoutEffect(settings) { Output.error(text) }
         let text = try settings.json()
         if self.bootstrap { return Output.line(text) }
@@ -108,10 +111,7 @@ struct ConnectEnvoy: AsyncParsableCommand {
 
     // MARK: - Choice of the proxy
 
-    private func proxy(
-        _ kind: EnvoyAgent.GatewayKind?, _ addresses: GatewayAddresses, _ agent: EnvoyAgent
-    ) async throws -> EnvoyAgent.Proxy {
-        if self.gateway.register { return try await self.register(addresses, agent) }
+    private func proxy(_ kind: EnvoyAgent.GatewayKind?, _ agent: EnvoyAgent) async throws -> EnvoyAgent.Proxy {
         if let id = self.givenID { return try await agent.proxy(id) }
         if !self.sidecarFor.isEmpty { return try await agent.sidecar(of: self.sidecarFor) }
         let name = self.gateway.service
@@ -126,8 +126,11 @@ struct ConnectEnvoy: AsyncParsableCommand {
         ProcessInfo.processInfo.environment[name].flatMap { $0.isEmpty ? nil : $0 }
     }
 
-    private func register(_ addresses: GatewayAddresses, _ agent: EnvoyAgent) async throws -> EnvoyAgent.Proxy {
-        let registration = try self.gateway.registration(id: self.givenID, addresses)
+    private func register(
+        _ addresses: GatewayAddresses, _ about: EnvoyAgent.About, _ agent: EnvoyAgent
+    ) async throws -> EnvoyAgent.Proxy {
+        var registration = try self.gateway.registration(id: self.givenID, addresses)
+        registration.agentReportsConnections = about.reportsConnections
         var local: Set<String> = []
         for host in [addresses.lan?.host, addresses.wan?.host].compactMap({ $0 }) {
             if await EnvoyBootstrap.Address.freePort(at: host) != nil { local.insert(host) }
@@ -149,10 +152,9 @@ struct ConnectEnvoy: AsyncParsableCommand {
     // MARK: - Settings
 
     /// Everything that does not depend on the proxy.
-    private func settingsOfFlags(_ agent: EnvoyAgent) async throws -> EnvoyBootstrap {
+    private func settingsOfFlags(_ about: EnvoyAgent.About, _ agent: EnvoyAgent) throws -> EnvoyBootstrap {
         let admin = try EnvoyBootstrap.Address(resolving: self.admin, flag: "admin-bind")
         let metrics = try self.prometheus.metrics()
-        let about = try await agent.about()
         try self.checkNode(about)
         let way = try self.xds.way(about.addresses, .process)
         self.step("the agent serves xDS at \(way.agent.text), \(way.usesTLS ? "with" : "without") TLS")
@@ -211,8 +213,6 @@ struct ConnectEnvoy: AsyncParsableCommand {
         var place = EnvoyBootstrap.Address(host: "0.0.0.0", port: Int(self.readyPort ?? 0))
         if place.port == 0 {
             guard proxy.gateway?.isEntrance == true else { return nil }
-            // Nobody has chosen the port, and a listener that is written later often wants the same one.
-            if proxy.gateway == .api, self.gateway.register, addresses.lan == nil { return nil }
             place = addresses.lan ?? .init(host: place.host, port: proxy.Port ?? 0)
             if self.gateway.register, let bound = addresses.firstBound { place.host = bound.host }
         }

@@ -61,6 +61,8 @@ struct EnvoyAgent: Sendable {
         var node: String?
         /// Where the agent serves xDS. Nil if it does not tell.
         var addresses: [XdsAddress]?
+        /// False for an older agent, which has no `ConnectionChecks`.
+        var reportsConnections = false
     }
 
     func proxy(_ id: String) async throws -> Proxy {
@@ -129,7 +131,8 @@ struct EnvoyAgent: Sendable {
         let answer: Answer = try Self.read(found, "the agent")
         return About(
             datacenter: answer.Datacenter, node: answer.Node,
-            addresses: try answer.Listeners.map { try XdsAddress($0.Address, usesTLS: $0.TLS) })
+            addresses: try answer.Listeners.map { try XdsAddress($0.Address, usesTLS: $0.TLS) },
+            reportsConnections: true)
     }
 
     /// During an upgrade, the agent may be older than this program.

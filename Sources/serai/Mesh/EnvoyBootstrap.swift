@@ -1,4 +1,5 @@
 import Foundation
+import MeshPolicy
 import Units
 
 /// The configuration that Envoy starts with. It says where Envoy gets all other configuration, and how Envoy names its
@@ -141,17 +142,24 @@ package struct EnvoyBootstrap: Sendable {
 
     // MARK: - Settings
 
-    private func text(_ key: String) throws -> String? {
-        switch self.config[key] {
-        case nil: nil
-        case .text(let text)?: text.isEmpty ? nil : text
-        case .list?, .other?: throw CommandFailure("Config.\(key) of the proxy must be text")
+    private func text(_ key: String) -> String? {
+        guard case .text(let text)? = self.config[key], !text.isEmpty else { return nil }
+        return text
+    }
+
+    /// A sentence for each setting that should be text and is not. Stored entries have such values, so Envoy must still start.
+    package var withoutEffect: [String] {
+        ProxyConfig.bootstrapKeys.filter { $0 != "envoy_stats_tags" }.compactMap { key -> String? in
+            switch self.config[key] {
+            case nil, .text?: nil
+            case .list?, .other?: "Config.\(key) has no effect: it must be text"
+            }
         }
     }
 
     /// In seconds, which is the only unit that Envoy reads. The limits are Envoy's.
     private func flushInterval() throws -> String? {
-        guard let text = try self.text("envoy_stats_flush_interval") else { return nil }
+        guard let text = self.text("envoy_stats_flush_interval") else { return nil }
         guard let time = GoDuration.parse(text), time >= .milliseconds(1), time < .seconds(300) else {
             throw CommandFailure(
                 "Config.envoy_stats_flush_interval of the proxy must be from 1ms to below 5m, not \"\(text)\"")
@@ -163,7 +171,7 @@ package struct EnvoyBootstrap: Sendable {
 
     /// Parses a setting that contains one or several Envoy messages as JSON text.
     private func messages(_ key: String) throws -> [Any] {
-        guard let text = try self.text(key) else { return [] }
+        guard let text = self.text(key) else { return [] }
         for candidate in [text, "[\(text)]"] {
             if let list = (try? JSONSerialization.jsonObject(with: Data(candidate.utf8))) as? [Any] { return list }
         }
@@ -171,7 +179,7 @@ package struct EnvoyBootstrap: Sendable {
     }
 
     private func address(_ key: String) throws -> Address? {
-        guard let text = try self.text(key) else { return nil }
+        guard let text = self.text(key) else { return nil }
         guard let address = Address(text) else {
             throw CommandFailure("Config.\(key) of the proxy must be an IP address with a port, not \"\(text)\"")
         }
@@ -224,22 +232,20 @@ package struct EnvoyBootstrap: Sendable {
     private func listeners() throws -> [Any] {
         var listeners: [Any] = []
         if let address = try self.address("envoy_prometheus_bind_addr") {
-            let isOwn = self.metrics.backendPort == nil
+            let (isOwn, path) = (self.metrics.backendPort == nil, self.metrics.path)
             listeners.append(
                 EnvoyJSON.listener(
-                    "envoy_prometheus_metrics_listener", address, path: self.metrics.path,
-                    to: isOwn ? "self_admin" : "prometheus_backend",
-                    as: isOwn ? "/stats/prometheus" : self.metrics.path, tls: self.metrics.tls)
+                    "envoy_prometheus_metrics_listener", address, paths: [path: isOwn ? "/stats/prometheus" : path],
+                    to: isOwn ? "self_admin" : "prometheus_backend", tls: self.metrics.tls)
             )
         }
         if let address = try self.address("envoy_stats_bind_addr") {
-            listeners.append(
-                EnvoyJSON.listener(
-                    "envoy_metrics_listener", address, path: "/stats", match: "prefix", to: "self_admin", as: "/stats"))
+            let paths = ["/stats": "/stats", "/stats/prometheus": "/stats/prometheus"]
+            listeners.append(EnvoyJSON.listener("envoy_metrics_listener", address, paths: paths, to: "self_admin"))
         }
         if let ready {
             listeners.append(
-                EnvoyJSON.listener("envoy_ready_listener", ready, path: "/ready", to: "self_admin", as: "/ready"))
+                EnvoyJSON.listener("envoy_ready_listener", ready, paths: ["/ready": "/ready"], to: "self_admin"))
         }
         return listeners + (try self.messages("envoy_extra_static_listeners_json"))
     }
@@ -250,7 +256,7 @@ package struct EnvoyBootstrap: Sendable {
             ("envoy_statsd_url", "envoy.stat_sinks.statsd", "envoy.config.metrics.v3.StatsdSink"),
             ("envoy_dogstatsd_url", "envoy.stat_sinks.dog_statsd", "envoy.config.metrics.v3.DogStatsdSink"),
         ] {
-            guard let text = try self.text(key) else { continue }
+            guard let text = self.text(key) else { continue }
             let target = try Self.sinkAddress(text, key: key)
             sinks.append(["name": name, "typed_config": EnvoyJSON.typed(type, ["address": target])] as Fields)
         }

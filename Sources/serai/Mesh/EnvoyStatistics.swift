@@ -107,18 +107,18 @@ enum EnvoyJSON {
         ]
     }
 
-    /// A listener that answers only one path, with the response of another cluster.
-    /// - Parameter match: `path` for exactly that path, or `prefix` for all that begin with it.
+    /// A listener that answers only some paths, with the responses of another cluster. They must match exactly: the admin
+    /// interface resolves `..`, so a prefix would open all of it, with the token in `/config_dump`.
+    /// - Parameter paths: for each path of the listener, the one at the cluster.
     static func listener(
-        _ name: String, _ address: EnvoyBootstrap.Address, path: String, match: String = "path", to cluster: String,
-        as target: String,
+        _ name: String, _ address: EnvoyBootstrap.Address, paths: [String: String], to cluster: String,
         tls: EnvoyBootstrap.Metrics.TLS? = nil
     ) -> Fields {
-        let route: Fields = [
-            "match": [match: path], "route": ["cluster": cluster, "prefix_rewrite": target] as Fields,
-        ]
+        let routes = paths.sorted { $0.key < $1.key }.map { path, target -> Fields in
+            ["match": ["path": path], "route": ["cluster": cluster, "prefix_rewrite": target]]
+        }
         let rest: Fields = ["match": ["prefix": "/"], "direct_response": ["status": 404]]
-        let host: Fields = ["name": name, "domains": ["*"], "routes": [route, rest]]
+        let host: Fields = ["name": name, "domains": ["*"], "routes": routes + [rest]]
         let router = "envoy.extensions.filters.http.router.v3.Router"
         let manager = self.typed(
             "envoy.extensions.filters.network.http_connection_manager.v3.HttpConnectionManager",

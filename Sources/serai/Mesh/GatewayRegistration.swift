@@ -146,6 +146,8 @@ package struct GatewayRegistration {
     var addresses: GatewayAddresses
     /// "" for never.
     var criticalTime: String
+    /// False for an older agent. Nobody would report for a TTL check there.
+    package var agentReportsConnections = true
 
     private typealias Fields = [String: Any]
 
@@ -178,15 +180,17 @@ package struct GatewayRegistration {
     }
 
     /// A terminating gateway always listens, so the agent connects to it. The others open their ports only when their entries
-    /// say so, and often in a network namespace that the agent can't reach.
+    /// say so, and often in a network namespace that the agent can't reach. An older agent connects to their `/ready`.
     private var check: Fields {
         var check: Fields = self.criticalTime.isEmpty ? [:] : ["DeregisterCriticalServiceAfter": self.criticalTime]
-        if self.kind.isEntrance {
+        if self.kind.isEntrance, self.agentReportsConnections {
             check["Name"] = ConnectionChecks.name
             check["TTL"] = GoDuration.format(ConnectionChecks.lifetime)
         } else {
             check["Name"] = "\(self.kind.rawValue) listening"
-            check["TCP"] = (self.addresses.firstBound ?? self.lan).reachable.text
+            var place = self.addresses.firstBound ?? self.lan
+            if self.kind.isEntrance { place.port = self.lan.port }
+            check["TCP"] = place.reachable.text
             check["Interval"] = "10s"
         }
         return check
