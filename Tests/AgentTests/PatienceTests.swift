@@ -68,7 +68,8 @@ import Testing
             let start = ContinuousClock.now
             await nodes.stop("server-1")
             #expect(ContinuousClock.now - start < .seconds(20))
-            try await client.close()
+            // The server may have reset the connection already.
+            client.close(promise: nil)
         }
     }
 }
