@@ -1,4 +1,4 @@
-# takes: 70 s
+# takes: 90 s
 # needs: envoy, envoy 1.36.4
 """Calls go on while an agent, the leader or every server is gone. Afterwards intentions bind as before.
 
@@ -115,3 +115,7 @@ def test_a_terminating_gateway_keeps_the_rights_of_its_registration_after_a_star
     first.wait(own)
     first.process.stop()
     start_gateway()
+
+    cluster.start()
+    for agent in cluster.agents:
+        wait_for_servers(agent)
