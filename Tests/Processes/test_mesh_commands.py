@@ -157,3 +157,12 @@ def test_templates_of_a_token_are_appended_and_replaced(cluster, folder):
     assert after(f"-append-templated-policy-file={file}") == ["dns", "node", "service"]
     assert after("-replace-templated-policy=builtin/service", "-var=name:db") == ["service"]
     assert after(f"-replace-templated-policy-file={file}") == ["node"]
+
+
+def test_a_key_in_the_file_of_the_ca_stays_out_of_the_bootstrap(mesh, folder):
+    web = mesh.register("web")
+    (folder / "both.pem").write_text(web.node.ca_file.read_text() + mesh.identity(web))
+    flags = ["-sidecar-for=web", f"-grpc-ca-file={folder / 'both.pem'}", "-bootstrap"]
+    bootstrap = web.node.serai("connect", "envoy", *flags, token=web.token).stdout
+    assert "BEGIN CERTIFICATE" in bootstrap
+    assert "PRIVATE KEY" not in bootstrap

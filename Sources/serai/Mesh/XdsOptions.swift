@@ -126,9 +126,12 @@ enum AuthorityFiles {
         } catch {
             throw CommandFailure("Error loading CA file: \(error.text)")
         }
-        // Other files of a folder may be keys, which must not get into the configuration.
-        let certificates = texts.filter { $0.contains("-----BEGIN CERTIFICATE-----") }
+        // Files may contain keys, too. These must not get into the configuration.
+        let (begin, end) = ("-----BEGIN CERTIFICATE-----", "-----END CERTIFICATE-----")
+        let certificates = texts.flatMap { $0.components(separatedBy: begin).dropFirst() }.compactMap { block in
+            block.range(of: end).map { begin + block[..<$0.upperBound] + "\n" }
+        }
         if certificates.isEmpty { throw CommandFailure("Error loading CA file: no certificate in \(path)") }
-        return certificates.joined(separator: "\n")
+        return certificates.joined()
     }
 }
