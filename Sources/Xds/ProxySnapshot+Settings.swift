@@ -57,6 +57,7 @@ extension ProxySnapshot {
         case .api: self.note(reader.registry.apiGateway(self.registration.service)?.problems ?? [])
         case .ingress(let listeners): for listener in listeners { self.noteSharedHosts(listener) }
         }
+        if self.registration.kind != .sidecar { self.noteSettingsOfSidecars() }
         for upstream in self.upstreams { self.noteUnusedParts(of: upstream, reader, facts) }
         if self.settings.accessLogs.isEnabled, !self.settings.accessLogs.hasReadableFormat {
             self.note(["AccessLogs.JSONFormat of the proxy-defaults is no JSON object: the default format is used"])
@@ -147,6 +148,21 @@ extension ProxySnapshot {
         if hasPermissions || rules.token != nil {
             self.note(["intentions with Permissions or JWT deny every connection: the proxy's protocol is tcp"])
         }
+    }
+
+    /// A `service-defaults` entry does not say whether its name is that of a gateway, so only the proxy can tell.
+    private mutating func noteSettingsOfSidecars() {
+        let settings = self.settings
+        var unused = [
+            "MaxInboundConnections": settings.maxInboundConnections != 0, "RateLimits": !settings.rateLimits.isEmpty,
+        ]
+        if case .ingress = self.role {
+            let upstreams = [settings.upstreamDefaults] + settings.upstreams.values
+            unused["UpstreamConfig's Limits"] = upstreams.contains { $0.limits != ConnectionLimits() }
+            unused["UpstreamConfig's PassiveHealthCheck"] = upstreams.contains { $0.passiveHealthCheck != nil }
+        }
+        self.note(
+            unused.filter(\.value).keys.sorted().map { "\($0) has no effect on this gateway: it is for sidecars" })
     }
 
     private mutating func noteSharedHosts(_ listener: IngressGateway.Listener) {

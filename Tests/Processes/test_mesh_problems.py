@@ -108,3 +108,11 @@ def test_an_agent_says_once_why_it_has_no_server(mesh):
     lines = eventually(lambda: warnings(agent, message)[before:])
     assert "can't reach" in lines[0]
     stays(lambda: warnings(agent, message)[before:], lambda found: found == lines[:1])
+
+
+def test_limits_that_only_sidecars_have_are_named_for_a_gateway(mesh):
+    limits = {"MaxInboundConnections": 5, "UpstreamConfig": {"Defaults": {"Limits": {"MaxConnections": 5}}}}
+    mesh.write({"Kind": "service-defaults", "Name": "edge", **limits})
+    node = mesh.gateway("ingress", "edge").node
+    for name in ["MaxInboundConnections", "Limits"]:
+        eventually(lambda: " ".join(problems(node, "edge")), lambda text, name=name: f"{name} has no effect" in text)
