@@ -11,7 +11,7 @@ public struct ProxyConfig: Sendable, Equatable {
 
     /// The settings that have an effect, with the names in `ProxyConfig.keys` and with values of the right type.
     public private(set) var values: [String: JSONValue] = [:]
-    /// A sentence for each of the other settings. It contains the key.
+    /// A sentence for each of the other settings, and for each wrong value. It contains the key.
     public private(set) var withoutEffect: [String] = []
 
     /// - Parameter path: of the block, for the sentences. It ends with a dot.
@@ -39,6 +39,10 @@ public struct ProxyConfig: Sendable, Equatable {
             spellings[key.name] = field.name
             self.take(field.value, as: key, at: path)
         }
+        self.dropValuesOutOfRange(at: path)
+        self.checkBootstrapValues(at: path)
+        // A gateway reports the addresses of its own registration when it listens.
+        if owner == .defaults { self.checkGatewayAddresses(at: path) }
     }
 
     private mutating func take(_ written: HCLValue, as key: Key, at path: String) {
@@ -76,6 +80,82 @@ public struct ProxyConfig: Sendable, Equatable {
     /// The paths of all settings that have an effect in such a block, such as `limits.max_connections`.
     package static func fieldPaths(of owner: Owner) -> [String] {
         self.keys.filter { $0.owners.contains(owner) }.map(\.field).paths
+    }
+}
+
+// MARK: - The values
+
+extension ProxyConfig {
+    /// Envoy would refuse the whole listener or cluster.
+    private mutating func dropValuesOutOfRange(at path: String) {
+        if let port = self.values["bind_port"]?.integer, port > 65_535 {
+            self.values["bind_port"] = nil
+            self.ignore(path + "bind_port", "\(port) is no port from 1 to 65535")
+        }
+        for name in ["enforcing_consecutive_5xx", "max_ejection_percent"] {
+            guard var check = self.values["passive_health_check"]?.fields, let share = check[name]?.integer, share > 100
+            else { continue }
+            check[name] = nil
+            self.values["passive_health_check"] = JSONValue(check)
+            self.ignore(path + "passive_health_check." + name, "\(share) is no percentage")
+        }
+    }
+
+    private mutating func checkGatewayAddresses(at path: String) {
+        let places = self.values["envoy_gateway_bind_addresses"]?.fields ?? [:]
+        for (name, place) in places.sorted(by: { $0.key < $1.key }) {
+            let (host, port) = (place.fields["address"]?.text ?? "", place.fields["port"]?.integer ?? 0)
+            let setting = "\(path)envoy_gateway_bind_addresses[\(name)]"
+            if host != "localhost", IPAddress(host) == nil {
+                self.ignore(setting + ".address", "\(quote(host)) is no IP address")
+            }
+            if port > 65_535 { self.ignore(setting + ".port", "\(port) is no port from 1 to 65535") }
+        }
+    }
+
+    /// Running Envoys don't read these keys, so a wrong value would show only at their next start.
+    private mutating func checkBootstrapValues(at path: String) {
+        for key in Self.bootstrapKeys where key != "envoy_stats_tags" {
+            guard let value = self.values[key], !value.isBlank else { continue }
+            guard let text = value.text else {
+                self.ignore(path + key, "it must be text")
+                continue
+            }
+            guard let form = Self.missedForm(of: key, text) else { continue }
+            self.withoutEffect.append("\(path)\(key) must be \(form): `serai connect envoy` refuses to start with it")
+        }
+    }
+
+    /// What the text of a bootstrap key must be. Nil if it is that.
+    private static func missedForm(of key: String, _ text: String) -> String? {
+        if key.hasSuffix("_bind_addr") {
+            return Self.isAddress(text) ? nil : "an IP address with a port, such as 0.0.0.0:9102"
+        }
+        if key.hasSuffix("_url") {
+            // Variables are those of Envoy's machine.
+            if text.contains("$") || text.hasPrefix("unix:///") { return nil }
+            if text.hasPrefix("udp://"), Self.isAddress(String(text.dropFirst("udp://".count))) { return nil }
+            return "an address such as udp://127.0.0.1:8125"
+        }
+        if key.hasSuffix("_json") {
+            do {
+                _ = try JSONValue.parseWhole(Array("[\(text)]".utf8))
+                return nil
+            } catch {
+                return "JSON"
+            }
+        }
+        if let time = GoDuration.parse(text), time >= .milliseconds(1), time < .seconds(300) { return nil }
+        return "a duration from 1ms to below 5m"
+    }
+
+    /// No host means all addresses.
+    private static func isAddress(_ text: String) -> Bool {
+        guard let mark = text.lastIndex(of: ":"), let port = UInt16(text[text.index(after: mark)...]), port > 0 else {
+            return false
+        }
+        let host: String = text[..<mark].filter { $0 != "[" && $0 != "]" }
+        return host.isEmpty || host == "localhost" || IPAddress(host) != nil
     }
 }
 

@@ -49,6 +49,49 @@ def test_a_setting_that_is_not_text_is_named_and_stops_no_envoy(mesh):
     assert "Config.envoy_stats_flush_interval has no effect: it must be text" in done.stderr
 
 
+def test_flags_of_gateways_cause_a_warning_beside_sidecar_for(mesh):
+    api = mesh.register("api")
+    words = ["connect", "envoy", "-bootstrap", "-sidecar-for=api"]
+    assert "no effect" not in api.node.serai(*words, token=api.token).stderr
+    done = api.node.serai(*words, "-gateway=api", "-address=127.0.0.1:8443", token=api.token)
+    assert "-gateway has no effect beside -sidecar-for" in done.stderr
+    assert "-address has no effect beside -sidecar-for" in done.stderr
+
+
+def test_config_write_names_each_wrong_value(cluster, mesh):
+    cluster.expect("a setting without effect")
+
+    def warnings(config):
+        entry = json.dumps({"Kind": "proxy-defaults", "Name": "global", "Config": config})
+        return cluster.agent().serai("config", "write", "-", stdin=entry).stderr
+
+    values = {
+        "bind_port": (70000, 7000),
+        "envoy_prometheus_bind_addr": ("9102", ":9102"),
+        "envoy_statsd_url": ("127.0.0.1:8125", "udp://127.0.0.1:8125"),
+        "envoy_stats_flush_interval": ("1h", "1s"),
+        "envoy_extra_static_clusters_json": ("{", "{},{}"),
+        "envoy_gateway_bind_addresses": ({"lan": {"port": 8443}}, {"lan": {"address": "127.0.0.1"}}),
+    }
+    text = warnings({key: wrong for key, (wrong, _) in values.items()})
+    assert [key for key in values if f"Config.{key}" not in text] == []
+    assert warnings({key: right for key, (_, right) in values.items()}) == ""
+
+
+def test_explain_follows_the_datacenter_of_an_upstream(cluster, mesh):
+    mesh.allow("*", "api")
+    mesh.service("api", envoy=False)
+    mesh.register("near", upstreams=["api"])
+    mesh.register("far", upstreams=[{"DestinationName": "api", "Datacenter": "dc2"}])
+
+    def explain(source):
+        return cluster.agent().serai("connect", "explain", source, "api", check=False)
+
+    eventually(lambda: explain("near"), lambda done: done.returncode == 0)
+    report = eventually(lambda: explain("far"), lambda done: done.returncode == 1)
+    assert "datacenter dc2 can't be reached" in report.stdout
+
+
 def test_metrics_are_served_over_tls(cluster, mesh, folder):
     certificate, key, port = folder / "ca/metrics.pem", folder / "metrics.key", free_port()
     certificate.parent.mkdir()

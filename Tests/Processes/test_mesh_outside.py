@@ -78,7 +78,9 @@ def test_failover_redirect_and_split_lead_through_the_gateway(mesh):
     assert "none of 1 instances behind the terminating gateway exit is healthy" in report.stdout
     assert f"Failover to second: 1 instance, {OUTSIDE}:" in report.stdout
     assert "Through the terminating gateway exit" in report.stdout
-    assert report.returncode == 0
+    # Only the gateway's own agent knows its rights.
+    assert (report.returncode, "Not certain: only its own agent knows" in report.stdout) == (2, True)
+    assert explain(mesh.cluster.agent(2), "web", "mail").returncode == 0
     host(mesh, "first", first)
     answers(lambda: web.call("mail"), "first")
 
@@ -189,6 +191,36 @@ def test_each_address_of_a_destination_gets_its_own_calls(mesh):
 
     eventually(calls, lambda found: found == ("by number", "by name"))
     stays(calls, lambda found: found == ("by number", "by name"), seconds=1)
+
+
+def test_explain_says_that_a_denied_call_may_go_around_the_gateway(mesh):
+    port = mesh.workload(lambda _: "bank").port
+    mesh.write(destination("bank", [OUTSIDE], port, "http"))
+    mesh.write({"Kind": "service-defaults", "Name": "web", **TRANSPARENT})
+    link(mesh, "bank")
+    mesh.gateway("terminating", "exit", mesh.cluster.agent(2), services=["bank"])
+    web = mesh.service("web")
+    mesh.redirect(web)
+    url = f"http://{OUTSIDE}:{port}/"
+    answers(lambda: mesh.call(web, url), "bank")
+    report = eventually(lambda: explain(web.node, "web", "bank"), lambda done: "Denied" in done.stdout)
+    assert (report.returncode, "around the gateway" in report.stdout) == (2, True)
+
+    mesh.write({"Kind": "mesh", "TransparentProxy": {"MeshDestinationsOnly": True}})
+    eventually(lambda: mesh.call(web, url), lambda answer: not answer.ok)
+    assert explain(web.node, "web", "bank").returncode == 1
+
+
+def test_explain_names_a_host_that_does_not_resolve(mesh):
+    node = mesh.cluster.agent(2)
+    mesh.write(destination("bank", [OUTSIDE], 80, "http"))
+    link(mesh, "bank")
+    mesh.allow("web", "bank")
+    mesh.gateway("terminating", "exit", node, services=["bank"])
+    eventually(lambda: explain(node, "web", "bank"), lambda done: done.returncode == 0)
+    mesh.write(destination("bank", ["bank.invalid"], 80, "http"))
+    report = explain(node, "web", "bank")
+    assert (report.returncode, "the host name bank.invalid does not resolve" in report.stdout) == (2, True)
 
 
 def test_services_at_one_address_do_not_get_each_others_calls(mesh):

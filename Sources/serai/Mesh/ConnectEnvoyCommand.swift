@@ -90,8 +90,19 @@ struct ConnectEnvoy: AsyncParsableCommand {
 
     private func step(_ text: String) { if self.logsSteps { Output.error("[DEBUG] \(text)") } }
 
+    /// `-sidecar-for` and the flags that choose or describe another proxy exclude each other.
+    private var flagsBesideSidecar: [String] {
+        if self.sidecarFor.isEmpty { return [] }
+        if self.gateway.register { return ["-sidecar-for has no effect beside -register"] }
+        if self.givenID != nil { return ["-sidecar-for has no effect beside -proxy-id or CONNECT_PROXY_ID"] }
+        let flags = [
+            ("-gateway", self.gateway.kindName), ("-service", self.gateway.service), ("-address", self.gateway.lanText),
+        ]
+        return flags.filter { !$0.1.isEmpty }.map { "\($0.0) has no effect beside -sidecar-for" }
+    }
+
     private func flagsWithoutEffect(_ settings: EnvoyBootstrap) -> [String] {
-        var found = self.gateway.unused.map { "\($0) has no effect without -register" }
+        var found = self.gateway.unused.map { "\($0) has no effect without -register" } + self.flagsBesideSidecar
         if settings.config["envoy_prometheus_bind_addr"] == nil {
             found += self.prometheus.given.map {
                 "\($0) has no effect without envoy_prometheus_bind_addr in the proxy's Config"

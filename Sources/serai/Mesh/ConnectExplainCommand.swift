@@ -1,6 +1,7 @@
 import ArgumentParser
 import Foundation
 import MeshPolicy
+import NIOCore
 import SidecarProxy
 import Units
 
@@ -25,7 +26,7 @@ struct ConnectExplain: AsyncParsableCommand {
         do {
             let report = try await self.report()
             Output.line(self.api.format == .json ? try JSONText.of(report) : report.text)
-            if !report.Works { throw CommandFailure("", code: 1) }
+            if !report.Works { throw CommandFailure("", code: report.Doubts == nil ? 1 : 2) }
         } catch let failure as CommandFailure {
             throw failure.text.isEmpty ? failure : CommandFailure(failure.text, code: 2)
         }
@@ -38,22 +39,34 @@ struct ConnectExplain: AsyncParsableCommand {
         let (source, destination) = (self.arguments[0], self.arguments[1])
         let written = try self.request()
         let agent = ExplainingAgent(client: try self.api.client())
-        let chain = try await agent.chain(of: destination)
+        var chain = try await agent.chain(of: destination)
+        let home = chain.Datacenter
+        let caller = try await agent.caller(source, of: destination, in: home)
+        if let other = caller.datacenter { chain = try await agent.chain(of: destination, in: other) }
         let isHTTP = ServiceProtocol(rawValue: chain.Protocol)?.isHTTP ?? false
         let request = written ?? (isHTTP ? RequestFacts(method: "GET", path: "/") : nil)
         let walk = ChainWalk(chain, request)
         var ways: [WayReport.Way] = []
         for way in walk.ways {
-            var explained = try await agent.explain(way, from: source, in: chain)
+            var explained = try await agent.explain(way, from: source, in: home)
             if way.request?.path != request?.path { explained.Path = way.request?.path }
             ways.append(explained)
         }
+        let used = ways.filter { $0.Share > 0 }
+        let fails = used.isEmpty || used.contains { !$0.works }
+        var doubts = Set(used.flatMap(\.Targets).flatMap { $0.Doubts ?? [] }).sorted() + caller.doubts
+        var notes = caller.notes
+        if fails {
+            // These doubts can't turn a failure into a success.
+            notes += doubts
+            doubts = try await agent.waysAround(used, from: caller)
+        }
+        if doubts.isEmpty, !fails { notes += Self.notes(on: ways) }
         return WayReport(
             Source: source, Destination: destination, Protocol: chain.Protocol,
             Request: request.map { .init(Method: $0.method, Path: $0.path) },
             Route: walk.route.map { .init(Place: $0.place, Count: $0.count, Match: $0.match.text) }, Ways: ways,
-            Notes: await agent.notes(on: source, to: destination) + Self.notes(on: ways),
-            Works: !ways.isEmpty && ways.allSatisfy { $0.works || $0.Share == 0 })
+            Notes: notes, Doubts: doubts.isEmpty ? nil : doubts, Works: !fails && doubts.isEmpty)
     }
 
     private static func notes(on ways: [WayReport.Way]) -> [String] {
@@ -89,7 +102,10 @@ private struct ExplainingAgent {
             var Node: String
             var Address: String
         }
-        struct Upstream: Decodable { var DestinationName: String? }
+        struct Upstream: Decodable {
+            var DestinationName: String?
+            var Datacenter: String?
+        }
         struct Proxy: Decodable {
             var Mode: String?
             var Upstreams: [Upstream]?
@@ -125,17 +141,19 @@ private struct ExplainingAgent {
         var Reason: String?
     }
 
-    func chain(of service: String) async throws -> AgentChain {
+    /// - Parameter datacenter: that of an upstream. Nil for the agent's own.
+    func chain(of service: String, in datacenter: String? = nil) async throws -> AgentChain {
         try await self.client.demand(
             .GET, "/v1/discovery-chain/\(PercentEncoding.of(service))",
+            query: datacenter == nil ? [] : [("compile-dc", datacenter)],
             failing: "Error reading the discovery chain of \(service)"
         ).decoded(AgentChain.Reply.self).Chain
     }
 
-    func explain(_ way: ChainWalk.Way, from source: String, in chain: AgentChain) async throws -> WayReport.Way {
+    func explain(_ way: ChainWalk.Way, from source: String, in datacenter: String) async throws -> WayReport.Way {
         var found = WayReport.Way(Share: way.share, Targets: [], Reason: "")
         for target in way.targets {
-            let explained = try await self.explain(target, in: chain)
+            let explained = try await self.explain(target, in: datacenter)
             found.Targets.append(explained)
             if explained.Instances.isEmpty { continue }
             let verdict = try await self.verdict(from: source, to: target.Service, way.request)
@@ -146,12 +164,12 @@ private struct ExplainingAgent {
         return found
     }
 
-    private func explain(_ target: AgentChain.Target, in chain: AgentChain) async throws -> WayReport.Target {
+    private func explain(_ target: AgentChain.Target, in datacenter: String) async throws -> WayReport.Target {
         let filter = target.Subset?.Filter ?? ""
         var found = WayReport.Target(
             Service: target.Service, Subset: target.ServiceSubset ?? "", Datacenter: target.Datacenter, Filter: filter,
             Instances: [], Problem: "")
-        guard target.Datacenter == chain.Datacenter else {
+        guard target.Datacenter.asciiLowercased == datacenter.asciiLowercased else {
             found.Problem = "datacenter \(target.Datacenter) can't be reached"
             return found
         }
@@ -191,7 +209,17 @@ private struct ExplainingAgent {
             return "none of \(outside.count) instances behind the terminating gateway \(name) is healthy"
         }
         if healthy.isEmpty { return "the terminating gateway \(name) has no healthy instance" }
-        if let problem = try await self.problem(ofAll: healthy, with: target.Service) { return problem }
+        let states = try await self.states(of: healthy, among: gateways)
+        let problems = states.compactMap { $0?.Problems?.first { $0.Service == target.Service.asciiLowercased }?.Text }
+        if problems.count == healthy.count { return problems.first }
+        var doubts = problems + Self.doubts(onHostsOf: outside.healthy)
+        let unknown = zip(healthy, states).filter { $0.1 == nil }.map { $0.0.Node.Node }
+        if !unknown.isEmpty, try await self.hasAccessControl() {
+            doubts.append(
+                "only its own agent knows whether the gateway \(name) may represent \(target.Service). "
+                    + "Run `serai connect status` on \(unknown.prefix(3).joined(separator: ", "))")
+        }
+        if !doubts.isEmpty { found.Doubts = doubts }
         found.Instances += outside.healthy
         found.Gateways = healthy.map {
             .init(Service: $0.Service.Service, Node: $0.Node.Node, Address: $0.instance.Address)
@@ -219,17 +247,36 @@ private struct ExplainingAgent {
         return (rows.count, rows.filter { $0.isHealthy(target.Subset?.OnlyPassing ?? false) }.map(\.instance))
     }
 
-    /// Only a gateway's own agent knows whether its tokens may represent a service. Nil if some gateway may work.
-    private func problem(ofAll gateways: [Row], with service: String) async throws -> String? {
+    /// What this agent says of each gateway. Nil for one whose Envoy is not connected to it.
+    private func states(of gateways: [Row], among all: [Row]) async throws -> [ConnectStatus.Proxy?] {
         let proxies = try await self.client.demand(.GET, "/v1/agent/connect/proxies", failing: "Error querying proxies")
             .decoded([ConnectStatus.Proxy].self)
-        let ids = gateways.map(\.Service.ID)
-        // Gateways on other nodes may have the same id.
-        guard Set(ids).count == ids.count else { return nil }
-        let problems = ids.compactMap { id in
-            proxies.first { $0.ProxyID == id }?.Problems?.first { $0.Service == service.asciiLowercased }
+        return gateways.map { gateway -> ConnectStatus.Proxy? in
+            let id = gateway.Service.ID
+            // Gateways on other nodes may have the same id.
+            guard all.filter({ $0.Service.ID == id }).count == 1 else { return nil }
+            return proxies.first { $0.ProxyID == id && $0.Connected != false }
         }
-        return problems.count == ids.count ? problems.first?.Text : nil
+    }
+
+    private func hasAccessControl() async throws -> Bool {
+        try await self.client.send(.GET, "/v1/acl/token/self").status != 401
+    }
+
+    /// The gateway's Envoy looks up host names, and tells nobody of a failure. This machine's answer is the best hint.
+    private static func doubts(onHostsOf instances: [WayReport.Instance]) -> [String] {
+        let hosts = instances.compactMap { EnvoyBootstrap.Address(hostAndPort: $0.Address)?.host }
+        for host in Set(hosts).filter({ IPAddress($0) == nil }).sorted().prefix(8) {
+            do {
+                _ = try SocketAddress.makeAddressResolvingHost(host, port: 0)
+            } catch {
+                return [
+                    "the host name \(host) does not resolve on this machine. "
+                        + "If it does not on the gateway's either, calls to it fail, and no failover takes place"
+                ]
+            }
+        }
+        return []
     }
 
     /// - Parameter list: `connect` for the endpoints in the mesh, or `service` for the service's own instances.
@@ -255,17 +302,85 @@ private struct ExplainingAgent {
             .GET, "/v1/connect/intentions/check", query: query, failing: "Error checking the intentions"
         ).decoded(Verdict.self)
     }
+}
 
-    /// The source may also reach the mesh in ways that the catalog does not show.
-    func notes(on source: String, to destination: String) async -> [String] {
-        guard let rows = try? await self.rows(of: source, "") else { return [] }
-        if rows.isEmpty { return ["the catalog has no sidecar of \(source)"] }
-        let leadsThere = rows.contains { row in
-            row.Service.Kind != "connect-proxy" || row.Service.Proxy?.Mode == "transparent"
-                || (row.Service.Proxy?.Upstreams ?? []).contains {
-                    $0.DestinationName?.asciiLowercased == destination.asciiLowercased
-                }
+// MARK: - The source
+
+extension ExplainingAgent {
+    /// What the catalog says of the sidecars of the source. The source may also reach the mesh in ways that it does not show.
+    struct Caller {
+        var name: String
+        var isTransparent = false
+        /// The other datacenter that all of their upstreams to the destination name.
+        var datacenter: String?
+        var notes: [String] = []
+        var doubts: [String] = []
+    }
+
+    func caller(_ source: String, of destination: String, in home: String) async throws -> Caller {
+        var caller = Caller(name: source)
+        let rows = try await self.rows(of: source, "")
+        if rows.isEmpty {
+            let isGateway = try await self.rows(of: source, "", in: "service")
+                .contains { $0.Service.Kind?.hasSuffix("-gateway") == true }
+            caller.notes = [
+                isGateway
+                    ? "\(source) is a gateway. Whether its own routes lead to \(destination) was not checked"
+                    : "the catalog has no sidecar of \(source)"
+            ]
+            return caller
         }
-        return leadsThere ? [] : ["no sidecar of \(source) has the upstream \(destination)"]
+        let sidecars = rows.filter { $0.Service.Kind == "connect-proxy" }.compactMap(\.Service.Proxy)
+        let shared = try await self.sharedMode(of: source)
+        caller.isTransparent = sidecars.contains { (($0.Mode ?? "").isEmpty ? shared : $0.Mode) == "transparent" }
+        let upstreams = sidecars.flatMap { $0.Upstreams ?? [] }
+            .filter { $0.DestinationName?.asciiLowercased == destination.asciiLowercased }
+        let needsUpstream = !caller.isTransparent && sidecars.count == rows.count
+        if upstreams.isEmpty, needsUpstream {
+            caller.notes = ["no sidecar of \(source) has the upstream \(destination)"]
+        }
+        let others = upstreams.compactMap(\.Datacenter)
+            .filter { !$0.isEmpty && $0.asciiLowercased != home.asciiLowercased }
+        guard let other = others.first else { return caller }
+        if needsUpstream, others.count == upstreams.count, Set(others).count == 1 {
+            caller.datacenter = other
+            caller.notes = ["the upstream \(destination) of \(source) has the Datacenter \(other)"]
+        } else {
+            caller.doubts = [
+                "an upstream \(destination) of \(source) has the Datacenter \(other), which can't be reached"
+            ]
+        }
+        return caller
+    }
+
+    /// A transparent proxy does not know the services that it may not call, and treats their addresses like any other.
+    func waysAround(_ ways: [WayReport.Way], from caller: Caller) async throws -> [String] {
+        let denied = ways.filter { $0.Allowed == false }.compactMap(\.Targets.last).first { $0.Gateways != nil }
+        guard caller.isTransparent, let denied else { return [] }
+        if try await self.entry("mesh/mesh")?.TransparentProxy?.MeshDestinationsOnly == true { return [] }
+        return [
+            "the gateway denies it, but the transparent proxy of \(caller.name) may pass a call to the own address of "
+                + "\(denied.Service) around the gateway. Set TransparentProxy.MeshDestinationsOnly in the mesh entry"
+        ]
+    }
+
+    private struct Entry: Decodable {
+        struct Transparency: Decodable { var MeshDestinationsOnly: Bool? }
+        var Mode: String?
+        var TransparentProxy: Transparency?
+    }
+
+    /// The `Mode` of a sidecar whose registration has none.
+    private func sharedMode(of service: String) async throws -> String? {
+        let own = try await self.entry("service-defaults/\(PercentEncoding.of(service))")?.Mode
+        if let own, !own.isEmpty { return own }
+        return try await self.entry("proxy-defaults/global")?.Mode
+    }
+
+    /// Nil if there is none that the token may read.
+    private func entry(_ path: String) async throws -> Entry? {
+        let answer = try await self.client.send(.GET, "/v1/config/\(path)")
+        guard answer.status == 200 else { return nil }
+        return try answer.decoded(Entry.self)
     }
 }

@@ -39,6 +39,8 @@ package struct WayReport: Codable, Sendable {
         package var Gateways: [Gateway]?
         /// Why there are none. "" if there are some.
         package var Problem: String
+        /// Why they may still be out of reach. Nil if there is no such reason.
+        package var Doubts: [String]?
     }
 
     package struct Way: Codable, Sendable {
@@ -64,7 +66,9 @@ package struct WayReport: Codable, Sendable {
     package var Ways: [Way]
     /// Other possible reasons for a failure. The catalog does not show for sure whether they apply.
     package var Notes: [String]
-    /// True if every request gets through.
+    /// Why the result could not be determined. Nil if it could.
+    package var Doubts: [String]?
+    /// True if every request is known to get through.
     package var Works: Bool
 }
 
@@ -78,11 +82,13 @@ extension WayReport {
         if let route = self.Route { lines.append("Route \(route.Place) of \(route.Count): \(route.Match)") }
         for way in self.Ways { lines += way.lines(isOnly: self.Ways.count == 1) }
         lines += self.Notes.map { "Note: \($0)" }
+        lines += (self.Doubts ?? []).map { "Not certain: \($0)" }
         lines.append(self.result)
         return lines.joined(separator: "\n")
     }
 
     private var result: String {
+        if self.Doubts != nil { return "Result: it could not be determined." }
         if self.Works { return "Result: it gets through." }
         if self.Ways.allSatisfy({ !$0.works }) { return "Result: it fails." }
         return "Result: \(Self.percent(self.failing)) of these requests fail."

@@ -111,8 +111,21 @@ enum SettingsTable {
         """#
 
     /// `EnvoyBootstrapTests` tests these.
-    static let bootstrap = ProxyConfig.bootstrapKeys.map { #"elsewhere Config.\#($0) "x""# }.joined(
-        separator: "\n")
+    static let bootstrap = #"""
+        elsewhere Config.envoy_dogstatsd_url "udp://${HOST_IP}:8125"
+        elsewhere Config.envoy_extra_static_clusters_json "{},{}"
+        elsewhere Config.envoy_extra_static_listeners_json "{}"
+        elsewhere Config.envoy_extra_stats_sinks_json "{}"
+        warned Config.envoy_extra_stats_sinks_json "{"
+        elsewhere Config.envoy_prometheus_bind_addr ":9102"
+        warned Config.envoy_prometheus_bind_addr "9102"
+        elsewhere Config.envoy_stats_bind_addr "[::1]:9103"
+        elsewhere Config.envoy_stats_flush_interval "1s"
+        warned Config.envoy_stats_flush_interval "1h"
+        elsewhere Config.envoy_stats_tags ["team=shop"]
+        elsewhere Config.envoy_statsd_url "udp://127.0.0.1:8125"
+        warned Config.envoy_statsd_url "127.0.0.1:8125"
+        """#
 
     static let sidecarConfig = #"""
         obeyed Config.protocol "grpc"
@@ -120,6 +133,7 @@ enum SettingsTable {
         obeyed Config.connect_timeout_ms 7
         obeyed Config.bind_address "10.0.0.7"
         obeyed Config.bind_port "7"
+        warned Config.bind_port 70000
         obeyed Config.handshake_timeout_ms 7
         obeyed Config.local_connect_timeout_ms 7
         obeyed Config.local_idle_timeout_ms 7
@@ -268,6 +282,7 @@ enum SettingsTable {
         obeyed Upstreams.Config.passive_health_check.max_failures 7
         obeyed Upstreams.Config.passive_health_check.enforcing_consecutive_5xx 0
         obeyed Upstreams.Config.passive_health_check.max_ejection_percent 0
+        warned Upstreams.Config.passive_health_check.max_ejection_percent 101
         warned Upstreams.Config.envoy_cluster_json "{}"
         warned Upstreams.Config.bind_port 7
         proxy web {"DestinationServiceName":"web","Mode":"transparent","Upstreams":[{"DestinationName":"api","LocalBindSocketPath":"/a"}]}
