@@ -10,12 +10,14 @@ extension HTTPAPI {
 }
 
 /// `/v1/agent/connect/proxies`, a route of our own: the proxies that this agent configures, and their acknowledgements.
-/// With `?refused`, also those that it refuses.
+/// With `?refused`, also those that it refuses, and the registered ones that have no stream.
 enum ProxyHandlers {
     static func list(_ api: HTTPAPI, _ request: APIRequest) async throws(APIError) -> APIResponse {
         let state = await api.agent.state()
         let find = api.proxyStreams.withLock { $0 }
-        let streams = await find().filter { stream in
+        let known = await find()
+        let all = known + self.withoutStream(in: state, besides: known)
+        let streams = all.sorted { ($0.proxyID, $0.since) < ($1.proxyID, $1.since) }.filter { stream in
             guard stream.isConnected || request.query.has("refused") else { return false }
             // Only an operator sees the proxies that are not registered.
             return request.caller.permits(
@@ -26,13 +28,24 @@ enum ProxyHandlers {
         }
     }
 
+    /// These have no problems: the agent can't know whether the built-in proxy runs in place of an Envoy.
+    private static func withoutStream(in state: LocalState, besides known: [ProxyStream]) -> [ProxyStream] {
+        let ids = Set(known.map(\.proxyID))
+        return state.services.filter { !$0.kind.isEmpty && !ids.contains($0.id) }.map { service in
+            var stream = ProxyStream(
+                proxyID: service.id, envoyVersion: "", isIncremental: false, since: 0, lastAnswer: nil, resources: [])
+            stream.isConnected = false
+            return stream
+        }
+    }
+
     private static func write(_ stream: ProxyStream, _ writer: inout JSONWriter) {
         writer.object { writer in
             writer.field("ProxyID", stream.proxyID)
             writer.field("Envoy", stream.envoyVersion)
             writer.key("Incremental")
             writer.bool(stream.isIncremental)
-            writer.field("Since", self.time(stream.since))
+            writer.field("Since", stream.since == 0 ? "" : self.time(stream.since))
             writer.field("LastAnswer", stream.lastAnswer.map(self.time) ?? "")
             writer.key("Unreachable")
             writer.strings(stream.unreachable)

@@ -50,14 +50,14 @@ public struct ProxyStream: Sendable, Equatable {
     }
 
     public var proxyID: String
-    /// False if the agent refuses the proxy. The problems say why.
+    /// False if the proxy has no stream. If the agent refuses it, the problems say why.
     public var isConnected = true
     public var problems: [Problem] = []
     /// "" if the proxy does not report it.
     public var envoyVersion: String
     /// False if the proxy gets the whole state each time.
     public var isIncremental: Bool
-    /// Nanoseconds since 1970.
+    /// Nanoseconds since 1970. 0 for a registered proxy that does not ask for a stream.
     public var since: UInt64
     /// When the proxy last accepted or refused something, in nanoseconds since 1970. Nil if it has not yet.
     public var lastAnswer: UInt64?

@@ -138,6 +138,26 @@ extension ProxyConfigurations {
         } catch {
             return unchanged
         }
+        return await self.namingEndedToken(grant, of: registration)
+    }
+
+    /// If the token of the registration has ended, that is the reason for the services that the gateway has lost.
+    private func namingEndedToken(_ grant: Grant, of registration: ProxyRegistration) async -> Grant {
+        let lost = grant.problems.filter { !$0.service.isEmpty }
+        guard let service = lost.map(\.service).min(), let token = await self.token(of: registration) else {
+            return grant
+        }
+        var grant = grant
+        do throws(XdsError) {
+            try await self.authorizer(token, service, "")
+        } catch {
+            guard error == XdsError.denied("ACL not found") else { return grant }
+            let reason =
+                "the token that registered the gateway was deleted or has expired, and Envoy's token lacks service:write "
+                + "on the service. Register the gateway again with a token that has this right"
+            grant.problems.subtract(lost)
+            for old in lost { grant.problems.insert(.init(summary: old.summary, service: old.service, reason: reason)) }
+        }
         return grant
     }
 

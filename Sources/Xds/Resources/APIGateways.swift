@@ -126,6 +126,8 @@ extension EncodedResource {
         secret.tlsCertificate.certificateChain.filename = chain
         secret.tlsCertificate.privateKey.filename = key
         secret.tlsCertificate.watchedDirectory.path = chain.lastIndex(of: "/").map { String(chain[..<$0]) } ?? "."
-        return try EncodedResource(secret.name, secret)
+        var resource = try EncodedResource(secret.name, secret)
+        resource.namesFiles = true
+        return resource
     }
 }

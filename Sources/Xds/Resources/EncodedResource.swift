@@ -58,6 +58,8 @@ public struct EncodedResource: Sendable {
     public let clusters: [String]
     /// For endpoints: true if there is no instance that accepts connections.
     var isEmptyList = false
+    /// For secrets: true if the certificate and its key are files on the proxy's machine.
+    var namesFiles = false
     /// The same resource without the settings that the proxy's machine may not allow. It is for clients that refuse the
     /// normal form. At most one element.
     package private(set) var plainer: [EncodedResource] = []

@@ -23,6 +23,8 @@ final class AdsService: Sendable {
 
     /// The time within which a client must identify itself.
     private static let firstTime = TimeAmount.seconds(15)
+    /// The pause before refused clusters and secrets are sent again.
+    private static let retryTime = TimeAmount.seconds(10)
 
     init(_ configurations: ProxyConfigurations, streamsMax: Int, logger: Logger) {
         self.configurations = configurations
@@ -107,6 +109,7 @@ final class AdsService: Sendable {
                 switch await stream.mailbox.next() {
                 case .end(let error): return error
                 case .resources(let resources): try await self.take(.resources(resources), stream)
+                case .retry: try await self.take(.retry, stream)
                 case .message(let bytes):
                     let message = try stream.variant.request(bytes)
                     client = client ?? message.proxy
@@ -154,6 +157,9 @@ final class AdsService: Sendable {
                         "names": "\(names.prefix(5).joined(separator: ", "))", "reason": "\(reason)",
                     ])
             }
+        }
+        if stream.claimRetry() {
+            _ = stream.call.eventLoop.scheduleTask(in: Self.retryTime) { stream.mailbox.retry() }
         }
     }
 }

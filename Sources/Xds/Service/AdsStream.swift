@@ -16,6 +16,7 @@ final class AdsStream: Sendable {
         var session: AdsSession
         var proxy: ProxyNode?
         var lastAnswer: UInt64?
+        var isRetryPlanned = false
     }
 
     private let since = SystemClock.wallTime()
@@ -40,9 +41,19 @@ final class AdsStream: Sendable {
         let now = SystemClock.wallTime()
         let result = self.state.withLock { state -> Result<[AdsSession.Directive], XdsError> in
             if case .request(let request) = input, !request.nonce.isEmpty { state.lastAnswer = now }
+            if case .retry = input { state.isRetryPlanned = false }
             do throws(XdsError) { return .success(try state.session.step(input)) } catch { return .failure(error) }
         }
         return try result.get()
+    }
+
+    /// True if refused resources need a retry and none is planned yet. The caller must then plan it.
+    func claimRetry() -> Bool {
+        self.state.withLock { state in
+            guard !state.isRetryPlanned, state.session.needsRetry else { return false }
+            state.isRetryPlanned = true
+            return true
+        }
     }
 
     /// Nil until the client has identified itself.

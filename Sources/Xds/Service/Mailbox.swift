@@ -6,6 +6,8 @@ final class Mailbox: Sendable {
     enum Event: Sendable {
         case message([UInt8])
         case resources(ResourceSet)
+        /// It is time to send refused resources again.
+        case retry
         /// Nil if the client has ended the stream.
         case end(XdsError?)
     }
@@ -15,15 +17,20 @@ final class Mailbox: Sendable {
         /// True if the client's next message was requested but has not arrived.
         var isAsking = false
         var resources: ResourceSet?
+        var isRetryDue = false
         var end: XdsError??
         var reader: CheckedContinuation<Event, Never>?
 
-        /// The end comes first, then messages, then configurations.
+        /// The end comes first, then messages, then configurations, then a retry.
         mutating func take() -> Event? {
             if let end = self.end { return .end(end) }
             if let message = self.message {
                 self.message = nil
                 return .message(message)
+            }
+            if self.resources == nil, self.isRetryDue {
+                self.isRetryDue = false
+                return .retry
             }
             defer { self.resources = nil }
             return self.resources.map(Event.resources)
@@ -37,6 +44,8 @@ final class Mailbox: Sendable {
 
     /// Replaces an earlier configuration that was not handled yet.
     func put(_ resources: ResourceSet) { self.change { $0.resources = resources } }
+
+    func retry() { self.change { $0.isRetryDue = true } }
 
     /// Only the first end counts.
     func end(_ error: XdsError?) { self.change { if $0.end == nil { $0.end = .some(error) } } }

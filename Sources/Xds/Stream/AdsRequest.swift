@@ -1,4 +1,11 @@
 import EnvoyProtocol
+import SwiftProtobuf
+
+#if canImport(FoundationEssentials)
+import FoundationEssentials
+#else
+import Foundation
+#endif
 
 /// A client's request, in either variant of the protocol.
 package struct AdsRequest: Sendable, Equatable {
@@ -35,9 +42,18 @@ package struct AdsRequest: Sendable, Equatable {
         if request.hasErrorDetail { self.refusal = Self.text(request.errorDetail) }
     }
 
-    /// A client may send a text of any length, so limit what is kept.
+    /// One line. A client may send a text of any length, so limit what is kept.
     private static func text(_ status: GoogleStatus) -> String {
-        status.message.isEmpty ? "refused with code \(status.code)" : String(status.message.prefix(4096))
+        let lines = status.message.split(whereSeparator: \.isNewline)
+        if lines.isEmpty { return "refused with code \(status.code)" }
+        // Envoy prints all of an invalid resource, before or after the reason.
+        for line in lines {
+            guard let start = line.firstRange(of: "Proto constraint validation failed")?.lowerBound else { continue }
+            let reason = line[start...]
+            let end = reason.firstRange(of: "): ").map { reason.index(after: $0.lowerBound) } ?? reason.endIndex
+            return String(reason[..<end].prefix(4096))
+        }
+        return String(lines.joined(separator: " ").prefix(4096))
     }
 }
 
@@ -49,11 +65,29 @@ package struct AdsResponse: Sendable {
     /// The names of removed resources. Used only in the incremental variant.
     package var removed: [String]
 
+    private var messages: [EnvoyResource] {
+        self.resources.map { resource in
+            var message = resource.message
+            if resource.namesFiles { message.resource.value.append(contentsOf: Self.randomPassword()) }
+            return message
+        }
+    }
+
+    /// Envoy accepts a secret without reading its files if it equals the last one, even if it has refused that one. So
+    /// each copy gets another `tls_certificate.password.inline_string`. Keys that are not encrypted ignore it.
+    private static func randomPassword() -> [UInt8] {
+        let digits = Array(String(UInt64.random(in: 0...UInt64.max)).utf8)
+        let count = UInt8(digits.count)
+        // The fields 2, 3 and 3, each with its length. Protobuf merges them into the message before them.
+        let header: [UInt8] = [0x12, count + 4, 0x1a, count + 2, 0x1a, count]
+        return header + digits
+    }
+
     var delta: EnvoyDeltaDiscoveryResponse {
         var message = EnvoyDeltaDiscoveryResponse()
         message.typeURL = self.type.url
         message.nonce = self.nonce
-        message.resources = self.resources.map(\.message)
+        message.resources = self.messages
         message.removedResources = self.removed
         return message
     }
@@ -63,7 +97,7 @@ package struct AdsResponse: Sendable {
         message.typeURL = self.type.url
         message.nonce = self.nonce
         message.versionInfo = self.nonce
-        message.resources = self.resources.map(\.message.resource)
+        message.resources = self.messages.map(\.resource)
         return message
     }
 }

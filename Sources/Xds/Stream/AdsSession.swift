@@ -11,7 +11,7 @@
 /// - Only one response per type is in flight at a time. Later changes are sent with the next one. So a slow client gets
 ///   the newest state, and no queue grows.
 /// - If a client refuses a response, it keeps what it had. If the response contained several resources, they are sent
-///   again one at a time to find the bad one. That one is not sent again until it changes.
+///   again one at a time to find the bad one. That one is not sent again until it changes, or until `retry`.
 package struct AdsSession: Sendable {
     package enum Variant: String, Sendable {
         /// Only the differences (`DeltaAggregatedResources`).
@@ -23,6 +23,8 @@ package struct AdsSession: Sendable {
     package enum Input: Sendable {
         case request(AdsRequest)
         case resources(ResourceSet)
+        /// Send the refused clusters and secrets again. A file that they name may exist by now.
+        case retry
     }
 
     package enum Directive: Sendable {
@@ -50,6 +52,8 @@ package struct AdsSession: Sendable {
         var directives: [Directive] = []
         switch input {
         case .resources(let resources): self.target = resources
+        case .retry:
+            for kind in Self.retried { self.types[kind.rawValue].due.formUnion(self.retriable(kind)) }
         case .request(let request):
             let slot = request.type.rawValue
             if self.isLate(request) { return [] }
@@ -62,8 +66,20 @@ package struct AdsSession: Sendable {
             }
         }
         guard let target = self.target else { return directives }
-        for kind in ResourceType.allCases { self.types[kind.rawValue].recognize(target[kind]) }
+        for kind in ResourceType.allCases {
+            self.types[kind.rawValue].recognize(target[kind])
+            self.types[kind.rawValue].forgetOldRefusals(target[kind])
+        }
         return directives + self.responses(target)
+    }
+
+    private static let retried: [ResourceType] = [.cluster, .secret]
+
+    /// True if `retry` would send something.
+    var needsRetry: Bool { Self.retried.contains { !self.retriable($0).isEmpty } }
+
+    private func retriable(_ kind: ResourceType) -> [String] {
+        self[kind].refusals.keys.filter { self.target?[kind][$0]?.plainer.isEmpty == true }
     }
 
     /// In the variant `whole`, ignore a request that refers to an older response than the last one. The next request

@@ -71,12 +71,22 @@ extension AdsSession.Subscription {
         let names = underway.resources.keys.sorted()
         if names.count == 1, let resource = underway.resources[names[0]] {
             let earlier = underway.plainer.isEmpty ? [] : self.refusals[names[0]]?.versions ?? []
-            self.refusals[names[0]] = AdsSession.Refusal(versions: earlier + [resource.version], reason: reason)
+            let refusal = AdsSession.Refusal(versions: earlier + [resource.version], reason: reason)
             self.suspects.remove(names[0])
+            // The log has this one already.
+            if self.refusals.updateValue(refusal, forKey: names[0]) == refusal { return nil }
         } else {
             self.suspects.formUnion(names)
         }
         return .refused(request.type, names: names, reason: reason)
+    }
+
+    /// Forgets the refusals of resources that the client no longer wants, or that have changed or are gone.
+    mutating func forgetOldRefusals(_ wanted: [String: EncodedResource]) {
+        for (name, refusal) in self.refusals {
+            let isCurrent = wanted[name].map { refusal.versions.contains($0.version) } ?? false
+            if !isCurrent || !(self.wantsAll || self.names.contains(name)) { self.refusals[name] = nil }
+        }
     }
 
     /// Handles the first request of the type.

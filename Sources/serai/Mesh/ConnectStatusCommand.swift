@@ -35,6 +35,9 @@ struct ConnectStatus: AsyncParsableCommand {
         var Connected: Bool?
         var Problems: [Problem]?
         var Resources: [Resources]
+
+        /// True if the proxy is registered, and no Envoy asks for its configuration.
+        var isAbsent: Bool { self.Connected == false && self.Since.isEmpty }
     }
 
     func run() async throws {
@@ -50,8 +53,11 @@ struct ConnectStatus: AsyncParsableCommand {
             ["Proxy", "Envoy", "Since", "Last answer"] + types.map { $0.prefix(1).uppercased() + $0.dropFirst() }
         ]
         for proxy in proxies {
+            let answer = proxy.Connected == false ? "refused" : proxy.LastAnswer
+            let stream: [String] = proxy.isAbsent ? ["-", "-", "not connected"] : [proxy.Envoy, proxy.Since, answer]
+            let start: [String] = [proxy.ProxyID] + stream
             rows.append(
-                [proxy.ProxyID, proxy.Envoy, proxy.Since, proxy.Connected == false ? "refused" : proxy.LastAnswer]
+                start
                     + types.map { type in
                         guard let resources = proxy.Resources.first(where: { $0.Type == type }) else { return "-" }
                         return "\(resources.Accepted)/\(resources.Wanted)" + (resources.Waiting ? " …" : "")
@@ -77,6 +83,12 @@ struct ConnectStatus: AsyncParsableCommand {
                     Output.line("\(proxy.ProxyID) refused \(refusal.Name) (\(resources.Type)): \(refusal.Reason)")
                 }
             }
+        }
+        let absent = proxies.filter(\.isAbsent).map(\.ProxyID).joined(separator: ", ")
+        if !absent.isEmpty {
+            Output.line(
+                "No Envoy is connected for \(absent). That is normal for the built-in proxy. Otherwise start Envoy, or "
+                    + "read its log: it may have the wrong address or CA for the agent's gRPC port.")
         }
     }
 
