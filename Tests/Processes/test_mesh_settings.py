@@ -34,6 +34,10 @@ def answers(ask, expected):
     eventually(look, lambda found: found == expected)
 
 
+def rewrite(prefix, replacement):
+    return {"Match": {"HTTP": {"PathPrefix": prefix}}, "Destination": {"PrefixRewrite": replacement}}
+
+
 def test_a_route_may_take_longer_than_the_default_of_the_sidecar(cluster, mesh):
     def respond(got):
         if got.path == "/slow":
@@ -51,9 +55,6 @@ def test_a_route_may_take_longer_than_the_default_of_the_sidecar(cluster, mesh):
 
 
 def test_paths_arrive_as_the_entries_say_and_denials_still_hold(cluster, mesh):
-    def rewrite(prefix, replacement):
-        return {"Match": {"HTTP": {"PathPrefix": prefix}}, "Destination": {"PrefixRewrite": replacement}}
-
     kept = {"MergeSlashes": False, "PathWithEscapedSlashesAction": "IMPLEMENTATION_SPECIFIC_DEFAULT"}
     permissions = [
         {"Action": "deny", "HTTP": {"PathPrefix": "/v1/admin"}},
@@ -97,12 +98,35 @@ def test_each_rule_of_a_gateway_keeps_its_requests(cluster, mesh):
         "/none": 503,
         "/docs/a": "pages /public/a",
         "/docs../secret": "pages /app/docs../secret",
+        "/docs%2e%2e/secret": "pages /app/docs../secret",
         "/": "pages /app",
         "/cart": "pages /app/cart",
     }
     answers(lambda path: request(f"http://{node.host}:{port}{path}"), expected)
     assert "Rules[1] leads to no service" in json.dumps(node.get("/v1/config/http-route/site")["Status"])
     assert node.logged("Rules[1] leads to no service")
+
+
+def test_a_rewrite_at_an_ingress_gateway_does_not_leave_its_folder(cluster, mesh):
+    port, node = free_port(), cluster.agent(1)
+    any_case = rewrite("/help", "/public/")
+    any_case["Match"]["HTTP"]["CaseInsensitive"] = True
+    listener = {"Port": port, "Protocol": "http", "Services": [{"Name": "pages", "Hosts": ["*"]}]}
+    mesh.use_http()
+    mesh.write(
+        router("pages", rewrite("/docs", "/public/"), any_case),
+        {"Kind": "ingress-gateway", "Name": "edge", "Listeners": [listener]},
+    )
+    mesh.allow("edge", "pages")
+    mesh.service("pages", cluster.agent(2), respond=echo("pages"))
+    mesh.gateway("ingress", "edge", node)
+    expected = {
+        "/docs/a": "pages /public/a",
+        "/HELP/a": "pages /public/a",
+        "/docs../secret": "pages /docs../secret",
+        "/HELP../secret": "pages /HELP../secret",
+    }
+    answers(lambda path: request(f"http://{node.host}:{port}{path}"), expected)
 
 
 def test_a_gateway_listens_where_its_config_says_and_names_what_it_ignores(cluster, mesh):

@@ -93,12 +93,6 @@ extension ProxySnapshot {
         var route = UpstreamRouting.Route(legs: legs.isEmpty ? [UpstreamRouting.Leg(cluster: MeshName.nowhere)] : legs)
         route.match = written.match
         route.prefixRewrite = rule.action.prefixRewrite
-        // With `/docs` to `/public/`, the request `/docs../secret` would become `/public/../secret`.
-        if case .prefix(let prefix)? = written.match.path, !prefix.hasSuffix("/"), route.prefixRewrite.hasSuffix("/"),
-            route.prefixRewrite != "/"
-        {
-            route.match.headers.append(RouteMatch.Test(name: ":path", value: .prefix(prefix + ".."), isInverted: true))
-        }
         route.retries = rule.action.retries
         route.hashPolicies = inner.lazy.map(\.hashPolicies).first { !$0.isEmpty } ?? []
         route.requestTimeout =
