@@ -153,8 +153,11 @@ extension ProxySnapshot {
     /// A `service-defaults` entry does not say whether its name is that of a gateway, so only the proxy can tell.
     private mutating func noteSettingsOfSidecars() {
         let settings = self.settings
+        // The proxy-defaults are for all proxies, so their limit is no mistake.
+        let shared = settings.proxyConfig["max_inbound_connections"]?.count ?? 0
         var unused = [
-            "MaxInboundConnections": settings.maxInboundConnections != 0, "RateLimits": !settings.rateLimits.isEmpty,
+            "MaxInboundConnections": settings.maxInboundConnections != shared,
+            "RateLimits": !settings.rateLimits.isEmpty,
         ]
         if case .ingress = self.role {
             let upstreams = [settings.upstreamDefaults] + settings.upstreams.values
