@@ -298,7 +298,7 @@ if Context.environment["SERAI_FUZZ"] != nil {
             exclude: part.room == "Protocol"
                 ? ["Schemas", "generate", "Generated/Envoy"]
                 : part.room == "HTTPAPI"
-                    ? ["DiscoveryChainJSON", "ModelJSON", "JSONValue+HCL", "RFC3339"].map { "JSON/\($0).swift" } : [],
+                    ? ["DiscoveryChainJSON", "ModelJSON", "RFC3339"].map { "JSON/\($0).swift" } : [],
             sources: part.files, swiftSettings: instrumented)
     }
     targets.append(.target(name: "FuzzDriver", path: "Tests/Fuzzers/driver", swiftSettings: settings))
