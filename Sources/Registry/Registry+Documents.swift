@@ -8,6 +8,8 @@ extension Registry {
     /// The feature level from which clients are tidied as fast as they can arrive, and from which leases in a restored
     /// backup are recognised.
     static let steadyLevel: UInt32 = 3
+    /// The feature level from which the results of a log entry are bounded, and the tokens of prepared queries are sealed.
+    public static let boundedLevel: UInt32 = 4
 
     /// True once every server of the cluster knows documents.
     public var hasDocuments: Bool { self.featureLevel >= Self.documentsLevel }

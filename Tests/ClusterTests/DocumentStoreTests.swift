@@ -18,6 +18,14 @@ import Units
 
     // MARK: - The feature level
 
+    @Test func aLeaderThatStopsAtALowerLevelIsNoSuccess() async throws {
+        await #expect(throws: ClusterError.self) {
+            try await DocumentStore(self.cluster).prepareServers(for: Registry.boundedLevel)
+        }
+        self.cluster.level(is: Registry.boundedLevel)
+        try await DocumentStore(self.cluster).prepareServers(for: Registry.boundedLevel)
+    }
+
     @Test func theFirstWriteRaisesTheFeatureLevelAndLaterOnesAskNobody() async throws {
         self.cluster.level(is: 1)
         let store = DocumentStore(self.cluster)

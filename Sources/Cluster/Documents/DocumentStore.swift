@@ -166,18 +166,23 @@ public struct DocumentStore: Sendable {
 
     // MARK: - The feature level
 
-    /// Returns once every server of the cluster supports documents. Raises the cluster's feature level if necessary.
-    /// Throws `refused` while the cluster contains a server of an older version.
+    /// Returns once the cluster has this feature level, and raises the level if necessary. Throws `refused` with status
+    /// 503 while the cluster contains a server of an older version.
     ///
-    /// Servers of that older version can't return afterwards. So this must happen only at a user's request. In all
-    /// other cases, check `Registry.hasDocuments` first.
-    public func prepareServers() async throws(ClusterError) {
-        // The feature level never decreases, so an old state that allows documents is sufficient.
-        if self.cluster.currentView?.registry.hasDocuments ?? false { return }
-        if try await self.registry().hasDocuments { return }
+    /// Servers of that older version can't return afterwards. So this must happen only at a user's request, or to
+    /// protect a secret that is stored in the clear. In all other cases, check `Registry.featureLevel` first.
+    public func prepareServers(for level: UInt32 = Registry.documentsLevel) async throws(ClusterError) {
+        // The feature level never decreases, so an old state that has it is sufficient.
+        if self.cluster.currentView?.registry.featureLevel ?? 0 >= level { return }
+        if try await self.registry().featureLevel >= level { return }
         var request = PeerRaftAdmin()
         request.kind = .raiseFeatureLevel
         try await self.cluster.raftAdmin(request)
+        // The leader raises the level as far as all servers can go, and each success includes documents.
+        if level <= Registry.documentsLevel { return }
+        guard try await self.registry().featureLevel >= level else {
+            throw .refused(status: 503, text: Server.olderServers)
+        }
     }
 }
 

@@ -12,27 +12,31 @@ import Units
 
 extension Server {
     /// The level of this version. 2 added documents. 3 added steady tidying, and the removal of leases from backups.
-    static let featureLevel: UInt32 = 3
+    /// 4 added the limits on results, and sealed tokens in prepared queries.
+    static let featureLevel = Registry.boundedLevel
 
-    /// A new cluster has nothing to return to, so its level is raised immediately. Returns when the level is the
-    /// highest, or when the log is no longer new.
+    /// A new cluster has nothing to return to, so its level is raised immediately. Returns when a level is
+    /// set that has documents, or when the log is no longer new. So an upgrade leaves a small cluster its way back, too.
     func raiseFeatureLevelOfNewCluster() async {
         let newest: UInt64 = 1_000
         while !Task.isCancelled {
             let registry = self.loop.published.withLock { $0.registry }
-            if registry.featureLevel >= Self.featureLevel || registry.appliedIndex.rawValue > newest { return }
+            if registry.hasDocuments || registry.appliedIndex.rawValue > newest { return }
             if self.isLeader { _ = await self.raiseFeatureLevel(within: .seconds(5)) }
             do { try await Task.sleep(nanoseconds: 50_000_000) } catch { return }
         }
     }
 
     /// On the leader: raises the level to the highest one that all members support. Members must introduce themselves first.
+    /// Success means only that the cluster has documents. Who needs a higher level must read it afterwards.
     func raiseFeatureLevel(within time: Nanoseconds) async -> PeerResponse {
         let end = SystemClock.now() + time
         repeat {
             let present = self.loop.published.withLock { $0.registry.featureLevel }
             if present >= Self.featureLevel { return Self.acknowledged }
-            if let level = self.commonFeatureLevel, level > present {
+            let common = self.commonFeatureLevel
+            if let common, common <= present, present >= Registry.documentsLevel { return Self.acknowledged }
+            if let level = common, level > present {
                 var command = LogCommand()
                 command.setFeatureLevel.level = level
                 do throws(ClusterError) {
@@ -45,9 +49,10 @@ extension Server {
             }
             do { try await Task.sleep(nanoseconds: 20_000_000) } catch { break }
         } while SystemClock.now() < end && self.isLeader
-        return .failure(
-            503, "some servers have an older version that can't store this: upgrade them first")
+        return .failure(503, Self.olderServers)
     }
+
+    static let olderServers = "some servers have an older version that can't store this: upgrade them first"
 
     /// Nil until all members have introduced themselves.
     private var commonFeatureLevel: UInt32? {
