@@ -30,7 +30,7 @@ extension AccessRights {
         let question = question.spelledOut
         let isPermitted = self.permits(question)
         let matching = self.matching(question)
-        let deciding = self.deciding(question, isPermitted, among: matching)
+        let deciding = self.deciding(question.folded, isPermitted, among: matching)
         let others = matching.filter { finding in !deciding.contains(finding) }
         return AccessExplanation(
             isPermitted: isPermitted, deciding: deciding.map(\.finding), others: others.map(\.finding),
@@ -41,12 +41,15 @@ extension AccessRights {
         var finding: AccessExplanation.Finding
         /// What the rule means for the resource of the question.
         var level: AccessLevel
-        var match: AccessRules.Match { self.finding.rule.match }
+        /// As the rule spells the name.
+        var spelled: AccessRules.Match { self.finding.rule.match }
+        var match: AccessRules.Match { self.spelled.folded(for: self.finding.rule.resource) }
     }
 
     /// All rules that have to do with the question, the most specific first.
     private func matching(_ question: AccessQuestion) -> [Match] {
-        let found = self.matches(for: question.resource).filter { question.scope.concerns($0.match) }
+        let scope = question.folded.scope
+        let found = self.matches(for: question.resource).filter { scope.concerns($0.match) }
         return found.enumerated()
             .sorted { ($1.element.match.precision, $0.offset) < ($0.element.match.precision, $1.offset) }
             .map(\.element)
@@ -64,7 +67,7 @@ extension AccessRights {
         case .mesh, .peering: substitute = .operator
         case .acl, .agent, .event, .key, .keyring, .node, .operator, .query, .service, .session: return own
         }
-        let ruled = Set(own.map(\.match))
+        let ruled = Set(own.map(\.spelled))
         return own
             + rules.filter { $0.rule.resource == substitute && !ruled.contains($0.rule.match) }
             .map { Match(finding: $0, level: resource == .intention ? min($0.rule.level, .read) : $0.rule.level) }
@@ -75,8 +78,9 @@ extension AccessRights {
         /// The rules for one name that prevail over the others for it.
         func prevailing(_ match: AccessRules.Match) -> [Match] {
             let group = groups[match] ?? []
-            let level = group.dropFirst().reduce(group.first?.level ?? .deny) { $0.joined(with: $1.level) }
-            return group.filter { $0.level == level }
+            let levels = Dictionary(group.map { ($0.spelled, $0.level) }) { $0.joined(with: $1) }
+            let level = levels.values.min()
+            return group.filter { $0.level == level && levels[$0.spelled] == level }
         }
         guard let first = matching.first else { return [] }
         switch question.scope {

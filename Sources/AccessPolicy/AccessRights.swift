@@ -17,6 +17,8 @@ public struct AccessSource: Sendable, Equatable {
 ///
 /// The rule for the exact name decides. Without one, the rule with the longest matching prefix decides, and then the
 /// default policy. If several policies have a rule for the same name or prefix, a denial wins, then the larger right.
+///
+/// Letter case counts only where it does for the rows (`NameCase`). If rules differ only in case, the smaller right wins.
 public struct AccessRights: Sendable {
     public struct Part: Sendable {
         public var source: AccessSource
@@ -41,6 +43,8 @@ public struct AccessRights: Sendable {
         var exact: [ByteKey: AccessLevel] = [:]
         /// In bytewise order.
         var prefixes: [Prefix] = []
+        /// `exact` if no rule has a name, because then no spelling can change a decision.
+        var nameCase = NameCase.exact
     }
 
     /// For explanations.
@@ -69,8 +73,9 @@ public struct AccessRights: Sendable {
             if question.resource == .intention, name.bytes == [UInt8(ascii: "*")] {
                 return self.permits(.init(action, .intention, action == .write ? .all : .any))
             }
-            return (names.level(of: name) ?? fallback).permits(action)
-        case .beneath(let prefix):
+            return (names.level(of: names.nameCase.folded(name)) ?? fallback).permits(action)
+        case .beneath(let spelled):
+            let prefix = names.nameCase.folded(spelled)
             return (names.longestPrefix(of: prefix)?.level ?? fallback).permits(action)
                 && names.all(beneath: prefix) { $0.permits(action) }
         case .all:
@@ -130,7 +135,8 @@ extension AccessRights {
         }
         self.addImplied(to: &levels)
         var names = Array(repeating: Names(), count: AccessResource.allCases.count)
-        for (key, level) in levels {
+        for (key, level) in self.folded(levels) {
+            if key.match != .beginning(ByteKey([])) { names[key.resource.rawValue].nameCase = key.resource.nameCase }
             switch key.match {
             case .single: names[key.resource.rawValue].single = level
             case .exactly(let name): names[key.resource.rawValue].exact[name] = level
@@ -139,6 +145,13 @@ extension AccessRights {
         }
         for position in names.indices { names[position].order() }
         return names
+    }
+
+    /// Rules whose names differ only in case are for the same rows. Whoever wrote the stricter one wanted to protect these.
+    private static func folded(_ levels: [Key: AccessLevel]) -> [Key: AccessLevel] {
+        Dictionary(
+            levels.map { (Key(resource: $0.key.resource, match: $0.key.match.folded(for: $0.key.resource)), $0.value) },
+            uniquingKeysWith: { min($0, $1) })
     }
 
     /// Rules that others imply. Who may read or write a service may see its intentions, but not change them. Rules for

@@ -14,7 +14,7 @@ import Units
             // the longest prefix alone
             (["key_prefix \"\" { policy = \"write\" } key_prefix \"a\" { policy = \"read\" }"], "ab", false),
             (["key_prefix \"\" { policy = \"deny\" } key_prefix \"a\" { policy = \"write\" }"], "ab", true),
-            // letter case counts in names
+            // letter case counts in keys
             (["key \"AB\" { policy = \"write\" }"], "ab", false),
             // for the same name: deny, then write, then list
             (["key \"ab\" { policy = \"write\" }", "key \"ab\" { policy = \"read\" }"], "ab", true),
@@ -27,6 +27,36 @@ import Units
         if !isPermitted, key == "ab", !policies[0].contains("AB") {
             #expect(try !AccessRights(texts: policies, defaultPolicy: .allow).permits(.write(.key, key)))
         }
+    }
+
+    @Test(
+        "Rules hold for every spelling that means the same row",
+        arguments: [
+            (AccessResource.service, "VAULT"), (.node, "Vault"), (.session, "vaulT"), (.agent, "VAULT"),
+            (.query, "VAULT"), (.query, "vault-\u{212A}"),
+        ])
+    func spellings(_ resource: AccessResource, _ name: String) throws {
+        let word = resource.name
+        for (rule, asked) in [(name, name.lowercased()), (name.lowercased(), name)] {
+            for form in [word, word + "_prefix"] {
+                let text = #"\#(word)_prefix "" { policy = "write" } \#(form) "\#(rule)" { policy = "deny" }"#
+                let rights = try AccessRights(texts: [text])
+                #expect(!rights.permits(.read(resource, asked)) && rights.permits(.write(resource, "Other")))
+                #expect(rights.explain(.read(resource, asked)).deciding.map(\.rule.level) == [.deny])
+            }
+        }
+    }
+
+    @Test("Of rules that differ only in case, the smaller right wins")
+    func rulesInTwoSpellings() throws {
+        let web = #"service "web" { policy = "write" intentions = "write" }"#
+        let rights = try AccessRights(texts: [web, #"service "Web" { policy = "read" }"#])
+        #expect(rights.permits(.read(.service, "WEB")) && !rights.permits(.write(.service, "web")))
+        #expect(rights.explain(.write(.service, "web")).deciding.map(\.source.name) == ["p2"])
+        let denied = try AccessRights(texts: [web, #"service "WEB" { policy = "deny" }"#])
+        #expect(!denied.permits(.read(.intention, "web")))
+        let events = try AccessRights(texts: [#"event "web" { policy = "write" } event "Web" { policy = "deny" }"#])
+        #expect(events.permits(.write(.event, "web")) && !events.permits(.read(.event, "WEB")))
     }
 
     @Test("The default policy allow excludes the access lists")

@@ -130,9 +130,11 @@ import Testing
         #expect(leaf.text("ServiceURI").hasSuffix("/svc/traefik"))
         // The agent has the leaf now, and gives it to nobody else.
         let reader = await access.token(#"service_prefix "" { policy = "read" }"#, by: management)
-        let loud = await access.token(#"service "TRAEFIK" { policy = "write" }"#, by: management)
+        let loud = await access.token(
+            #"service_prefix "" { policy = "write" } service "traefik" { policy = "deny" }"#, by: management)
         #expect(await access.ask("GET", "agent/connect/ca/leaf/traefik", as: reader).status == 403)
-        #expect(await access.ask("GET", "agent/connect/ca/leaf/TRAEFIK", as: loud).status == 404)
+        #expect(await access.ask("GET", "agent/connect/ca/leaf/TRAEFIK", as: loud).status == 403)
+        #expect(try await mesh.sign("TRAEFIK", node: "s1", id: id, token: loud).0 == 403)
         // The server does not believe the agent.
         #expect(try await mesh.sign("traefik", node: "s1", id: id, token: own).0 == 200)
         for token in [nil, "", reader, "00000000-0000-4000-8000-00000000dead"] {

@@ -16,7 +16,8 @@ public struct AccessPlan: Sendable, Equatable {
         var levels: [Key: AccessLevel] = [:]
         var keys: [AccessAction: [ByteKey]] = [:]
         for use in uses {
-            let question = use.question
+            // Of two rules that differ only in case, the smaller right would win.
+            let question = use.question.folded
             if question.resource == .key, case .named(let name) = question.scope {
                 keys[question.action, default: []].append(name)
                 continue

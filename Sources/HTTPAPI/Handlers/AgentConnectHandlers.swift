@@ -24,16 +24,13 @@ enum AgentConnectHandlers {
         let service = request.restText
         guard !service.isEmpty else { throw APIError(400, "Missing service name") }
         let token = api.usedToken(of: request)
-        // Rules tell `DB` from `db`, but certificates don't. Without the right for `db`, only a registration helps.
-        let isEntitled = request.caller.permits(.write(.service, service.asciiLowercased))
         let (leaf, mark) = try await self.wait(api, request, for: service) {
             credentials, index, time throws(ClusterError) in
-            let leaf =
-                isEntitled
-                ? try await credentials.leaf(of: service, token: token, after: index, timeout: time)
-                : try await credentials.leaf(of: service, after: index, timeout: time)
+            let leaf = try await credentials.leaf(of: service, token: token, after: index, timeout: time)
             return (leaf, leaf.index)
         }
+        // The keeper takes two encodings of "é" for the same name, and rules don't.
+        if ByteKey(leaf.service) != ByteKey(service.asciiLowercased) { try request.require(.write(.service, leaf.service)) }
         // A token that has lost its right during the wait must not get the next key.
         if !api.hasSameRights(request) {
             var again = request
