@@ -25,6 +25,8 @@ struct PreparedAnswer: Sendable {
     var isSorted = false
     /// True if the answer was made for one client's address.
     var dependsOnClient = false
+    /// True if a token other than the asker's decided what the answer contains. It can expire without a change of the state.
+    var dependsOnToken = false
 
     /// A rough estimate of the memory used, rather too high.
     var bytes: Int {
@@ -48,8 +50,9 @@ extension DNSRecordData {
 }
 
 /// Caches prepared answers as long as the catalog is unchanged. It holds answers for only one state of the catalog. The
-/// first question after a change of nodes, services or checks empties it, but writes of keys and sessions don't. If an
-/// answer would exceed the size limit, the cache is emptied, too, so the limit always holds.
+/// first question after a change of nodes, services, checks or documents (such as queries and config entries) empties it, but
+/// writes of keys and sessions don't. If an answer would exceed the size limit, the cache is emptied, too, so the
+/// limit always holds.
 final class AnswerCache: Sendable {
     struct Key: Hashable, Sendable {
         enum Kind: Hashable, Sendable {
@@ -58,10 +61,8 @@ final class AnswerCache: Sendable {
             case addresses(service: ByteKey, tag: ByteKey?)
             case locations(service: ByteKey, tag: ByteKey?)
             case names(IPAddress)
-            /// - Parameter index: changes with every change of the prepared queries, so that they are looked up again.
-            case query(name: ByteKey, isLocation: Bool, index: UInt64)
-            /// - Parameter index: changes with every change of the gateways' config entries.
-            case mesh(MeshName, service: ByteKey, isLocation: Bool, index: UInt64)
+            case query(name: ByteKey, isLocation: Bool)
+            case mesh(MeshName, service: ByteKey, isLocation: Bool)
         }
 
         var kind: Kind
@@ -72,23 +73,25 @@ final class AnswerCache: Sendable {
             case .addresses(let service, let tag), .locations(let service, let tag):
                 2 * (service.count + (tag?.count ?? 0))
             case .names: 64
-            case .query(let name, _, _), .mesh(_, let name, _, _): 2 * name.count
+            case .query(let name, _), .mesh(_, let name, _): 2 * name.count
             }
         }
     }
 
-    /// The hashes of the three tables, which the replica maintains with every write. They distinguish states even after
+    /// The hashes of the four tables, which the replica maintains with every write. They distinguish states even after
     /// a restore, when indexes go back.
     private struct Catalog: Equatable {
         var nodes: UInt128
         var services: UInt128
         var checks: UInt128
+        var documents: UInt128
 
         init(_ registry: Registry) {
             let hashes = registry.hashes
             self.nodes = hashes.nodes
             self.services = hashes.services
             self.checks = hashes.checks
+            self.documents = hashes.documents
         }
     }
 
@@ -109,7 +112,7 @@ final class AnswerCache: Sendable {
         let found = self.state.withLock { state in state.catalog == catalog ? state.entries[key] : nil }
         if let found { return found }
         let made = make()
-        if made.isSorted || made.dependsOnClient { return made }
+        if made.isSorted || made.dependsOnClient || made.dependsOnToken { return made }
         let bytes = made.bytes + key.bytes
         // Don't cache a very large answer. It would push out all others.
         if bytes > self.limit / 4 { return made }

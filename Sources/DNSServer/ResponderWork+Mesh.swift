@@ -10,9 +10,7 @@ enum MeshName: Hashable, Sendable {
 extension ResponderWork {
     mutating func answerMesh(_ service: String, _ name: MeshName) {
         let isLocation = self.question.type == .srv
-        let index = self.registry.gatewayIndex(name)
-        let key = AnswerCache.Key.Kind.mesh(
-            name, service: ByteKey(service.lowercased()), isLocation: isLocation, index: index)
+        let key = AnswerCache.Key.Kind.mesh(name, service: ByteKey(service.asciiLowercased), isLocation: isLocation)
         let prepared = self.prepared(key) { $0.prepare(service, name, isLocation: isLocation) }
         self.answer(prepared, timeToLive: self.settings.timeToLive(ofService: service))
     }
@@ -55,17 +53,5 @@ extension ResponderWork {
         let kinds = [ConfigEntry.Kind.serviceResolver, .serviceRouter, .serviceSplitter]
         return !endpoints.isEmpty
             || !self.seen(kinds.compactMap { self.registry.configEntry($0, service).value }).isEmpty
-    }
-}
-
-extension Registry {
-    /// Changes with every config entry that affects which gateways lead to a service.
-    fileprivate func gatewayIndex(_ name: MeshName) -> UInt64 {
-        let kinds: [ConfigEntry.Kind] =
-            switch name {
-            case .connect: [.terminatingGateway]
-            case .ingress: [.ingressGateway, .serviceDefaults, .proxyDefaults]
-            }
-        return kinds.map { self.documentIndex($0.rawValue) }.max() ?? 0
     }
 }

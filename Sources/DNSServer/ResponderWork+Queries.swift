@@ -6,8 +6,7 @@ extension ResponderWork {
     /// - Parameter name: the name or id of a query, or a name that matches a template. In lower case.
     mutating func answerQuery(_ name: String) {
         let isLocation = self.question.type == .srv
-        let index = self.registry.documentIndex(PreparedQuery.kind)
-        let prepared = self.prepared(.query(name: ByteKey(name), isLocation: isLocation, index: index)) {
+        let prepared = self.prepared(.query(name: ByteKey(name), isLocation: isLocation)) {
             $0.prepareQuery(name, isLocation: isLocation)
         }
         self.dependsOnClient = prepared.dependsOnClient
@@ -36,6 +35,7 @@ extension ResponderWork {
         prepared.timeToLive = timeToLive
         prepared.isSorted = !near.isEmpty
         prepared.dependsOnClient = dependsOnClient
+        prepared.dependsOnToken = !query.token.isEmpty
         return prepared
     }
 }

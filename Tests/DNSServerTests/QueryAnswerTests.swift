@@ -138,7 +138,7 @@ extension TestCatalog {
     }
 
     /// A query for `web`, unless `change` modifies it.
-    fileprivate mutating func query(_ name: String, _ change: (inout PreparedQuery) -> Void) throws {
+    mutating func query(_ name: String, _ change: (inout PreparedQuery) -> Void) throws {
         var query = PreparedQuery()
         query.name = name
         query.service.name = "web"
