@@ -295,23 +295,42 @@ public final class HTTPAPI: Sendable {
     /// Replicates a command, at most once for each request. If the state machine refuses it, this throws the error that
     /// clients expect.
     func propose(_ command: LogCommand, _ request: APIRequest) async throws(APIError) -> LogResult {
-        let server = try self.server
         try await self.checkWhenReady(command, request)
-        request.auditNote?.begin()
-        let result: LogResult
-        do throws(ClusterError) {
-            let timeout = self.settings.writeTimeout
-            if let number = request.number {
-                result = try await server.propose(
-                    command, identity: request.identity, timeout: timeout, number: number)
-            } else {
-                result = try await server.propose(command, identity: request.identity, timeout: timeout)
+        let result: Result<LogResult, APIError> = await withCheckedContinuation { continuation in
+            do throws(APIError) {
+                try self.submit(command, request, nil) { continuation.resume(returning: $0) }
+            } catch {
+                continuation.resume(returning: .failure(error))
             }
-        } catch {
-            throw APIError(error)
         }
-        request.auditNote?.take(result, of: command)
-        if case .failure(let failure)? = result.kind { throw APIError(failure) }
-        return result
+        return try result.get()
+    }
+
+    /// Sends a checked command to the log, for writes with and without a task. Unless this throws, `reply` is called once:
+    /// on `loop`, or on any thread if there is none.
+    func submit(
+        _ command: LogCommand, _ request: APIRequest, _ loop: (any EventLoop)?,
+        _ reply: @escaping @Sendable (Result<LogResult, APIError>) -> Void
+    ) throws(APIError) {
+        let (server, note) = (try self.server, request.auditNote)
+        note?.begin(command)
+        server.propose(
+            command, identity: request.identity, timeout: self.settings.writeTimeout, number: request.number
+        ) { result in
+            guard let loop else { return reply(Self.outcome(of: result, note)) }
+            loop.run { reply(Self.outcome(of: result, note)) }
+        }
+    }
+
+    private static func outcome(
+        of result: Result<LogResult, ClusterError>, _ note: AuditNote?
+    ) -> Result<LogResult, APIError> {
+        switch result {
+        case .success(let result):
+            note?.take(result)
+            if case .failure(let failure)? = result.kind { return .failure(APIError(failure)) }
+            return .success(result)
+        case .failure(let error): return .failure(APIError(error))
+        }
     }
 }

@@ -70,6 +70,10 @@ public struct HTTPAPISettings: Sendable {
     public var bootstrapReset: BootstrapReset?
 
     package var connectionLimits = ConnectionLimits()
+    /// False to answer every request in the usual way. Tests compare the answers of both ways.
+    package var takesFastWays = true
+    /// Nil except in tests.
+    package var fastWayCounts: FastWayCounts?
 
     public init() {}
 

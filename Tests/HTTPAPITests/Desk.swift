@@ -26,14 +26,19 @@ struct Desk {
     /// The rights that were used at the server, and at the client agent if there is one.
     let uses: [AccessUses]
 
-    /// - Parameter serverAudit: the audit file of the server behind a client agent.
+    /// - Parameters:
+    ///   - serverAudit: the audit file of the server behind a client agent.
+    ///   - forward: passes a client agent's request to the API of its server.
     init(
         cluster: FakeCluster? = nil, settings: HTTPAPISettings = HTTPAPISettings(),
         access: AccessSettings = AccessSettings(), slots: AccessTokenSlots = AccessTokenSlots(),
         identities: any IdentityProviders = NoIdentityProviders(),
         audit: AuditTrail? = nil, serverAudit: AuditTrail? = nil,
         wallTime: @escaping @Sendable () -> UInt64 = { SystemClock.wallTime() },
-        logger: Logger = Logger(label: "test", factory: { _ in SwiftLogNoOpLogHandler() })
+        logger: Logger = Logger(label: "test", factory: { _ in SwiftLogNoOpLogHandler() }),
+        forward: @escaping @Sendable (PeerHTTPRequest, HTTPAPI) async -> PeerHTTPResponse = {
+            await $1.respond(to: $0, origin: "s1")
+        }
     ) {
         let asked = cluster ?? FakeCluster()
         self.cluster = asked
@@ -57,7 +62,7 @@ struct Desk {
         // The agent has the same name and id as the server, and its views are as old as the server's state, so that answers
         // are equal.
         let link = FakeCluster(isServer: false, nodeName: "s1", source: asked, viewAge: .milliseconds(7)) {
-            await server.respond(to: $0, origin: "s1")
+            await forward($0, server)
         }
         let usesHere = AccessUses(node: "s1")
         let own: any CallerDirectory =

@@ -31,6 +31,8 @@ final class FakeCluster: ServerAccess, RequestForwarder {
         var hasViews = true
         var viewsWereThere = true
         var isStarting = false
+        /// What this server has applied while it is behind its leader.
+        var behind: Registry?
     }
 
     let identity: LocalIdentity
@@ -76,6 +78,19 @@ final class FakeCluster: ServerAccess, RequestForwarder {
     func loseViews() { self.state.withLock { $0.hasViews = false } }
     /// The server has a leader, but may not show its state yet.
     func starts() { self.state.withLock { $0.isStarting = true } }
+    /// The state at the leader.
+    var committed: Registry { self.state.withLock { $0.registry } }
+
+    /// The server has applied only this earlier state, until a read asks the leader.
+    func lag(at registry: Registry) {
+        let woken = self.state.withLock { state in
+            state.behind = registry
+            defer { state.waiters = [] }
+            return state.waiters
+        }
+        for waiter in woken { waiter.wake.resume() }
+    }
+
     func viewsAreNew() { self.state.withLock { $0.viewsWereThere = false } }
 
     @discardableResult
@@ -166,6 +181,10 @@ final class FakeCluster: ServerAccess, RequestForwarder {
         try self.check()
         return self.state.withLock { state in
             state.views.append(consistency)
+            if consistency != .stale { state.behind = nil }
+            if let behind = state.behind {
+                return ReadView(registry: behind, lastContact: .seconds(3), knownLeader: true)
+            }
             return ReadView(
                 registry: state.registry, lastContact: consistency == .stale ? .milliseconds(7) : .zero,
                 knownLeader: true)
@@ -197,7 +216,10 @@ final class FakeCluster: ServerAccess, RequestForwarder {
 
     var currentView: ReadView? {
         self.state.withLock {
-            $0.isStarting ? nil : ReadView(registry: $0.registry, lastContact: .zero, knownLeader: true)
+            if $0.isStarting { return nil }
+            return ReadView(
+                registry: $0.behind ?? $0.registry, lastContact: $0.behind == nil ? .zero : .seconds(3),
+                knownLeader: true)
         }
     }
 
@@ -217,7 +239,9 @@ final class FakeCluster: ServerAccess, RequestForwarder {
         await withTaskCancellationHandler {
             await withCheckedContinuation { continuation in
                 let goesOn = self.state.withLock { state in
-                    if state.registry.appliedIndex > index || state.cancelled.contains(id) { return false }
+                    if (state.behind ?? state.registry).appliedIndex > index || state.cancelled.contains(id) {
+                        return false
+                    }
                     state.waiters.append(Waiter(id: id, watch: watches, wake: continuation))
                     return true
                 }

@@ -306,6 +306,7 @@ import Units
             let client = try await Client(port: port)
             try await client.send("PUT /v1/kv/a HTTP/1.1\r\nHost: x\r\nContent-Length: 1\r\n\r\n1 garbage\r\n\r\n")
             #expect(try await client.response().body == "true")
+            #expect(try await client.response().head.hasPrefix("HTTP/1.1 400 Bad Request\r\n"))
             #expect(try await client.isAtEnd())
         }
     }

@@ -26,9 +26,7 @@ enum KVHandlers {
                 self.reply(request, entries, mark)
             }
         }
-        if key.isEmpty { throw .missingKey }
-        try request.require(.init(.read, .key, .named(key)))
-        let asked = request.query.first("index").flatMap { UInt64($0) } ?? 0
+        let asked = try self.admitRead(of: key, api, request).index
         let quick: QuickAnswer = { view in
             let answer = view.reading { $0.kvEntry(key) }
             if answer.index <= asked { return nil }
@@ -42,9 +40,7 @@ enum KVHandlers {
         _ api: HTTPAPI, _ request: APIRequest, _ loop: any EventLoop, _ reply: @escaping Route.LoopReply
     ) throws(APIError) {
         let key = ByteKey(Array(request.rest))
-        if key.isEmpty { throw .missingKey }
-        try request.require(.init(.read, .key, .named(key)))
-        let options = try ReadOptions(request.query, api.settings)
+        let options = try self.admitRead(of: key, api, request)
         let answer: @Sendable (Result<ReadView, ClusterError>) -> Void = { found in
             switch found {
             case .success(let view):
@@ -53,9 +49,16 @@ enum KVHandlers {
             case .failure(let error): reply(APIError(error).response)
             }
         }
-        try api.server.view(options.consistency, timeout: api.settings.readTimeout) { found in
-            loop.run { answer(found) }
-        }
+        api.view(options, of: try api.server) { found in loop.run { answer(found) } }
+    }
+
+    /// Decides whether the caller may read one key, and how.
+    private static func admitRead(
+        of key: ByteKey, _ api: HTTPAPI, _ request: APIRequest
+    ) throws(APIError) -> ReadOptions {
+        if key.isEmpty { throw .missingKey }
+        try request.require(.init(.read, .key, .named(key)))
+        return try ReadOptions(request.query, api.settings)
     }
 
     private static func reply(_ request: APIRequest, _ entry: KVEntry?, _ mark: ReadMark) -> APIResponse {

@@ -37,6 +37,8 @@ final class AuditNote: Sendable {
     private struct State {
         var change = AuditedChange()
         var wasTried = false
+        /// The last one that was sent to the log.
+        var command: LogCommand?
     }
 
     private let state = Mutex(State())
@@ -52,7 +54,7 @@ final class AuditNote: Sendable {
         self.state.withLock { ($0.change.accessor, $0.change.method) = (accessor, method) }
     }
 
-    func begin() { self.state.withLock { $0.wasTried = true } }
+    func begin(_ command: LogCommand? = nil) { self.state.withLock { ($0.wasTried, $0.command) = (true, command) } }
 
     func take(_ result: LogResult, of command: LogCommand? = nil) {
         let isUnchanged =
@@ -67,7 +69,7 @@ final class AuditNote: Sendable {
             if isUnchanged { return }
             state.change.index = result.index
             // The path does not always contain the name, for example when something is created.
-            switch command?.kind {
+            switch (command ?? state.command)?.kind {
             case .documentPut(let put)?: state.change.resource = put.name
             case .documentDelete(let delete)?: state.change.resource = delete.name
             case .sessionCreate?: if case .sessionID(let id)? = result.kind { state.change.resource = id }

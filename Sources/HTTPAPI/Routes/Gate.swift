@@ -86,12 +86,15 @@ extension HTTPAPI {
     }
 
     /// Checks whether the caller may do what the command does. All writes of handlers pass here.
-    func check(_ command: LogCommand, _ request: APIRequest) throws(APIError) {
-        if request.isUnasked { return }
-        guard let view = try self.server.currentView else {
-            if request.caller.isUnlimited { return }
-            throw APIError(ClusterError.noLeader)
-        }
+    /// - Returns: false if this server has no state yet that could decide it.
+    func check(_ command: LogCommand, _ request: APIRequest) throws(APIError) -> Bool {
+        if request.isUnasked { return true }
+        guard let view = try self.server.currentView else { return request.caller.isUnlimited }
+        try self.check(command, request, in: view)
+        return true
+    }
+
+    private func check(_ command: LogCommand, _ request: APIRequest, in view: ReadView) throws(APIError) {
         try view.reading { registry throws(APIError) in
             try request.requireRights(for: command, in: registry)
             // A closure for `note` would copy the registry.
@@ -102,17 +105,15 @@ extension HTTPAPI {
 
     /// Waits for the state if this server has just started and may not show it yet, as its writes wait for the leader.
     func checkWhenReady(_ command: LogCommand, _ request: APIRequest) async throws(APIError) {
-        if request.isUnasked { return }
+        if try self.check(command, request) { return }
         let server = try self.server
-        if server.currentView != nil || request.caller.isUnlimited { return try self.check(command, request) }
-        let registry: Registry
+        let view: ReadView
         do throws(ClusterError) {
-            registry = try await server.view(.default, timeout: self.settings.writeTimeout).registry
+            view = try await server.view(.default, timeout: self.settings.writeTimeout)
         } catch {
             throw APIError(error)
         }
-        try request.requireRights(for: command, in: registry)
-        self.note(AccessNeeds.of(command, in: registry), request)
+        try self.check(command, request, in: view)
     }
 }
 

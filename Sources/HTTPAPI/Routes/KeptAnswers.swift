@@ -112,6 +112,12 @@ final class KeptAnswers: Sendable {
 extension APIRequest {
     /// Everything except the rows that determines a list's body. Nil when the body must not be cached.
     var keptKey: [UInt8]? {
+        // Indented bodies of `-dev` would reach agents, which have not asked for them.
+        if self.received.isAlwaysPretty { return self.keptKeyOfTarget.map { [UInt8.max] + $0 } }
+        return self.keptKeyOfTarget
+    }
+
+    private var keptKeyOfTarget: [UInt8]? {
         if self.query.isEmpty { return self.path }
         guard self.target.utf8.count <= 1024, !self.query.has("near") else { return nil }
         // Each part follows its length, so that none can look like another. The first byte differs from a path's.

@@ -115,9 +115,9 @@ extension HTTPAPI {
         return try reply(answer.value, mark)
     }
 
-    /// If a client waits for a change that this server has not applied yet, the leader need not be asked first: an
-    /// answer follows only after a change or a timeout. So thousands of simultaneous requests need no memory for a
-    /// state. Nil if there is already an answer, or if the query takes longer.
+    /// If a client waits for a change that this server has not applied yet, the request needs no task: it is parked at
+    /// once, and gets its consistency there. So thousands of simultaneous requests need no memory for a state. Nil if there
+    /// is already an answer, or if the query takes longer.
     private func parked<Value: AccessFiltered>(
         _ request: APIRequest, _ options: ReadOptions, _ quick: QuickAnswer?,
         _ query: (Registry) throws(APIError) -> Answer<Value>
@@ -130,7 +130,7 @@ extension HTTPAPI {
         let deadline = self.surroundings.now() + self.time(of: options, request)
         let pause = Pause(first: answer.index, deadline: deadline, seen: view.registry.appliedIndex)
         let watch = answer.watch + self.rightsWatch(request, view.registry)
-        return APIResponse(parked: try ParkedRead(self, request, pause, watch, quick))
+        return APIResponse(parked: try ParkedRead(self, request, pause, watch, quick, unconfirmed: options))
     }
 
     func firstView(_ request: APIRequest, _ options: ReadOptions) async throws(APIError) -> ReadView {
@@ -154,11 +154,30 @@ extension HTTPAPI {
         return try await self.view(request, options)
     }
 
-    /// If the state is older than the request allows, asks the leader for a newer one.
     private func view(_ request: APIRequest, _ options: ReadOptions) async throws(APIError) -> ReadView {
-        let view = try await self.view(request, options.consistency)
-        guard let oldest = options.oldest, view.lastContact > oldest else { return view }
-        return try await self.view(request, .default)
+        // The age of an agent's view was checked when it was chosen.
+        if request.topic != nil { return try await self.view(request, options.consistency) }
+        let server = try self.server
+        let found = await withCheckedContinuation { continuation in
+            self.view(options, of: server) { continuation.resume(returning: $0) }
+        }
+        return try found.mapError { APIError($0) }.get()
+    }
+
+    /// Finds a state that satisfies the options, for reads with and without a task. If the server's own state is older
+    /// than the request allows, this asks the leader for a newer one. `completion` is called once on any thread.
+    func view(
+        _ options: ReadOptions, of server: any ServerAccess,
+        _ completion: @escaping @Sendable (Result<ReadView, ClusterError>) -> Void
+    ) {
+        let timeout = self.settings.readTimeout
+        guard let oldest = options.oldest else {
+            return server.view(options.consistency, timeout: timeout, completion: completion)
+        }
+        server.view(options.consistency, timeout: timeout) { found in
+            guard case .success(let view) = found, view.lastContact > oldest else { return completion(found) }
+            server.view(.default, timeout: timeout, completion: completion)
+        }
     }
 
     func catalogMark(_ request: APIRequest, _ options: ReadOptions, _ view: ReadView, index: UInt64) -> ReadMark {

@@ -30,7 +30,8 @@ extension HTTPAPI {
         _ reply: @escaping @Sendable (PeerHTTPResponse) -> Void
     ) -> Bool {
         guard case .success(let request) = self.request(peer, origin: origin), request.isQuick,
-            self.refuseTooLarge(request) == nil
+            // The server adds the header with an agent's proven id only on the usual way. An agent's own must not count.
+            request.originID.isEmpty, self.refuseTooLarge(request) == nil
         else { return false }
         return self.respondOnLoop(to: request, loop) { reply(self.encode(self.describeRefusal(request, $0))) }
     }
@@ -64,28 +65,23 @@ extension HTTPAPI {
 
     /// For direct requests, the connection enforces these limits while it reads.
     private func refuseTooLarge(_ request: APIRequest) -> APIResponse? {
-        let size = request.body.readableBytes
-        if request.path.hasPrefix("/v1/kv/"), size > self.settings.kvMaximumValue.rawValue {
-            return .text(413, self.tooLarge(size, self.settings.kvMaximumValue.rawValue, "kv_max_value_size"))
-        }
-        if request.path.hasPrefix("/v1/txn"), size > self.transactionLimit {
-            return .text(413, self.tooLarge(size, self.transactionLimit, "txn_max_req_len"))
-        }
-        return nil
+        let (size, kind) = (request.body.readableBytes, BodyKind(path: request.path))
+        guard kind == .value || kind == .transaction, size > self.limit(of: kind) else { return nil }
+        return .text(413, self.tooLarge(size, for: kind))
+    }
+
+    private static var answerTooLarge: APIResponse {
+        .text(413, "the answer is too large for a client agent: send the request to a server")
     }
 
     private func encode(collecting response: APIResponse) async -> PeerHTTPResponse {
-        let tooLarge = APIResponse.text(413, "the answer is too large for a client agent: send the request to a server")
-        guard let stream = response.stream else {
-            let fits = response.body.readableBytes <= self.settings.maximumForwardedBody.rawValue
-            return self.encode(fits ? response : tooLarge)
-        }
+        guard let stream = response.stream else { return self.encode(response) }
         var response = response
         response.stream = nil
         do {
             while var piece = try await stream.next() {
                 if response.body.readableBytes + piece.readableBytes > self.settings.maximumForwardedBody.rawValue {
-                    return self.encode(tooLarge)
+                    return self.encode(Self.answerTooLarge)
                 }
                 response.body.writeBuffer(&piece)
             }
@@ -96,6 +92,11 @@ extension HTTPAPI {
     }
 
     private func encode(_ response: APIResponse) -> PeerHTTPResponse {
+        let fits = response.body.readableBytes <= self.settings.maximumForwardedBody.rawValue
+        return fits ? self.encode(fitting: response) : self.encode(fitting: Self.answerTooLarge)
+    }
+
+    private func encode(fitting response: APIResponse) -> PeerHTTPResponse {
         var peer = PeerHTTPResponse()
         peer.status = UInt32(response.status)
         peer.headers.reserveCapacity(8)

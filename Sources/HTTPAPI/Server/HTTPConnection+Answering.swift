@@ -31,6 +31,13 @@ extension HTTPConnection {
             refusal.closes = true
             refusal.isRouted = false
             self.finish(refusal, AnswerForm(head), context)
+        case .unreadable:
+            self.isAnswering = true
+            let text =
+                "HTTP/1.1 400 Bad Request\r\nContent-Type: text/plain; charset=utf-8\r\nConnection: close\r\n"
+                + "Content-Length: 15\r\n\r\n400 Bad Request"
+            context.writeAndFlush(self.wrapOutboundOut(ByteBuffer(string: text)), promise: nil)
+            self.answered(400, closes: true, context: context)
         // The rest of a body that the answer did not need.
         case .chunk: break
         case .end: self.bodyIsOpen = false

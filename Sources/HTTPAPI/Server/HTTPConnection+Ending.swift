@@ -4,6 +4,7 @@ import NIOHTTP1
 extension HTTPConnection {
     func handlerAdded(context: ChannelHandlerContext) {
         self.sweep.add(self, context)
+        if !self.api.settings.takesFastWays { return }
         self.heads.takePlain = { self.receive($0, context: context) }
     }
 
@@ -131,16 +132,18 @@ extension HTTPConnection {
             context.close(promise: nil)
             return
         }
+        // A request whose streamed body breaks off gets the answer of its route.
+        let hasAnswer =
+            switch self.state {
+            case .idle, .collecting: false
+            case .streaming: self.unanswered > 0
+            case .discarding: true
+            }
         self.state = .discarding
         self.endInput()
-        // Valid requests before the invalid one are answered first.
         self.isDraining = true
-        if self.unanswered > 0 || self.isClosing { return }
-        let text =
-            "HTTP/1.1 400 Bad Request\r\nContent-Type: text/plain; charset=utf-8\r\nConnection: close\r\n"
-            + "Content-Length: 15\r\n\r\n400 Bad Request"
-        context.writeAndFlush(self.wrapOutboundOut(ByteBuffer(string: text)), promise: nil)
-        self.lingerThenClose(context: context)
+        // Valid requests before the invalid one are answered first.
+        if !hasAnswer, !self.isClosing { self.take(.unreadable, context: context) }
     }
 
     // MARK: idleness

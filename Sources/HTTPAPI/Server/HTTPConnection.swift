@@ -13,6 +13,8 @@ enum Incoming {
     case tooLarge(HTTPRequestHead, size: Int)
     /// The request can't be parsed, for this reason.
     case malformed(HTTPRequestHead, String)
+    /// The parser has refused the bytes.
+    case unreadable
 }
 
 /// The properties of an answer's format that depend on the request's headers.
@@ -119,6 +121,7 @@ final class HTTPConnection: ChannelInboundHandler, ChannelOutboundHandler {
     func receive(_ request: PlainRequest, context: ChannelHandlerContext) {
         self.lastActivity = .now()
         self.awaitsInput = false
+        self.api.settings.fastWayCounts?.note(.plainRequest)
         if case .idle = self.state, request.head.hostComplaint == nil,
             case .collect(let limit) = self.api.bodyRule(for: request.head), request.body.readableBytes <= limit
         {
@@ -186,7 +189,7 @@ final class HTTPConnection: ChannelInboundHandler, ChannelOutboundHandler {
         }
     }
 
-    private func take(_ incoming: Incoming, context: ChannelHandlerContext) {
+    func take(_ incoming: Incoming, context: ChannelHandlerContext) {
         self.unanswered += 1
         self.pass(incoming, context: context)
     }
@@ -270,7 +273,7 @@ final class HTTPConnection: ChannelInboundHandler, ChannelOutboundHandler {
             self.wantsPiece = nil
             self.bodyIsOpen = false
             wants.succeed(nil)
-        case .request?, .streamed?, .tooLarge?, .malformed?, nil:
+        case .request?, .streamed?, .tooLarge?, .malformed?, .unreadable?, nil:
             guard self.inputHasEnded else { return }
             self.wantsPiece = nil
             wants.fail(ChannelError.inputClosed)

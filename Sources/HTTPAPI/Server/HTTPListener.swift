@@ -136,12 +136,12 @@ private final class SocketFile: Sendable {
 }
 
 /// Installs the handlers of a connection. They decode HTTP/1.1 requests and encode the answers in order.
-struct HTTPPipeline: Sendable {
+package struct HTTPPipeline: Sendable {
     let api: HTTPAPI
     private let tls: ServerTLS?
     private let sweeps: IdleSweeps
 
-    init(api: HTTPAPI, tls: ServerTLS?) {
+    package init(api: HTTPAPI, tls: ServerTLS?) {
         self.api = api
         self.tls = tls
         self.sweeps = IdleSweeps(every: api.settings.connectionLimits.idleCheckInterval)
@@ -149,7 +149,7 @@ struct HTTPPipeline: Sendable {
 
     /// Call this on the channel's event loop. The result is fulfilled when the connection has ended and its last
     /// request is finished.
-    func open(_ channel: any Channel) throws -> EventLoopFuture<Void> {
+    package func open(_ channel: any Channel) throws -> EventLoopFuture<Void> {
         let headers = self.api.settings.connectionLimits.headers
         var decoderLimits = NIOHTTPDecoderLimitConfiguration()
         decoderLimits.maxHeaderFieldSize = headers

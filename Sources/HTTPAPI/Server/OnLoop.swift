@@ -4,7 +4,8 @@ import NIOHTTP1
 import Protocol
 import Units
 
-// The fast path: a quick request is read, answered and written on its connection's event loop, without a task.
+// The fast path: a quick request is read, answered and written on its connection's event loop, without a task. It only
+// saves the task. Routes, options, rights and consistency are decided by the functions that the usual way calls, too.
 extension HTTPAPI {
     /// `reply` is called once on `loop`. Returns false if nothing was done. Then the request must be processed normally.
     func respondOnLoop(
@@ -37,6 +38,7 @@ extension HTTPAPI {
     func respondOnLoop(
         to request: APIRequest, _ loop: any EventLoop, _ reply: @escaping @Sendable (APIResponse) -> Void
     ) -> Bool {
+        if !self.settings.takesFastWays { return false }
         guard request.isQuick else { return self.respondFromKept(to: request, loop, reply) }
         if self.isAudited(request) { return self.respondAudited(to: request, loop, reply) }
         return self.respondUnaudited(to: request, loop, reply)
@@ -63,6 +65,7 @@ extension HTTPAPI {
         } catch {
             finish(error.response)
         }
+        self.settings.fastWayCounts?.note(.key)
         return true
     }
 
@@ -73,7 +76,7 @@ extension HTTPAPI {
     ) -> Bool {
         guard request.method == .get, let key = request.keptKey, let marking = self.kept.marking(of: key),
             !request.query.has("stream"), self.callers.known(request.token)?.seesCatalog == true,
-            let options = try? ReadOptions(request.query, self.settings), options.index == 0, options.oldest == nil,
+            let options = try? ReadOptions(request.query, self.settings), options.index == 0,
             let server = try? self.server
         else { return false }
         var request = request
@@ -87,7 +90,10 @@ extension HTTPAPI {
             switch found {
             case .failure(let error): finish(APIError(error).response)
             case .success(let view):
-                if let response = self.keptAnswer(key, marking, request, options, view) { return finish(response) }
+                if let response = self.keptAnswer(key, marking, request, options, view) {
+                    self.settings.fastWayCounts?.note(.keptAnswer)
+                    return finish(response)
+                }
                 // The list has changed. Writing it may take longer.
                 Task(executorPreference: self.elsewhere) {
                     let response: APIResponse
@@ -100,7 +106,7 @@ extension HTTPAPI {
                 }
             }
         }
-        server.view(options.consistency, timeout: self.settings.readTimeout) { found in loop.run { answer(found) } }
+        self.view(options, of: server) { found in loop.run { answer(found) } }
         return true
     }
 
@@ -109,21 +115,16 @@ extension HTTPAPI {
         _ command: LogCommand, _ request: APIRequest, _ loop: any EventLoop,
         _ reply: @escaping @Sendable (Result<LogResult, APIError>) -> Void
     ) throws(APIError) {
-        try self.check(command, request)
-        let note = request.auditNote
-        note?.begin()
-        try self.server.propose(
-            command, identity: request.identity, timeout: self.settings.writeTimeout, number: request.number
-        ) { result in
-            loop.run {
-                switch result {
-                case .success(let result):
-                    note?.take(result)
-                    if case .failure(let failure)? = result.kind { return reply(.failure(APIError(failure))) }
-                    reply(.success(result))
-                case .failure(let error): reply(.failure(APIError(error)))
-                }
+        if try self.check(command, request) { return try self.submit(command, request, loop, reply) }
+        // This server has just started, so the check must wait for its state.
+        Task(executorPreference: self.elsewhere) {
+            let result: Result<LogResult, APIError>
+            do throws(APIError) {
+                result = .success(try await self.propose(command, request))
+            } catch {
+                result = .failure(error)
             }
+            loop.execute { reply(result) }
         }
     }
 }

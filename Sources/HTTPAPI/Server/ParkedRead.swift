@@ -30,10 +30,13 @@ final class ParkedRead: Sendable {
     private let pause: Pause
     private let watch: [WatchKey]
     private let quick: QuickAnswer?
+    /// The options of a read that has seen only this server's own state so far. Nil if it had a state that satisfies them.
+    private let unconfirmed: ReadOptions?
 
     /// - Throws: 429 when too many requests are waiting.
     init(
-        _ api: HTTPAPI, _ request: APIRequest, _ pause: Pause, _ watch: [WatchKey], _ quick: QuickAnswer?
+        _ api: HTTPAPI, _ request: APIRequest, _ pause: Pause, _ watch: [WatchKey], _ quick: QuickAnswer?,
+        unconfirmed: ReadOptions? = nil
     ) throws(APIError) {
         let server = try api.server
         // This must come before any property is set. If an initializer throws before all properties are set, `deinit`
@@ -48,12 +51,26 @@ final class ParkedRead: Sendable {
         self.pause = pause
         self.watch = watch
         self.quick = quick
+        self.unconfirmed = unconfirmed
+        api.settings.fastWayCounts?.note(.parkedRead)
     }
 
     deinit { self.api.endWaiting() }
 
     /// Calls `reply` once on `loop`, and never before this function returns.
     func wait(on loop: any EventLoop, _ reply: @escaping @Sendable (Outcome) -> Void) {
+        guard let options = self.unconfirmed else { return self.waitForChange(on: loop, reply) }
+        // The next change here may be older than a write that was acknowledged before the request arrived. So the wait
+        // begins when this server has caught up.
+        self.api.view(options, of: self.server) { found in
+            switch found {
+            case .success: loop.run { self.waitForChange(on: loop, reply) }
+            case .failure(let error): loop.execute { reply(self.outcome(.failure(error))) }
+            }
+        }
+    }
+
+    private func waitForChange(on loop: any EventLoop, _ reply: @escaping @Sendable (Outcome) -> Void) {
         let left = self.pause.deadline.since(self.api.surroundings.now())
         let end = self.server.waitForChange(of: self.watch, after: self.pause.seen, timeout: left) { result in
             loop.execute { reply(self.outcome(result)) }

@@ -6,12 +6,16 @@ import Units
 extension HTTPAPI {
     /// How to read a request's body. The path determines it before the body is read.
     func bodyRule(for head: HTTPRequestHead) -> BodyRule {
-        var uri = head.uri
-        return uri.withUTF8 { bytes in
-            if starts(bytes, with: "/v1/kv/") { return .collect(limit: self.settings.kvMaximumValue.rawValue) }
-            if starts(bytes, with: "/v1/txn") { return .collect(limit: self.transactionLimit) }
-            if head.method == .PUT, starts(bytes, with: "/v1/snapshot") { return .stream }
-            return .collect(limit: self.settings.maximumBody.rawValue)
+        let kind = BodyKind(target: head.uri)
+        return kind == .snapshot && head.method == .PUT ? .stream : .collect(limit: self.limit(of: kind))
+    }
+
+    /// In bytes, for a body that is collected.
+    func limit(of kind: BodyKind) -> Int {
+        switch kind {
+        case .value: self.settings.kvMaximumValue.rawValue
+        case .transaction: self.transactionLimit
+        case .snapshot, .other: self.settings.maximumBody.rawValue
         }
     }
 
@@ -19,17 +23,18 @@ extension HTTPAPI {
     var transactionLimit: Int { max(self.settings.txnMaximumBody, self.settings.kvMaximumValue).rawValue }
 
     func refuseTooLarge(_ head: HTTPRequestHead, size: Int) -> APIResponse {
-        var uri = head.uri
-        let text = uri.withUTF8 { bytes in
-            if starts(bytes, with: "/v1/kv/") {
-                return self.tooLarge(size, self.settings.kvMaximumValue.rawValue, "kv_max_value_size")
-            }
-            if starts(bytes, with: "/v1/txn") { return self.tooLarge(size, self.transactionLimit, "txn_max_req_len") }
-            return "Request body too large, max size: \(self.settings.maximumBody.rawValue) bytes"
-        }
-        var error = APIError(413, text)
+        var error = APIError(413, self.tooLarge(size, for: BodyKind(target: head.uri)))
         error.closes = true
         return error.response
+    }
+
+    func tooLarge(_ size: Int, for kind: BodyKind) -> String {
+        let limit = self.limit(of: kind)
+        return switch kind {
+        case .value: self.tooLarge(size, limit, "kv_max_value_size")
+        case .transaction: self.tooLarge(size, limit, "txn_max_req_len")
+        case .snapshot, .other: "Request body too large, max size: \(limit) bytes"
+        }
     }
 
     func tooLarge(_ size: Int, _ limit: Int, _ setting: String) -> String {
@@ -43,7 +48,9 @@ extension HTTPAPI {
     ) async -> APIResponse {
         switch self.request(head, body: body, stream: stream, connection: connection, from: client) {
         case .success(var request):
-            request.mayPark = connection != nil && !request.query.isEmpty && !request.query.has("stream")
+            request.mayPark =
+                connection != nil && !request.query.isEmpty && !request.query.has("stream")
+                && self.settings.takesFastWays
             return await self.answer(request)
         case .failure(let error): return error.response
         }
@@ -108,9 +115,47 @@ extension HTTPAPI {
 
 extension APIRequest {
     /// True for a request that concerns one key and does not wait for a change. It takes only microseconds of work.
+    /// Parameters that are not named here, also those of later versions, send a request the usual way.
     var isQuick: Bool {
         guard self.path.hasPrefix("/v1/kv/") else { return false }
-        return self.query.isEmpty || !["recurse", "keys", "index", "stream"].contains { self.query.has($0) }
+        return self.query.parameters.allSatisfy { parameter in
+            switch parameter.name {
+            case "consistent", "stale", "raw", "cas", "flags", "acquire", "release", "token", "dc", "wait", "max_stale",
+                "cached", "pretty", "ns", "partition":
+                true
+            default: false
+            }
+        }
+    }
+}
+
+/// What a request's body contains. Its limit depends on this.
+enum BodyKind {
+    case value, transaction, snapshot, other
+
+    /// - Parameter path: decoded, as the routes get it.
+    init(path: [UInt8]) { self = path.withUnsafeBufferPointer { BodyKind(beginning: $0) } }
+
+    /// - Parameter target: as in the request line. It is decoded only if its beginning could then look different.
+    init(target: String) {
+        var text = target
+        let plain: BodyKind? = text.withUTF8 { bytes in
+            let kind = BodyKind(beginning: bytes)
+            if kind != .other { return kind }
+            return bytes.first == UInt8(ascii: "/") && !bytes.prefix(12).contains(UInt8(ascii: "%")) ? kind : nil
+        }
+        self = plain ?? BodyKind(path: (try? RequestTarget(target))?.path ?? [])
+    }
+
+    /// Reads at most 12 bytes.
+    private init(beginning bytes: UnsafeBufferPointer<UInt8>) {
+        if starts(bytes, with: "/v1/kv/") {
+            self = .value
+        } else if starts(bytes, with: "/v1/txn") {
+            self = .transaction
+        } else {
+            self = starts(bytes, with: "/v1/snapshot") ? .snapshot : .other
+        }
     }
 }
 
