@@ -195,7 +195,7 @@ extension MapNode {
 
     /// Visits the values between the bounds in order, one leaf at a time. Nil means no bound.
     @inlinable
-    func forEachRun(from low: Key?, below high: Key?, _ body: (ArraySlice<Value>) -> Void) {
+    func forEachRun(from low: Key?, below high: Key?, _ goesOn: () -> Bool, _ body: (ArraySlice<Value>) -> Void) {
         if self.children.isEmpty {
             let first = low.map { self.lowerSlot($0) } ?? 0
             let end = high.map { self.lowerSlot($0) } ?? self.keys.count
@@ -205,11 +205,12 @@ extension MapNode {
         var slot = low.map { self.childSlot($0) } ?? 0
         var low = low
         while slot < self.keys.count, high.map({ self.keys[slot] < $0 }) ?? true {
-            self.children[slot].forEachRun(from: low, below: nil, body)
+            self.children[slot].forEachRun(from: low, below: nil, goesOn, body)
+            guard goesOn() else { return }
             low = nil
             slot += 1
         }
-        self.children[slot].forEachRun(from: low, below: high, body)
+        self.children[slot].forEachRun(from: low, below: high, goesOn, body)
     }
 
     /// For tests: the depth of the tree if its structure is valid, otherwise nil.

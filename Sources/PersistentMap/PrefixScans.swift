@@ -11,9 +11,12 @@ extension PersistentMap where Key == ByteKey {
 
     /// Visits the values of every key that begins with `prefix`, in order of the keys. Each call of `body` gets a run
     /// of adjacent values. This is fast for callers that skip most of them.
+    /// - Parameter goesOn: is asked between the runs. False ends the visit.
     @inlinable
-    public func forEachRun(prefix: ByteKey, _ body: (ArraySlice<Value>) -> Void) {
-        self.root.forEachRun(from: prefix, below: prefix.endOfPrefix, body)
+    public func forEachRun(
+        prefix: ByteKey, while goesOn: () -> Bool = { true }, _ body: (ArraySlice<Value>) -> Void
+    ) {
+        self.root.forEachRun(from: prefix, below: prefix.endOfPrefix, goesOn, body)
     }
 
     /// True when at least one key begins with `prefix`.

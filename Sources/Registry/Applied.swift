@@ -35,6 +35,8 @@ struct ApplyContext {
     var touched: [Touch] = []
     var everythingTouched = false
     var changes: [Change] = []
+    /// The keys of the nodes whose services all have this entry's index already. A service that comes later gets it, too.
+    var bumpedNodes: Set<ByteKey> = []
 
     mutating func touch(_ table: Table, _ key: ByteKey, isPrefix: Bool = false) {
         self.touched.append(Touch(table: table, key: key, isPrefix: isPrefix))

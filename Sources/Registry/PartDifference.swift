@@ -237,12 +237,6 @@ extension Registry {
         return service
     }
 
-    fileprivate mutating func unloadCheck(_ key: ByteKey) -> HealthCheck? {
-        let check = self.checks.remove(key)
-        if let check { self.checksByStatus.remove(key, from: check.status.key) }
-        return check
-    }
-
     fileprivate mutating func unloadKey(_ key: ByteKey) -> KVEntry? {
         let entry = self.kv.remove(key)
         if let entry, !entry.session.isEmpty { self.heldKeys.remove(heldKey(entry.session, entry.key)) }

@@ -187,7 +187,7 @@ extension Registry {
 
     /// Copies the service's new name and tags to its checks.
     private mutating func retagChecks(of service: ServiceInstance, _ context: inout ApplyContext) {
-        for var check in self.nodeChecks(service.node) where sameFolded(check.serviceID, service.id) {
+        for var check in self.serviceChecks(service.id, on: service.node) {
             check.serviceName = service.name
             check.serviceTags = service.tags
             check.modifyIndex = context.index
@@ -201,9 +201,7 @@ extension Registry {
     mutating func removeService(_ id: String, on node: String, _ context: inout ApplyContext) {
         let key = onNodeKey(node, id)
         guard let service = self.services.get(key) else { return }
-        for check in self.nodeChecks(node) where sameFolded(check.serviceID, id) {
-            self.removeCheck(check.id, on: node, &context)
-        }
+        for check in self.serviceChecks(id, on: node) { self.removeCheck(check.id, on: node, &context) }
         self.services.remove(key)
         context.changes.append(.service(before: service, after: nil))
         self.endLease(ofService: id, on: node, &context)
@@ -234,6 +232,7 @@ extension Registry {
     }
 
     mutating func bumpServices(on node: String, _ context: inout ApplyContext) {
+        guard context.bumpedNodes.insert(foldedKey(node)).inserted else { return }
         for service in self.instances(on: node) { self.bumpService(service.name, &context) }
     }
 
@@ -294,9 +293,7 @@ extension Registry {
     }
 
     mutating func removeCheck(_ id: String, on node: String, _ context: inout ApplyContext) {
-        let key = onNodeKey(node, id)
-        guard let check = self.checks.remove(key) else { return }
-        self.checksByStatus.remove(key, from: check.status.key)
+        guard let check = self.unloadCheck(onNodeKey(node, id)) else { return }
         context.noteCheck(before: check, after: nil)
         self.destroySessions(boundTo: id, on: node, &context)
         self.checkChanged(check, &context)
@@ -320,11 +317,36 @@ extension Registry {
 
     mutating func loadCheck(_ check: HealthCheck) {
         let key = onNodeKey(check.node, check.id)
-        let earlier = self.checks.get(key)?.status
+        let earlier = self.checks.get(key)
         self.checks.set(key, check.pooled())
-        if earlier == check.status { return }
-        if let earlier { self.checksByStatus.remove(key, from: earlier.key) }
-        self.checksByStatus.insert(self.checks.storedKey(key), into: check.status.key)
+        let isMoved = !(earlier.map { sameFolded($0.serviceID, check.serviceID) } ?? false)
+        if earlier?.status == check.status, !isMoved { return }
+        let stored = self.checks.storedKey(key)
+        if earlier?.status != check.status {
+            if let earlier { self.checksByStatus.remove(key, from: earlier.status.key) }
+            self.checksByStatus.insert(stored, into: check.status.key)
+        }
+        if isMoved {
+            if let earlier { self.checksByService.remove(key, from: onNodeKey(earlier.node, earlier.serviceID)) }
+            self.checksByService.insert(stored, into: self.services.storedKey(onNodeKey(check.node, check.serviceID)))
+        }
+    }
+
+    /// Removes the row and its index entries.
+    mutating func unloadCheck(_ key: ByteKey) -> HealthCheck? {
+        guard let check = self.checks.remove(key) else { return nil }
+        self.checksByStatus.remove(key, from: check.status.key)
+        self.checksByService.remove(key, from: onNodeKey(check.node, check.serviceID))
+        return check
+    }
+
+    /// The checks of one instance, in order of their ids. The id "" means those of the node itself.
+    func serviceChecks(_ id: String, on node: String) -> [HealthCheck] {
+        var checks: [HealthCheck] = []
+        self.checksByService.forEach(in: onNodeKey(node, id)) { key in
+            if let check = self.checks.get(key) { checks.append(check) }
+        }
+        return checks
     }
 
     /// The checks of the node and of its services, in order of the check ids.

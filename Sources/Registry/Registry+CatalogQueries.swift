@@ -52,24 +52,21 @@ extension Registry {
     }
 
     private func summaries(where isIncluded: (CatalogInstance) -> Bool) -> [ServiceSummary] {
-        var summaries: [ServiceSummary] = []
-        // Names that differ only in case are adjacent, and there are few of them. A search from the end finds them quickly.
+        func add(_ next: ServiceSummary, to summaries: inout [ServiceSummary]) {
+            guard summaries.last?.name.utf8.elementsEqual(next.name.utf8) == true else { return summaries.append(next) }
+            summaries[summaries.count - 1].tags += next.tags
+        }
+        var runs: [ServiceSummary] = []
         self.servicesByName.forEach { key in
             guard let service = self.services.get(key), let node = self.nodes.get(foldedKey(service.node)),
                 isIncluded(CatalogInstance(node: node, service: service))
             else { return }
-            var slot = summaries.count - 1
-            while slot >= 0, sameFolded(summaries[slot].name, service.name), summaries[slot].name != service.name {
-                slot -= 1
-            }
-            if slot >= 0, summaries[slot].name == service.name {
-                summaries[slot].tags += service.tags
-            } else {
-                summaries.append(ServiceSummary(name: service.name, tags: service.tags))
-            }
+            add(ServiceSummary(name: service.name, tags: service.tags), to: &runs)
         }
+        // Names that differ only in case take turns in the index. Sorting brings the runs of each name together.
+        var summaries: [ServiceSummary] = []
+        for run in runs.sorted(by: { utf8Precedes($0.name, $1.name) }) { add(run, to: &summaries) }
         for slot in summaries.indices { summaries[slot].tags = Self.sortedUnion(summaries[slot].tags) }
-        summaries.sort { utf8Precedes($0.name, $1.name) }
         return summaries
     }
 
@@ -103,7 +100,10 @@ extension Registry {
         var checks: [HealthCheck] = []
         var own: [HealthCheck] = []
         let id = instance.service.id
-        self.checks.rows.forEachRun(prefix: onNodePrefix(instance.node.name)) { run in
+        // Most nodes have few checks. To read them all costs less than to look each one up through the index.
+        var left = Self.mostScannedChecks
+        self.checks.rows.forEachRun(prefix: onNodePrefix(instance.node.name), while: { left >= 0 }) { run in
+            left -= run.count
             for slot in run.indices {
                 if run[slot].row.serviceID.isEmpty {
                     checks.append(run[slot].row)
@@ -112,18 +112,19 @@ extension Registry {
                 }
             }
         }
+        if left < 0 {
+            checks = self.serviceChecks("", on: instance.node.name)
+            own = id.isEmpty ? [] : self.serviceChecks(id, on: instance.node.name)
+        }
         return ServiceHealth(node: instance.node, service: instance.service, checks: checks + own)
     }
+
+    private static let mostScannedChecks = 64
 
     /// `GET /v1/health/checks/:service`: the checks of the service, without those of its nodes.
     public func checks(ofService name: String) -> Answer<[HealthCheck]> {
         var found: [HealthCheck] = []
-        self.forEachInstance(of: name, tags: []) { node, service in
-            let id = service.id
-            self.checks.rows.forEachRun(prefix: onNodePrefix(node.name)) { run in
-                for check in run where sameFolded(check.row.serviceID, id) { found.append(check.row) }
-            }
-        }
+        self.forEachInstance(of: name, tags: []) { found += self.serviceChecks($1.id, on: $0.name) }
         return self.serviceAnswer(found, name)
     }
 

@@ -97,6 +97,7 @@ extension Registry {
         guard let document = self.documents.remove(key) else { return nil }
         if !document.alias.isEmpty { self.documentAliases.remove(documentKey(document.kind, document.alias)) }
         if let owner = document.owner.prefix { self.ownedDocuments.remove(ByteKey(owner.bytes + key.bytes)) }
+        self.noteMentions(key, document, isThere: false)
         return document
     }
 
@@ -106,6 +107,7 @@ extension Registry {
         self.documents.set(key, document)
         if !document.alias.isEmpty { self.documentAliases.set(documentKey(document.kind, document.alias), key) }
         if let owner = document.owner.prefix { self.ownedDocuments.set(ByteKey(owner.bytes + key.bytes), key) }
+        self.noteMentions(key, document, isThere: true)
     }
 }
 
@@ -138,9 +140,7 @@ extension Registry {
             all.append(document)
             return true
         }
-        return Answer(
-            value: all, index: self.documentIndex(kind),
-            watch: [WatchKey(table: .documents, key: documentPrefix(kind), isPrefix: true)])
+        return self.changes(ofDocuments: kind).map { all }
     }
 
     /// The index of the last entry that changed a document of this kind.

@@ -13,11 +13,7 @@ extension ServiceInstance {
     public var proxiedInstance: String? { self.proxyText("DestinationServiceID") }
 
     private func proxyText(_ field: StaticString) -> String? {
-        guard self.kind == Self.sidecarKind, let value = jsonValue(of: field, in: self.proxyJSON),
-            value.count > 2, value.first == UInt8(ascii: "\"")
-        else { return nil }
-        if !value.contains(UInt8(ascii: "\\")) { return String(decoding: value.dropFirst().dropLast(), as: UTF8.self) }
-        return (try? JSONValue.parse(Array(value)))?.text
+        self.kind == Self.sidecarKind ? jsonValue(of: field, in: self.proxyJSON).flatMap(jsonText) : nil
     }
 
     /// True when the instance speaks the mesh protocol itself and needs no sidecar.
@@ -36,7 +32,7 @@ private func jsonValue(of field: StaticString, in object: [UInt8]) -> ArraySlice
         case UInt8(ascii: "{"), UInt8(ascii: "["): depth += 1
         case UInt8(ascii: "}"), UInt8(ascii: "]"): depth -= 1
         case UInt8(ascii: "\""):
-            let end = textEnd(object, from: place)
+            let end = jsonTextEnd(object, from: place)
             let isField =
                 depth == 1 && end < object.count && object[end] == UInt8(ascii: ":")
                 && object[place + 1..<end - 1].elementsEqual(
@@ -51,8 +47,15 @@ private func jsonValue(of field: StaticString, in object: [UInt8]) -> ArraySlice
     return nil
 }
 
+/// The content of a JSON string with its quotation marks. Nil for an empty string, and for other values.
+func jsonText(_ value: ArraySlice<UInt8>) -> String? {
+    guard value.count > 2, value.first == UInt8(ascii: "\"") else { return nil }
+    if !value.contains(UInt8(ascii: "\\")) { return String(decoding: value.dropFirst().dropLast(), as: UTF8.self) }
+    return (try? JSONValue.parse(Array(value)))?.text
+}
+
 /// The position after the closing quotation mark of the string that begins at `start`.
-private func textEnd(_ bytes: [UInt8], from start: Int) -> Int {
+func jsonTextEnd(_ bytes: [UInt8], from start: Int) -> Int {
     var place = start + 1
     while place < bytes.count, bytes[place] != UInt8(ascii: "\"") {
         place += bytes[place] == UInt8(ascii: "\\") ? 2 : 1
@@ -62,7 +65,7 @@ private func textEnd(_ bytes: [UInt8], from start: Int) -> Int {
 
 private func scalar(_ bytes: [UInt8], from start: Int) -> ArraySlice<UInt8>? {
     guard start < bytes.count, bytes[start] != UInt8(ascii: "{"), bytes[start] != UInt8(ascii: "[") else { return nil }
-    if bytes[start] == UInt8(ascii: "\"") { return bytes[start..<textEnd(bytes, from: start)] }
+    if bytes[start] == UInt8(ascii: "\"") { return bytes[start..<jsonTextEnd(bytes, from: start)] }
     return bytes[start...].prefix { $0 != UInt8(ascii: ",") && $0 != UInt8(ascii: "}") }
 }
 
@@ -139,6 +142,9 @@ extension Registry {
         }
         return keys.sorted()
     }
+
+    /// The index and the watch of `meshServices`. Reads no service.
+    public var meshChanges: Answer<Void> { self.meshAnswer(()) }
 
     /// A proxy can have any service name. So every change of any service wakes the waiters, and the index is that of
     /// the whole catalog, which never goes back.

@@ -137,7 +137,9 @@ extension Registry {
         self.proxies = restored.proxies
         self.checks = restored.checks
         self.checksByStatus = restored.checksByStatus
+        self.checksByService = restored.checksByService
         self.documents = restored.documents
+        self.mentions = restored.mentions
         self.documentAliases = restored.documentAliases
         self.ownedDocuments = restored.ownedDocuments
         self.tombstones = restored.tombstones

@@ -37,6 +37,8 @@ public struct Registry: Sendable {
     var proxies = GroupIndex()
     var checks = HashedTable<ByteKey, HealthCheck>(seed: 7)
     var checksByStatus = GroupIndex()
+    /// The groups are the keys of the services. The checks of a node itself have the service id "".
+    var checksByService = GroupIndex()
 
     var tableIndexes = TableIndexes()
     /// For each service that has instances: the index of its last change.
@@ -48,11 +50,12 @@ public struct Registry: Sendable {
 
     var revoked = HashedTable<UInt64, RevokedNode>(seed: 11)
 
-    // Documents have the key (kind, name). `documentAliases` and `ownedDocuments` lead to these keys. `documentIndexes`
-    // has a row for each kind that ever had a document.
+    // Documents have the key (kind, name). `documentAliases`, `ownedDocuments` and `mentions` lead to these keys.
+    // `documentIndexes` has a row for each kind that ever had a document.
     var documents = HashedTable<ByteKey, Document>(seed: 13)
     var documentAliases = PersistentMap<ByteKey, ByteKey>()
     var ownedDocuments = PersistentMap<ByteKey, ByteKey>()
+    var mentions = GroupIndex()
     var documentIndexes = HashedTable<ByteKey, UInt64>(seed: 14)
 
     /// The number of rows in all tables that a snapshot writes.

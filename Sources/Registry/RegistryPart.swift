@@ -139,11 +139,10 @@ extension Registry {
     private func addNode(_ name: String, withChecksOf ids: [String], to part: inout RegistryPart) {
         let key = foldedKey(name)
         if let node = self.nodes.rows.get(key) { part.nodes.append(key, node) }
-        let folded = Set(ids.map { foldedKey($0) })
-        self.checks.rows.forEach(prefix: onNodePrefix(name)) { key, check in
-            let service = check.row.serviceID
-            if service.isEmpty || folded.contains(foldedKey(service)) { part.checks.append(key, check) }
-            return true
+        var checks: Set<ByteKey> = []
+        for id in [""] + ids { self.checksByService.forEach(in: onNodeKey(name, id)) { checks.insert($0) } }
+        for key in checks.sorted() {
+            if let check = self.checks.rows.get(key) { part.checks.append(key, check) }
         }
     }
 

@@ -44,6 +44,18 @@ struct RestoreTests {
         return try self.send(&world, bytes)
     }
 
+    @Test func theIndexesBecomeTheBackups() throws {
+        var (source, world) = (World(), World())
+        try source.register(service: Make.service("web"), checks: [Make.check("new", service: "web")])
+        try source.document("service-router", "new", body: #"{"Service":"web"}"#)
+        var level = LogSetFeatureLevel()
+        level.level = Registry.documentsLevel
+        try world.run(.setFeatureLevel(level))
+        #expect(try self.restore(source.registry, into: &world).result.ok)
+        #expect(world.registry.checks(ofService: "web").value.map(\.id) == ["new"])
+        #expect(world.registry.documents("service-router", mentioning: ["web"]).value.map(\.name) == ["new"])
+    }
+
     @Test func theStateBecomesTheBackups() throws {
         let source = try RowTests.full(documents: false)
         var world = World()

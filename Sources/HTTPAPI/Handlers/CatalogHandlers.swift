@@ -88,12 +88,13 @@ enum CatalogHandlers {
             register.service = try LogService(service)
             if register.service.id.isEmpty { register.service.id = register.service.name }
         }
-        if let check = try fields.object("Check", type: "structs.HealthCheck") {
-            register.checks.append(try LogCheck(check))
-        }
+        // `register.checks` has only a getter and a setter, so each `append` to it would copy the whole list.
+        var checks: [LogCheck] = []
+        if let check = try fields.object("Check", type: "structs.HealthCheck") { checks.append(try LogCheck(check)) }
         for check in try fields.objects("Checks", type: "structs.HealthCheck") ?? [] {
-            register.checks.append(try LogCheck(check))
+            checks.append(try LogCheck(check))
         }
+        register.checks = checks
         return register
     }
 

@@ -60,6 +60,7 @@ extension ApplyContext {
     mutating func revert(to progress: (touched: Int, changes: Int)) {
         self.touched.removeSubrange(progress.touched...)
         self.changes.removeSubrange(progress.changes...)
+        self.bumpedNodes = []
     }
 
     mutating func noteKey(before: KVEntry?, after: KVEntry) {
