@@ -135,4 +135,9 @@ extension Registry {
     public func configEntries(_ kind: ConfigEntry.Kind) -> Answer<[ConfigEntry]> {
         self.documents(kind.rawValue).map { $0.compactMap { ConfigEntry($0) } }
     }
+
+    /// The entries that may refer to one of the names, in order of their own names. Reads no other entries.
+    func configEntries(_ kind: ConfigEntry.Kind, mentioning names: String...) -> Answer<[ConfigEntry]> {
+        self.documents(kind.rawValue, mentioning: names).map { $0.compactMap { ConfigEntry($0) } }
+    }
 }

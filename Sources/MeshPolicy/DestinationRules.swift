@@ -4,7 +4,9 @@ import Units
 /// access decisions use this type: Envoy's RBAC, the built-in proxy, `/v1/agent/connect/authorize` and `intention check`.
 public struct DestinationRules: Sendable, Equatable {
     /// In descending order of precedence. Names are in lower case, and each source occurs once.
-    public var intentions: [Intention]
+    public let intentions: [Intention]
+    /// The position of each source in `intentions`.
+    private let places: [ByteKey: Int]
     /// Applies when no intention names the source, or when none of its permissions matches.
     public var fallback: Intention.Action
     /// The token that every request must carry, whoever sends it. Nil if none is needed.
@@ -17,6 +19,7 @@ public struct DestinationRules: Sendable, Equatable {
         normalization: RequestNormalization = RequestNormalization()
     ) {
         self.intentions = intentions
+        self.places = Dictionary(intentions.enumerated().map { (ByteKey($1.source), $0) }) { first, _ in first }
         self.fallback = fallback
         self.token = token
         self.normalization = normalization
@@ -32,8 +35,8 @@ public struct DestinationRules: Sendable, Equatable {
     /// The intention that applies to a source; nil when the fallback applies.
     /// - Parameter source: the service's name, as in its certificate.
     public func intention(from source: String) -> Intention? {
-        let source = source.asciiLowercased
-        return self.intentions.first { $0.source == Intention.anyone || $0.source.utf8.elementsEqual(source.utf8) }
+        [source.asciiLowercased, Intention.anyone].compactMap { self.places[ByteKey($0)] }.min()
+            .map { self.intentions[$0] }
     }
 
     /// - Parameters:

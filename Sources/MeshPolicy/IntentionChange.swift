@@ -80,7 +80,9 @@ extension Registry {
 
     /// - Parameter id: a UUID in upper or lower case.
     public func intention(withID id: String) -> Answer<Intention?> {
-        self.intentions().map { all in all.first { $0.isNamed(id) } }
+        self.configEntries(.serviceIntentions, mentioning: id).map { entries in
+            entries.flatMap(\.intentions).filter { $0.isNamed(id) }.min(by: Intention.isAskedBefore)
+        }
     }
 }
 

@@ -55,8 +55,10 @@ extension Registry {
     /// All intentions whose source is this service or `*`, in order of evaluation.
     public func intentions(from source: String) -> Answer<[Intention]> {
         let source = source.asciiLowercased
-        return self.intentions().map { all in
-            all.filter { $0.source == Intention.anyone || $0.source.asciiLowercased == source }
+        return self.configEntries(.serviceIntentions, mentioning: source, Intention.anyone).map { entries in
+            entries.flatMap(\.intentions)
+                .filter { $0.source == Intention.anyone || $0.source.asciiLowercased == source }
+                .sorted(by: Intention.isAskedBefore)
         }
     }
 

@@ -35,7 +35,8 @@ struct ServiceGraph {
         }
         guard self.changed == .jwtProvider, self.entry == nil else { return nil }
         let name = ConfigEntry.documentName(self.name)
-        return self.all(.serviceIntentions).first { $0.tokenProviders.contains(name) }.map {
+        let users = self.registry.configEntries(.serviceIntentions, mentioning: name).value
+        return users.first { $0.tokenProviders.contains(name) }.map {
             "the jwt-provider \(quote(self.name)) can't be deleted: the intentions of \(quote($0.name)) need it"
         }
     }
@@ -46,9 +47,10 @@ struct ServiceGraph {
         case .ingressGateway: self.entry.flatMap { self.conflict(of: $0) }
         case .serviceDefaults:
             self.rateConflict
-                ?? self.all(.serviceIntentions).first { $0.documentName == ConfigEntry.documentName(self.name) }
-                .flatMap { self.conflict(of: $0) }
-                ?? self.firstConflict(in: self.all(.ingressGateway), only: ConfigEntry.documentName(self.name))
+                ?? self.find(.serviceIntentions, self.name).flatMap { self.conflict(of: $0) }
+                ?? self.firstConflict(
+                    in: self.registry.configEntries(.ingressGateway, mentioning: self.name).value,
+                    only: ConfigEntry.documentName(self.name))
         case .proxyDefaults:
             self.firstConflict(in: self.all(.serviceIntentions) + self.all(.ingressGateway))
         case .apiGateway, .exportedServices, .fileSystemCertificate, .httpRoute, .inlineCertificate, .jwtProvider,

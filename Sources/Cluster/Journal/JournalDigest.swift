@@ -241,11 +241,14 @@ struct JournalDigest: Sendable {
 
     /// The intentions of a destination are stored together, so their differences are found here.
     private mutating func intentions(_ before: Document?, _ after: Document?, _ entry: LoggedChanges) -> [JournalRow] {
-        let old = before.flatMap { ConfigEntry($0) }?.intentions ?? []
-        let new = after.flatMap { ConfigEntry($0) }?.intentions ?? []
+        func bySource(_ document: Document?) -> [String: Intention] {
+            let intentions = document.flatMap { ConfigEntry($0) }?.intentions ?? []
+            return Dictionary(intentions.map { ($0.source, $0) }) { first, _ in first }
+        }
+        let (old, new) = (bySource(before), bySource(after))
         var rows: [JournalRow] = []
-        for source in Set((old + new).map(\.source)).sorted() {
-            let (was, became) = (old.first { $0.source == source }, new.first { $0.source == source })
+        for source in Set(old.keys).union(new.keys).sorted() {
+            let (was, became) = (old[source], new[source])
             guard let intention = became ?? was, was?.rule != became?.rule else { continue }
             var row = self.row(.intention, Self.action(was, became), source, entry)
             row.service = intention.destination

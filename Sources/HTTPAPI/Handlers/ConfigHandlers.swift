@@ -55,7 +55,7 @@ enum ConfigHandlers {
         let filter = try request.filter(.configEntry)
         let query: (Registry) throws(APIError) -> Answer<[ConfigEntry]> = { registry in
             let answers = kinds.map { kind in
-                registry.configEntries(kind).map { entries in entries.map { registry.withStatus($0) } }
+                registry.configEntries(kind).map { registry.withStatus($0) }
             }
             return Answer(
                 value: answers.flatMap(\.value).filtered(by: filter), index: answers.map(\.index).max() ?? 0,

@@ -30,24 +30,28 @@ extension ServiceGraph {
     /// The services whose chains contain the changed entry.
     private var affectedServices: [String] {
         guard (Self.chainKinds + [.serviceDefaults, .proxyDefaults]).contains(self.changed) else { return [] }
-        let entries = Self.chainKinds.flatMap { self.registry.configEntries($0).value }
-        if self.changed == .proxyDefaults { return Self.sorted(entries.map(\.name)) }
-        var callers: [String: [String]] = [:]
-        for entry in entries {
-            for service in entry.chainedServices {
-                callers[ConfigEntry.documentName(service), default: []].append(entry.name)
-            }
+        if self.changed == .proxyDefaults {
+            return Self.sorted(Self.chainKinds.flatMap { self.registry.configEntries($0).value }.map(\.name))
         }
         // Consul checks the service and those who name it. These come first, so that the error is the same.
-        var found = Self.sorted([self.name] + (callers[ConfigEntry.documentName(self.name)] ?? []))
+        var found = Self.sorted([self.name] + self.callers(of: [self.name]))
         var known = Set(found.map(ConfigEntry.documentName))
         var latest = found
         while !latest.isEmpty {
-            let next = latest.flatMap { callers[ConfigEntry.documentName($0)] ?? [] }
-            latest = Self.sorted(next).filter { known.insert(ConfigEntry.documentName($0)).inserted }
+            latest = Self.sorted(self.callers(of: latest)).filter {
+                known.insert(ConfigEntry.documentName($0)).inserted
+            }
             found += latest
         }
         return found
+    }
+
+    /// The services whose routers, splitters or resolvers lead to one of these.
+    private func callers(of services: [String]) -> [String] {
+        let wanted = Set(services.map(ConfigEntry.documentName))
+        return Self.chainKinds.flatMap { self.registry.documents($0.rawValue, mentioning: services).value }
+            .compactMap { ConfigEntry($0) }
+            .filter { $0.chainedServices.contains { wanted.contains(ConfigEntry.documentName($0)) } }.map(\.name)
     }
 
     /// By name, without those that differ only in case.

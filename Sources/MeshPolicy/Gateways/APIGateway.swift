@@ -77,8 +77,8 @@ extension Registry {
     public func apiGateway(_ name: String) -> APIGateway? {
         guard let entry = self.configEntry(.apiGateway, name).value else { return nil }
         let listeners = entry.fields.list("Listeners").map { GatewayListener($0) }
-        let requests = self.configEntries(.httpRoute).value.map { HTTPRoute($0) }
-        let connections = self.configEntries(.tcpRoute).value.map { TCPRoute($0) }
+        let requests = self.configEntries(.httpRoute, mentioning: name).value.map { HTTPRoute($0) }
+        let connections = self.configEntries(.tcpRoute, mentioning: name).value.map { TCPRoute($0) }
         var numbers: [Int] = []
         for listener in listeners where !numbers.contains(listener.port) { numbers.append(listener.port) }
         var problems: [String] = []

@@ -6,11 +6,20 @@ import Registry
 
 extension Registry {
     /// The entry with its present status. Entries without a status stay as they are.
-    public func withStatus(_ entry: ConfigEntry) -> ConfigEntry {
+    public func withStatus(_ entry: ConfigEntry) -> ConfigEntry { self.withStatus([entry])[0] }
+
+    /// The same for many entries. Reads each gateway once, however many routes it has.
+    public func withStatus(_ entries: [ConfigEntry]) -> [ConfigEntry] {
+        var gateways: [String: GatewayListeners?] = [:]
+        return entries.map { self.withStatus($0, &gateways) }
+    }
+
+    /// - Parameter gateways: those that were looked for before, by their names in lower case.
+    private func withStatus(_ entry: ConfigEntry, _ gateways: inout [String: GatewayListeners?]) -> ConfigEntry {
         let conditions: [GatewayCondition]
         switch entry.kind {
         case .apiGateway: conditions = self.conditions(ofGateway: entry)
-        case .httpRoute, .tcpRoute: conditions = self.conditions(ofRoute: entry)
+        case .httpRoute, .tcpRoute: conditions = self.conditions(ofRoute: entry, &gateways)
         case .exportedServices, .fileSystemCertificate, .ingressGateway, .inlineCertificate, .jwtProvider, .mesh,
             .proxyDefaults, .serviceDefaults, .serviceIntentions, .serviceResolver, .serviceRouter, .serviceSplitter,
             .terminatingGateway:
@@ -21,9 +30,9 @@ extension Registry {
     }
 
     private func conditions(ofGateway entry: ConfigEntry) -> [GatewayCondition] {
-        let listeners = entry.fields.list("Listeners").map { GatewayListener($0) }
+        let listeners = GatewayListeners(entry, in: self)
         var (areValid, details) = (true, [GatewayCondition]())
-        for listener in listeners {
+        for listener in listeners.all {
             let resource = GatewayCondition.Resource(name: entry.name, section: listener.name)
             let missing = listener.certificates.first { kind, name in
                 ConfigEntry.Kind(rawValue: kind).flatMap { self.configEntry($0, name).value } == nil
@@ -41,7 +50,7 @@ extension Registry {
                         type: "ResolvedRefs", isTrue: true, reason: "ResolvedRefs", message: "resolved refs",
                         resource: resource))
             }
-            let isShared = self.tcpRoutes(at: listener, of: entry).count > 1
+            let isShared = listeners.tcpRoutes(at: listener).count > 1
             details.append(
                 GatewayCondition(
                     type: "Conflicted", isTrue: isShared, reason: isShared ? "RouteConflict" : "NoConflict",
@@ -54,14 +63,9 @@ extension Registry {
         return [accepted] + details
     }
 
-    /// The routes that want the port of a listener. The first one has it.
-    private func tcpRoutes(at listener: GatewayListener, of gateway: ConfigEntry) -> [TCPRoute] {
-        if listener.isHTTP { return [] }
-        let sharing = gateway.fields.list("Listeners").map { GatewayListener($0) }.filter { $0.port == listener.port }
-        return self.configEntries(.tcpRoute).value.map { TCPRoute($0) }.bound(to: sharing, of: gateway.name)
-    }
-
-    private func conditions(ofRoute entry: ConfigEntry) -> [GatewayCondition] {
+    private func conditions(
+        ofRoute entry: ConfigEntry, _ gateways: inout [String: GatewayListeners?]
+    ) -> [GatewayCondition] {
         let isHTTP = entry.kind == .httpRoute
         let lists = isHTTP ? entry.fields.list("Rules") : [entry.fields]
         let hasServices = lists.contains { !$0.list("Services").isEmpty }
@@ -78,16 +82,19 @@ extension Registry {
                 var bound = GatewayCondition(
                     type: "Bound", isTrue: true, reason: "Bound", message: "successfully bound route",
                     resource: resource)
-                guard let gateway = self.configEntry(.apiGateway, parent.gateway).value else {
+                let name = ConfigEntry.documentName(parent.gateway)
+                let found =
+                    gateways[name] ?? self.configEntry(.apiGateway, name).value.map { GatewayListeners($0, in: self) }
+                gateways.updateValue(found, forKey: name)
+                guard let gateway = found else {
                     (bound.isTrue, bound.reason) = (false, "GatewayNotFound")
                     bound.message = "gateway was not found"
                     return bound
                 }
-                let fitting = gateway.fields.list("Listeners").map { GatewayListener($0) }.filter { listener in
-                    listener.isHTTP == isHTTP && [parent].includes(listener, of: gateway.name)
-                        && (!isHTTP || !route.hosts(at: listener).isEmpty)
+                let fitting = gateway.listeners(of: parent).filter { listener in
+                    listener.isHTTP == isHTTP && (!isHTTP || !route.hosts(at: listener).isEmpty)
                 }
-                let holders = fitting.compactMap { self.tcpRoutes(at: $0, of: gateway).first?.name }
+                let holders = fitting.compactMap { gateway.tcpRoutes(at: $0).first }
                 if fitting.isEmpty {
                     (bound.isTrue, bound.reason) = (false, "FailedToBind")
                     bound.message = "no listener of the gateway takes this route: compare protocol, name and hosts"
@@ -97,6 +104,35 @@ extension Registry {
                 }
                 return bound
             }
+    }
+}
+
+/// The listeners of one gateway, and the routes that want their ports.
+private struct GatewayListeners {
+    let all: [GatewayListener]
+    private let byName: [String: [GatewayListener]]
+    private var routesByPort: [Int: [String]] = [:]
+
+    init(_ gateway: ConfigEntry, in registry: Registry) {
+        self.all = gateway.fields.list("Listeners").map { GatewayListener($0) }
+        self.byName = Dictionary(grouping: self.all, by: \.name)
+        for entry in registry.configEntries(.tcpRoute, mentioning: gateway.name).value {
+            let route = TCPRoute(entry)
+            if route.service == nil { continue }
+            let parents = route.parents.filter { ConfigEntry.documentName($0.gateway) == gateway.documentName }
+            let ports = Set(parents.flatMap { self.listeners(of: $0) }.filter { !$0.isHTTP }.map(\.port))
+            for port in ports { self.routesByPort[port, default: []].append(route.name) }
+        }
+    }
+
+    /// - Parameter parent: one that names this gateway.
+    func listeners(of parent: RouteParent) -> [GatewayListener] {
+        parent.listener.isEmpty ? self.all : self.byName[parent.listener] ?? []
+    }
+
+    /// The names of the routes that want the port of a listener. The first one has it.
+    func tcpRoutes(at listener: GatewayListener) -> [String] {
+        listener.isHTTP ? [] : self.routesByPort[listener.port] ?? []
     }
 }
 

@@ -9,11 +9,11 @@ extension IngressGateway {
         let listeners = self.listeners.filter(\.usesTLS)
         if listeners.isEmpty { return [] }
         let own = ["*.ingress.\(domain)", "*.ingress.\(datacenter).\(domain)"]
-        var names: [String] = []
+        var (names, known): ([String], Set<String>) = ([], [])
         // A certificate for the name `*` is impossible.
         for name in own + listeners.flatMap(\.services).flatMap(\.hosts).map(Self.name(ofHost:)) where name != "*" {
             let name = name.asciiLowercased
-            if !names.contains(name) { names.append(name) }
+            if known.insert(name).inserted { names.append(name) }
         }
         return names
     }

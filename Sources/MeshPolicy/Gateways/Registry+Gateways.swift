@@ -33,12 +33,14 @@ extension Registry {
 
     /// In order of the listeners, then of the names. `*` stands for every service of the mesh that has the listener's protocol.
     private func servicesIntoMesh(byGateway name: String) -> Answer<[GatewayService]> {
-        let meshed = self.meshServices()
+        let meshed = self.meshChanges
         let entry = self.configEntry(.ingressGateway, name)
-        let settings = self.documents(ConfigEntry.Kind.serviceDefaults.rawValue)
+        let settings = self.changes(ofDocuments: ConfigEntry.Kind.serviceDefaults.rawValue)
         let defaults = self.configEntry(.proxyDefaults, "global")
+        let named = entry.value.map { IngressGateway($0).listeners.flatMap(\.services) } ?? []
+        let all = named.contains { $0.name == Intention.anyone } ? self.meshServices().value : []
         return Answer(
-            value: self.services(behindIngressGateway: name, among: meshed.value),
+            value: self.services(behindIngressGateway: name, among: all),
             index: max(entry.index, settings.index, defaults.index, meshed.index),
             watch: entry.watch + settings.watch + defaults.watch + meshed.watch)
     }
@@ -111,7 +113,7 @@ extension Registry {
     /// `GET /v1/health/ingress/:service`: the instances of all gateways that lead to the service.
     public func health(ofGatewaysTo service: String, passingOnly: Bool = false) -> Answer<[ServiceHealth]> {
         let service = service.asciiLowercased
-        let entries = self.configEntries(.ingressGateway)
+        let entries = self.configEntries(.ingressGateway, mentioning: service, Intention.anyone)
         var answer = Answer<[ServiceHealth]>(value: [], index: entries.index, watch: entries.watch)
         for entry in entries.value {
             let behind = self.services(behindGateway: entry.name)

@@ -90,7 +90,9 @@ extension Registry {
 
     /// The names of the gateways that lead to a service, in order.
     public func terminatingGateways(to service: String, isInMesh: Bool) -> Answer<[String]> {
-        self.allTerminatingGateways().map { $0.filter { $0.link(to: service, isInMesh: isInMesh) != nil }.map(\.name) }
+        self.configEntries(.terminatingGateway, mentioning: service, Intention.anyone).map { entries in
+            entries.filter { TerminatingGateway($0).link(to: service, isInMesh: isInMesh) != nil }.map(\.name)
+        }
     }
 
     /// The services of the catalog that have no endpoint in the mesh.
