@@ -17,7 +17,8 @@ extension Registry {
     /// - Parameter method: the name of an auth method; "" for all.
     public func bindingRules(of method: String = "") -> Answer<[BindingRule]> {
         let id = AuthMethod.id(of: method)
-        return self.documents(BindingRule.kind).map { documents in
+        let found = id.isEmpty ? self.documents(BindingRule.kind) : self.documents(BindingRule.kind, mentioning: [id])
+        return found.map { documents in
             documents.compactMap { BindingRule($0) }.filter { rule in
                 (id.isEmpty || AuthMethod.id(of: rule.method) == id)
                     && self.hasAuthMethod(rule.method, createdAt: rule.methodIndex)

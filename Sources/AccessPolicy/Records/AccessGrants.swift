@@ -21,7 +21,7 @@ public struct AccessGrants: Sendable, Equatable, Codable {
     }
 
     /// The rights that an agent needs for its node.
-    public struct NodeIdentity: Sendable, Equatable, Codable {
+    public struct NodeIdentity: Sendable, Hashable, Codable {
         public var name = ""
         public var datacenter = ""
 
@@ -32,7 +32,7 @@ public struct AccessGrants: Sendable, Equatable, Codable {
     }
 
     /// The rules of an `AccessTemplate`.
-    public struct TemplatedPolicy: Sendable, Equatable, Codable {
+    public struct TemplatedPolicy: Sendable, Hashable, Codable {
         public var template = ""
         /// The value of its only variable, or "".
         public var name = ""
@@ -121,15 +121,10 @@ extension AccessGrants {
     }
 
     private mutating func joinDoubles() {
-        var services: [ServiceIdentity] = []
-        for service in self.services {
-            guard let place = services.firstIndex(where: { $0.name == service.name }) else {
-                services.append(service)
-                continue
-            }
-            services[place].datacenters = joined(services[place].datacenters, service.datacenters)
+        let byName = Dictionary(grouping: self.services, by: \.name)
+        self.services = distinct(self.services.map(\.name)).map { name in
+            ServiceIdentity(name: name, datacenters: joined(byName[name]?.map(\.datacenters) ?? []))
         }
-        self.services = services
         self.nodes = distinct(self.nodes)
         self.templates = distinct(self.templates)
         self.policies = distinct(self.policies)
@@ -166,14 +161,14 @@ extension AccessRecordError {
 }
 
 /// Empty lists mean all datacenters.
-private func joined(_ left: [String], _ right: [String]) -> [String] {
-    left.isEmpty || right.isEmpty ? [] : distinct(left + right)
+private func joined(_ lists: [[String]]) -> [String] {
+    if lists.count == 1 { return lists[0] }
+    return lists.contains(where: \.isEmpty) ? [] : distinct(lists.flatMap { $0 })
 }
 
-func distinct<Element: Equatable>(_ elements: [Element]) -> [Element] {
-    var kept: [Element] = []
-    for element in elements where !kept.contains(element) { kept.append(element) }
-    return kept
+func distinct<Element: Hashable>(_ elements: [Element]) -> [Element] {
+    var known: Set<Element> = []
+    return elements.filter { known.insert($0).inserted }
 }
 
 private func isLowercaseOrDigit(_ byte: UInt8) -> Bool {

@@ -2,7 +2,7 @@ import Registry
 import Units
 
 /// A policy or role as clients name it: by id or by name.
-public struct AccessLink: Sendable, Equatable {
+public struct AccessLink: Sendable, Hashable {
     public var id: String
     public var name: String
 

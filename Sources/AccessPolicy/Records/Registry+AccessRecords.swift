@@ -93,14 +93,15 @@ extension Registry {
         _ links: [AccessLink], _ what: String, _ byID: (String) -> String?, _ byName: (String) -> String?
     ) throws(AccessRecordError) -> [String] {
         var ids: [String] = []
-        for link in links {
+        // Each look-up decodes a whole record, so a link that is repeated gets only one.
+        for link in distinct(links) {
             guard let id = link.id.isEmpty ? byName(link.name) : byID(link.id) else {
                 let name = link.id.isEmpty ? "name \"\(link.name)\"" : "ID \"\(link.id)\""
                 throw AccessRecordError("No such ACL \(what) with \(name)")
             }
-            if !ids.contains(id) { ids.append(id) }
+            ids.append(id)
         }
-        return ids
+        return distinct(ids)
     }
 
     // MARK: - Rights

@@ -25,10 +25,11 @@ private struct NodeHealthLine {
         let bad = whole.checks.filter { $0.status != .passing }
         self.state = HealthOverview.State(bad.filter(\.serviceID.isEmpty))
         self.isLost = bad.contains { $0.id == Registry.agentCheckID && $0.status == .critical }
-        let places = whole.services.map { whole.place(of: $0) }
+        let places = whole.places
+        let badOf = Dictionary(grouping: bad, by: \.serviceID)
         var worst: [String: HealthOverview.State] = [:]
         for (service, place) in zip(whole.services, places) {
-            let own = HealthOverview.State(bad.filter { $0.serviceID == service.id })
+            let own = HealthOverview.State(badOf[service.id] ?? [])
             worst[place] = max(worst[place] ?? self.state, own)
         }
         for (service, place) in zip(whole.services, places) where place == service.id {

@@ -84,7 +84,7 @@ struct HealthOverview {
     }
 
     private mutating func add(_ node: WholeNode, _ checks: [HealthCheck], to lines: inout [String: ServiceLine]) {
-        let places = node.services.map { node.place(of: $0) }
+        let places = node.places
         var checksOf: [String: [HealthCheck]] = [:]
         for check in checks where check.status != .passing { checksOf[check.serviceID, default: []].append(check) }
         let ofNode = State(checksOf[""] ?? [])
@@ -127,21 +127,19 @@ extension HealthOverview.ServiceLine {
 }
 
 extension WholeNode {
-    /// True if the service has a line of its own in summaries.
-    func isPlace(_ service: ServiceInstance) -> Bool {
-        service.kind != ServiceInstance.sidecarKind || self.place(of: service) == service.id
-    }
-
-    /// The id of the instance for which the service's checks count: the one behind a sidecar, or the service itself.
-    func place(of service: ServiceInstance) -> String {
-        guard let name = service.proxiedService else { return service.id }
-        let wanted = service.proxiedInstance
-        let behind = self.services.first { other in
-            other.kind != ServiceInstance.sidecarKind
-                && (wanted.map { $0 == other.id } ?? (name.asciiLowercased == other.name.asciiLowercased))
+    /// For each service, the id of the instance for which its checks count: the one behind a sidecar, or the service itself.
+    /// A service that is its own place has a line of its own in summaries.
+    var places: [String] {
+        let plain = self.services.lazy.filter { $0.kind != ServiceInstance.sidecarKind }
+        if plain.count == self.services.count { return self.services.map(\.id) }
+        let ids = Set(plain.map(\.id))
+        let byName = Dictionary(plain.map { ($0.name.asciiLowercased, $0.id) }) { first, _ in first }
+        return self.services.map { service in
+            guard let name = service.proxiedService else { return service.id }
+            // Without its instance on this node, the sidecar has a line of its own. So no failing check is left out.
+            guard let wanted = service.proxiedInstance else { return byName[name.asciiLowercased] ?? service.id }
+            return ids.contains(wanted) ? wanted : service.id
         }
-        // Without its instance on this node, the sidecar has a line of its own. So no failing check is left out.
-        return behind?.id ?? service.id
     }
 }
 

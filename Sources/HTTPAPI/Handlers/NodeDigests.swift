@@ -27,7 +27,7 @@ struct NodeDigest: Sendable {
         self.node = node.node
         self.sidecars = node.services.filter { $0.kind == ServiceInstance.sidecarKind }
         if node.checks.allSatisfy({ $0.status == .passing }) {
-            self.instances = node.services.filter { node.isPlace($0) }.map(Instance.init)
+            self.instances = zip(node.services, node.places).filter { $0.id == $1 }.map { Instance($0.0) }
         } else {
             self.failing = node
         }

@@ -55,20 +55,20 @@ extension Registry {
             if calls.contains(service) { downstreams.insert(caller) }
         }
         let own = service.asciiLowercased
-        func add(_ name: String, to names: inout Set<String>) {
-            if !names.contains(where: { $0.asciiLowercased == name }) { names.insert(name) }
+        func add(_ folded: [String], to names: inout Set<String>) {
+            names.formUnion(Set(folded).subtracting(names.map(\.asciiLowercased)))
         }
-        for pair in traffic.keys {
-            if pair.source == own { add(pair.destination, to: &upstreams) }
-            if pair.destination == own { add(pair.source, to: &downstreams) }
-        }
+        add(traffic.keys.filter { $0.source == own }.map(\.destination), to: &upstreams)
+        add(traffic.keys.filter { $0.destination == own }.map(\.source), to: &downstreams)
         let settings = self.serviceSettings(service)
-        let intentions = self.intentions()
+        let intentions = self.changes(ofDocuments: ConfigEntry.Kind.serviceIntentions.rawValue)
+        let ownRules = self.rules(toward: service, fallback: fallback).value
         let known = upstreams.union(downstreams)
         let lines = Dictionary(
             uniqueKeysWithValues: ServiceLine.all(self.wholeNodes(of: known), only: known).map { ($0.name, $0) })
         func neighbour(_ name: String, _ source: String, _ destination: String) -> ServiceTopology.Neighbour {
-            let verdict = self.verdict(from: source, to: destination, request: nil, fallback: fallback).value
+            let rules = destination == service ? ownRules : self.rules(toward: destination, fallback: fallback).value
+            let verdict = rules.explain(from: source, request: nil)
             var hasPermissions = false
             if case .permissions? = verdict.intention?.rule { hasPermissions = true }
             let link = ServiceTopology.Link(
@@ -94,14 +94,15 @@ extension Registry {
     }
 
     /// The nodes with instances of these services or with their sidecars, in order of the names.
-    private func wholeNodes(of services: Set<String>) -> [WholeNode] {
+    func wholeNodes(of services: Set<String>) -> [WholeNode] {
         if services.isEmpty { return [] }
-        var names: Set<String> = []
+        var names: [String] = []
         for service in services {
-            for instance in self.instances(ofService: service).value { names.insert(instance.node.name) }
-            for instance in self.instances(ofMeshService: service).value { names.insert(instance.node.name) }
+            for instance in self.instances(ofService: service).value { names.append(instance.node.name) }
+            for instance in self.instances(ofMeshService: service).value { names.append(instance.node.name) }
         }
-        return self.allNodes().value.filter { names.contains($0.name) }.map { self.whole($0) }
+        let sorted = Set(names.map { ByteKey($0.asciiLowercased) }).sorted()
+        return sorted.compactMap { self.node(named: $0.description).value }.map { self.whole($0) }
     }
 }
 

@@ -44,10 +44,11 @@ enum UIHandlers {
         let domain = "\(datacenter).\(api.settings.domain)"
         let query: (Registry) throws(APIError) -> Answer<[ServiceLine]> = { registry in
             let behind = registry.services(behindGateway: gateway)
-            let nodes = registry.wholeNodes
+            let byName = Dictionary(grouping: behind.value, by: \.service.asciiLowercased)
+            let lines = ServiceLine.all(registry.wholeNodes(of: Set(byName.keys)))
             return Answer(
-                value: ServiceLine.all(nodes.value).compactMap { $0.behind(behind.value, domain) },
-                index: max(behind.index, nodes.index), watch: behind.watch + nodes.watch)
+                value: lines.compactMap { $0.behind(byName[$0.name.asciiLowercased] ?? [], domain) },
+                index: max(behind.index, registry.catalogIndex), watch: behind.watch + Registry.catalogWatch)
         }
         return try await api.read(request, query) { lines, mark in
             .json(request, mark: mark, capacity: lines.count * 320) { writer in
@@ -75,8 +76,9 @@ extension WholeNode: ProtectedRow {
     /// Returns the node with only those services that match the filter.
     fileprivate func filtered(by filter: RowFilter<ServiceHealth>?) -> WholeNode {
         var node = self
+        let byService = Dictionary(grouping: self.checks, by: \.serviceID)
         node.services = self.services.filter { service in
-            let checks = self.checks.filter { $0.serviceID.isEmpty || $0.serviceID == service.id }
+            let checks = (byService[""] ?? []) + (byService[service.id] ?? [])
             return filter.admits(ServiceHealth(node: self.node, service: service, checks: checks))
         }
         return node
@@ -108,7 +110,9 @@ struct ServiceLine: ProtectedRow {
     var tags: Set<String> = []
     var nodes: [String] = []
     var sources: Set<String> = []
+    /// In the order of the instances.
     var proxyFor: [String] = []
+    private var proxied: Set<String> = []
     var instances = 0
     var checks: [CheckStatus: Int] = [:]
     var isNative = false
@@ -118,9 +122,11 @@ struct ServiceLine: ProtectedRow {
     /// The service's addresses at the requested gateway. A terminating gateway has none. Nil if no gateway was requested.
     var gatewayAddresses: [String]?
 
+    init(name: String) { self.name = name }
+
     /// Nil if the gateway does not lead to this service. A service without its own hosts has its name in DNS.
-    fileprivate func behind(_ services: [GatewayService], _ domain: String) -> ServiceLine? {
-        let own = services.filter { $0.service.asciiLowercased == self.name.asciiLowercased }
+    /// - Parameter own: the gateway's ways to this service.
+    fileprivate func behind(_ own: [GatewayService], _ domain: String) -> ServiceLine? {
         if own.isEmpty { return nil }
         var line = self
         line.gatewayAddresses = own.flatMap { service -> [String] in
@@ -168,7 +174,7 @@ struct ServiceLine: ProtectedRow {
         self.tags.formUnion(service.tags)
         if let source = service.meta["external-source"], !source.isEmpty { self.sources.insert(source) }
         if service.kind == "connect-proxy", let destination = service.proxy?.destination,
-            !self.proxyFor.contains(destination)
+            self.proxied.insert(destination).inserted
         {
             self.proxyFor.append(destination)
         }
