@@ -108,7 +108,10 @@ let rooms: [Room] = [
         products: [nioCore, nioPosix, logging, protobuf]),
     Room(
         name: "LocalAgent",
-        rooms: ["Units", "Protocol", "Registry", "Storage", "Certificates", "HealthChecks", "AccessPolicy", "Cluster"],
+        rooms: [
+            "Units", "PersistentMap", "Protocol", "Registry", "Storage", "Certificates", "HealthChecks", "AccessPolicy",
+            "Cluster",
+        ],
         products: [logging, protobuf],
         testRooms: ["Compatibility"], testProducts: [nioCore, nioPosix]),
     Room(

@@ -19,7 +19,6 @@ public actor LocalAgent: LocalAgentAccess {
     private let logger: Logger
 
     private var isStarted = false
-    private var cachedState: LocalState?
     private var runners: [ByteKey: any RunningCheck] = [:]
     /// The checks that wait for `startChecks`, by their ids. Nil once checks start at once.
     private var heldChecks: [ByteKey: (run: UInt64, task: CheckTask)]?
@@ -279,12 +278,7 @@ public actor LocalAgent: LocalAgentAccess {
 
     // MARK: - State
 
-    public func state() -> LocalState {
-        if let state = self.cachedState, state.generation == self.core.generation { return state }
-        let state = self.core.state
-        self.cachedState = state
-        return state
-    }
+    public func state() -> LocalState { self.core.state }
 
     /// In the order of their ids.
     var localServices: [LocalService] { self.core.rows.sortedServices }

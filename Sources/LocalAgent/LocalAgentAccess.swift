@@ -22,22 +22,6 @@ public enum LocalAgentError: Error, Sendable, Equatable {
     case failed(String)
 }
 
-/// A snapshot of this machine's own registrations.
-public struct LocalState: Sendable {
-    /// Increases with every change of services or checks. 0 before the first one.
-    public var generation: UInt64
-    /// This agent's services in their catalog form, with defaults filled in. Ordered by the bytes of the ids.
-    public var services: [LogService]
-    /// The checks with their current `status` and `output`. Ordered by the bytes of the ids.
-    public var checks: [LogCheck]
-
-    public init(generation: UInt64, services: [LogService], checks: [LogCheck]) {
-        self.generation = generation
-        self.services = services
-        self.checks = checks
-    }
-}
-
 /// A node as `/v1/agent/members` shows it.
 public struct Member: Sendable, Equatable {
     public enum Status: UInt8, Sendable { case none = 0, alive = 1, leaving = 2, left = 3, failed = 4 }

@@ -40,6 +40,26 @@ import Units
         await agent.stop()
     }
 
+    @Test func rowsAreFoundByTheirServiceAfterTheyHaveMoved() async throws {
+        let agent = try await self.bench.agent()
+        for id in ["a", "b"] { try await agent.registerService(service("web", id: id), replaceExistingChecks: false) }
+        try await agent.registerCheck(ttlCheck("z"))
+        try await agent.registerCheck(ttlCheck("c") { $0.serviceID = "a" })
+        let before = await agent.state()
+        try await agent.registerCheck(ttlCheck("c") { $0.serviceID = "b" })
+        try await agent.registerService(service("db", id: "b"), replaceExistingChecks: false)
+        var state = await agent.state()
+        #expect(state.services(named: "web").map(\.id) == ["a"])
+        #expect(state.services.map { state.checks(of: $0).map(\.id) } == [["z"], ["c", "z"]])
+        #expect(before.services.map { before.checks(of: $0).map(\.id) } == [["c", "z"], ["z"]])
+        try await agent.deregisterService("a")
+        state = await agent.state()
+        #expect(state.check("c")?.serviceName == "db")
+        #expect(state.changedServices(since: before) == ["a", "b"])
+        #expect(state.changedServices(since: state) == [])
+        await agent.stop()
+    }
+
     @Test func aWaiterWakesWithAChange() async throws {
         let agent = try await self.bench.agent()
         let generation = await agent.state().generation

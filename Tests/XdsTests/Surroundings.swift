@@ -98,8 +98,7 @@ final class MemoryAgent: LocalAgentAccess {
 
     func set(_ services: [LogService]) {
         self.held.withLock { state in
-            state.generation += 1
-            state.services = services
+            state = LocalState(generation: state.generation + 1, services: services, checks: [])
         }
     }
 

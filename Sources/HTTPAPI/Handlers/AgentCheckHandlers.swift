@@ -10,9 +10,10 @@ enum AgentCheckHandlers {
     static func list(_ api: HTTPAPI, _ request: APIRequest) async throws(APIError) -> APIResponse {
         let filter = try self.filter(request)
         let state = await api.agent.state()
-        return .json(request, capacity: state.checks.count * 320) { writer in
+        let checks = state.checks
+        return .json(request, capacity: checks.count * 320) { writer in
             writer.object { writer in
-                for check in state.checks {
+                for check in checks {
                     let row = check.row(in: state)
                     // Here, unlike in the catalog, a service's check needs no right for the node.
                     let need: AccessQuestion =

@@ -121,15 +121,6 @@ extension LogCheck {
     }
 }
 
-extension LocalState {
-    func service(_ id: String) -> LogService? { self.services.first { $0.id == id } }
-
-    /// Returns the checks of the service and of the node.
-    func checks(of service: LogService) -> [LogCheck] {
-        self.checks.filter { $0.serviceID == service.id || $0.serviceID.isEmpty }
-    }
-}
-
 /// The combined status of a service's checks. Maintenance has the highest priority, followed by critical, warning and passing.
 enum AggregatedStatus: String {
     case maintenance, critical, warning, passing

@@ -9,10 +9,10 @@ import Units
 enum AgentServiceHandlers {
     static func list(_ api: HTTPAPI, _ request: APIRequest) async throws(APIError) -> APIResponse {
         let filter = try request.filter(.service)
-        let state = await api.agent.state()
-        return .json(request, capacity: state.services.count * 300) { writer in
+        let services = await api.agent.state().services
+        return .json(request, capacity: services.count * 300) { writer in
             writer.object { writer in
-                for service in state.services
+                for service in services
                 where filter.admits(service.row) && service.row.isVisible(to: request.caller) {
                     writer.key(text: service.id)
                     writer.agentService(service, datacenter: api.cluster.identity.datacenter)
@@ -130,7 +130,7 @@ enum AgentServiceHandlers {
         let name = request.restText
         if name.isEmpty { throw APIError(400, "Missing service Name") }
         let state = await api.agent.state()
-        let services = state.services.filter { $0.name == name }
+        let services = state.services(named: name)
         if services.isEmpty {
             let reason = "ServiceName \(name) Not Found"
             if request.wantsText { return self.text(404, reason) }

@@ -3,20 +3,29 @@ import Protocol
 import Units
 
 extension AgentCore {
-    /// Updates all alias checks for services on this machine. An alias of an alias needs another round. If aliases refer to each
+    /// Updates the alias checks for services on this machine. An alias of an alias needs another round. If aliases refer to each
     /// other in a circle, the number of rounds is limited.
     mutating func settleAliases(at now: Instant) {
-        if self.localAliases.isEmpty { return }
-        let aliases = self.localAliases.sorted()
-        var services: Set<ByteKey> = [ByteKey("")]
-        for key in aliases { services.insert(ByteKey(self.rows.checks[key]?.definition.aliasService ?? "")) }
-        for _ in 0...aliases.count {
+        for _ in 0...self.localAliases.count {
+            let aliases = self.takeOutdatedAliases()
+            if aliases.isEmpty { return }
+            var services: Set<ByteKey> = [ByteKey("")]
+            for key in aliases { services.insert(ByteKey(self.rows.checks[key]?.definition.aliasService ?? "")) }
             let checks = self.rows.checkRows(of: services)
             var changed = false
             for key in aliases where self.settleAlias(key, checks, at: now) { changed = true }
             if !changed { return }
             self.sync.isWoken = true
         }
+    }
+
+    /// The ids of the aliases whose result may have changed since the last call, in order.
+    private mutating func takeOutdatedAliases() -> [ByteKey] {
+        let targets = self.rows.services.changed.union(self.rows.checks.changedTargets)
+        (self.rows.services.changed, self.rows.checks.changedTargets) = ([], [])
+        // The node's checks count for every alias.
+        if targets.contains(ByteKey("")) { return self.localAliases.sorted() }
+        return targets.flatMap { self.rows.checks.aliases.ids(in: $0) }.sorted()
     }
 
     private mutating func settleAlias(_ key: ByteKey, _ byService: [ByteKey: [LogCheck]], at now: Instant) -> Bool {

@@ -214,9 +214,7 @@ extension AgentCore {
         return requests.contains { if case .removeOverdueService = $0.what { true } else { false } }
     }
 
-    func firstOverdueCheck(at now: Instant) -> LocalCheck? {
-        self.rows.checks.filter { $0.value.isOverdue(at: now) }.min { $0.key < $1.key }?.value
-    }
+    func firstOverdueCheck(at now: Instant) -> LocalCheck? { self.rows.checks.firstOverdue(at: now) }
 
     /// Only one service is removed at a time, because the next one may recover in the meantime.
     mutating func removedOverdueService(_ changes: [RowChange]) {

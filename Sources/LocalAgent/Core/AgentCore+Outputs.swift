@@ -113,7 +113,7 @@ extension AgentCore {
         }
         // Another server, or the same one after a restart, has none of the outputs.
         if self.outputs.outbox.isNews(to: noted.life) {
-            self.outputs.outbox.add(self.rows.checks.filter(\.value.hasNewerOutput).keys)
+            self.outputs.outbox.add(self.rows.checks.all.filter(\.value.hasNewerOutput).keys)
         }
     }
 

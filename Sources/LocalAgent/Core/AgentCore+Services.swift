@@ -166,8 +166,7 @@ extension AgentCore {
         guard let range = self.settings.sidecarPorts else { throw SidecarDefaults.noPort }
         let old = self.rows.services[ByteKey(id)]?.definition.port ?? 0
         if range.contains(old) { return old }
-        let used = Set(self.rows.services.values.map(\.definition.port))
-        guard let free = range.first(where: { !used.contains($0) }) else {
+        guard let free = range.first(where: { !self.rows.services.uses(port: $0) }) else {
             throw .invalid(
                 "Invalid SidecarService: no port provided for sidecar_service and none left in the configured range "
                     + "[\(range.lowerBound), \(range.upperBound)]")

@@ -86,17 +86,12 @@ extension AgentCore {
     /// Outputs that the servers have not accepted in time are written to the catalog.
     /// - Returns: when the next such output is due.
     private mutating func settleOutputs(at now: Instant) -> Instant? {
-        var next: Instant?
-        for (key, check) in self.rows.checks {
-            guard let dueAt = check.outputDueAt else { continue }
-            if dueAt <= now {
-                self.rows.checks[key]?.outputDueAt = nil
-                self.rows.checks[key]?.mark.changed()
-            } else {
-                next = min(next ?? dueAt, dueAt)
-            }
+        while let next = self.rows.checks.nextOutput {
+            if next.dueAt > now { return next.dueAt }
+            self.rows.checks[next.id]?.outputDueAt = nil
+            self.rows.checks[next.id]?.mark.changed()
         }
-        return next
+        return nil
     }
 
     /// Tries again soon, because a caller waits and the servers may be back.

@@ -58,9 +58,7 @@ package struct AgentCore: Sendable {
     // MARK: - The present state
 
     package var state: LocalState {
-        LocalState(
-            generation: self.generation, services: self.rows.sortedServices.map(\.row),
-            checks: self.rows.sortedChecks.map(\.row))
+        LocalState(generation: self.generation, services: self.rows.services.shown, checks: self.rows.checks.shown)
     }
 
     /// The number of rows that differ from the catalog, including the node's own row and unfinished removals.

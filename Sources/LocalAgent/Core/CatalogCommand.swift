@@ -87,8 +87,7 @@ extension LocalRows {
     /// True if `commands` is not empty. This is faster.
     var hasDue: Bool {
         self.isNodeDue || self.hasRemovalsToTell && self.node.holdsName
-            || self.services.values.contains { $0.mark.isDue }
-            || self.checks.values.contains { $0.mark.isDue }
+            || !self.services.due.isEmpty || !self.checks.due.isEmpty
     }
 
     private var hasRemovalsToTell: Bool {
@@ -113,14 +112,11 @@ extension LocalRows {
             }
         }
         var dueChecks: [ByteKey: [LocalCheck]] = [:]
-        // Usually only a few of many checks are due, so filter before sorting.
-        for check in self.checks.values.filter(\.mark.isDue).sorted(by: { ByteKey($0.row.id) < ByteKey($1.row.id) }) {
+        for check in self.checks.due.sorted().compactMap({ self.checks[$0] }) {
             dueChecks[ByteKey(check.row.serviceID), default: []].append(check)
         }
         var registersNode = false
-        for service in self.services.values.filter(\.mark.isDue)
-            .sorted(by: { ByteKey($0.row.id) < ByteKey($1.row.id) })
-        {
+        for service in self.services.due.sorted().compactMap({ self.services[$0] }) {
             let checks = dueChecks.removeValue(forKey: ByteKey(service.row.id)) ?? []
             commands.append(self.registration(of: service, checks))
             registersNode = true
@@ -142,8 +138,8 @@ extension LocalRows {
             register.service = service.row
             rows.append(.service(ByteKey(service.row.id), version: service.mark.version))
         }
+        register.checks = checks.map(\.row)
         for check in checks {
-            register.checks.append(check.row)
             rows.append(.check(ByteKey(check.row.id), version: check.mark.version, output: check.row.output))
         }
         var command = LogCommand()

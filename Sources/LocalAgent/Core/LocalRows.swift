@@ -67,19 +67,24 @@ struct LocalCheck: Sendable {
     /// True if the catalog does not have the current status yet.
     var isStatusDue: Bool { self.mark.isDue && self.mark.synced < self.statusVersion }
 
+    /// True if the check is critical, and limits how long its service may be so.
+    var mayBecomeOverdue: Bool {
+        self.criticalSince != nil && self.definition.deregisterCriticalServiceAfter > .zero
+            && !self.row.serviceID.isEmpty
+    }
+
     /// True if the check was critical for so long that its service must be removed.
     func isOverdue(at now: Instant) -> Bool {
-        let limit = self.definition.deregisterCriticalServiceAfter
-        guard limit > .zero, !self.row.serviceID.isEmpty, let since = self.criticalSince else { return false }
-        return now.since(since) >= limit
+        guard self.mayBecomeOverdue, let since = self.criticalSince else { return false }
+        return now.since(since) >= self.definition.deregisterCriticalServiceAfter
     }
 }
 
 /// Everything that is registered on this machine, and whether the catalog has it.
 struct LocalRows: Sendable {
     var node: LocalNode
-    var services: [ByteKey: LocalService] = [:]
-    var checks: [ByteKey: LocalCheck] = [:]
+    var services = LocalServices()
+    var checks = LocalChecks()
     /// Removed rows, until they are deleted from the catalog and from the disk. The number distinguishes several removals of the
     /// same id.
     var removals: [RowKey: UInt64] = [:]
@@ -93,24 +98,17 @@ struct LocalRows: Sendable {
 
     /// Ordered by id.
     func checks(of service: String) -> [LocalCheck] {
-        self.checks.values.filter { !$0.row.serviceID.isEmpty && isSameID($0.row.serviceID, service) }
-            .sorted { ByteKey($0.row.id) < ByteKey($1.row.id) }
+        service.isEmpty ? [] : self.checks.shown.groups.ids(in: ByteKey(service)).compactMap { self.checks[$0] }
     }
 
     /// The checks of each of these services, ordered by id. "" means the node itself.
     func checkRows(of services: Set<ByteKey>) -> [ByteKey: [LogCheck]] {
-        var rows: [ByteKey: [LogCheck]] = [:]
-        for check in self.checks.values {
-            let service = ByteKey(check.row.serviceID)
-            if services.contains(service) { rows[service, default: []].append(check.row) }
-        }
-        return rows.mapValues { $0.sorted { ByteKey($0.id) < ByteKey($1.id) } }
+        Dictionary(uniqueKeysWithValues: services.map { ($0, self.checks.shown.rows(in: $0)) })
     }
 
     /// Ordered by id.
     func sidecars(of service: String) -> [LocalService] {
-        self.services.values.filter { !$0.parent.isEmpty && isSameID($0.parent, service) }
-            .sorted { ByteKey($0.row.id) < ByteKey($1.row.id) }
+        self.services.sidecars.ids(in: ByteKey(service)).compactMap { self.services[$0] }
     }
 
     // Only the keys are sorted, because rows are large.
@@ -150,9 +148,6 @@ struct LocalRows: Sendable {
             + self.removals.count - self.repeatedRemovals.count + (self.node.mark.isSynced ? 0 : 1)
     }
 }
-
-/// Ids are compared by their bytes. The comparison of strings comes first because it is faster, and most ids differ there.
-private func isSameID(_ left: String, _ right: String) -> Bool { left == right && left.utf8.elementsEqual(right.utf8) }
 
 /// A change of the registrations. It is written to disk before it is applied.
 enum RowChange: Sendable {

@@ -59,7 +59,7 @@ extension ProxyConfigurations {
         let there = registry.health(ofService: name).value.filter { $0.node.name == node && $0.status != .critical }
         let ids = Set(there.map(\.service.id))
         return before.health(ofService: name).value.filter {
-            $0.node.name == node && self.services.contains($0.service.id) && !ids.contains($0.service.id)
+            $0.node.name == node && self.local.service($0.service.id) != nil && !ids.contains($0.service.id)
         }
     }
 

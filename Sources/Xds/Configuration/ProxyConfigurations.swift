@@ -25,10 +25,8 @@ actor ProxyConfigurations {
 
     /// This machine's proxies and gateways, by id. Nil until they are known.
     var registered: [String: LogService]?
-    /// The ids of all services that are registered here.
-    var services: Set<String> = []
-    /// Of the local state that both come from.
-    private var generation: UInt64 = 0
+    /// The state that they come from.
+    private(set) var local = LocalState(generation: 0, services: [], checks: [])
     /// The ids of the proxies that were deregistered last, the oldest first. Their Envoys may still run for a while.
     private var deregistered: [String] = []
     private static let mostDeregistered = 1024
@@ -252,17 +250,18 @@ actor ProxyConfigurations {
 
     func take(_ state: LocalState) {
         // A stream and the follower both ask for the state, and their answers may overtake each other.
-        if state.generation < self.generation { return }
-        self.generation = state.generation
-        var rows: [String: LogService] = [:]
-        for row in state.services where !row.kind.isEmpty { rows[row.id] = row }
-        self.services = Set(state.services.map(\.id))
-        let before = self.registered ?? [:]
-        self.registered = rows
-        self.deregistered += before.keys.filter { rows[$0] == nil }
+        if state.generation < self.local.generation { return }
+        if self.registered == nil { self.registered = [:] }
+        let changes: [(id: String, row: LogService?)] = state.changedServices(since: self.local).compactMap { id in
+            let row = state.service(id).flatMap { $0.kind.isEmpty ? nil : $0 }
+            return row == self.registered?[id] ? nil : (id, row)
+        }
+        self.local = state
+        for (id, row) in changes { self.registered?[id] = row }
+        self.deregistered += changes.filter { $0.row == nil }.map(\.id)
         self.deregistered.removeFirst(max(0, self.deregistered.count - Self.mostDeregistered))
-        for id in Array(self.proxies.keys) where rows[id] != before[id] {
-            if let row = rows[id] { self.take(row, for: id) } else { self.end(id, .deregistered(id)) }
+        for (id, row) in changes where self.proxies[id] != nil {
+            if let row { self.take(row, for: id) } else { self.end(id, .deregistered(id)) }
         }
     }
 
