@@ -64,6 +64,7 @@ verify: test needs-chaos
 	@.ci/need protobuf-compiler
 	Tests/EnvoySchemas/run
 	Tests/Fuzzers/run --seconds 10
+	Benchmarks/growth
 	chaos/run standard --seconds 180
 
 chaos: needs-chaos build

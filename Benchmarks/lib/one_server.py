@@ -97,12 +97,20 @@ class Server:
         self.control("--instr=on")
         for _ in range(times):
             act()
-            # Each dump starts again from zero.
-            self.control("--dump")
-            self.dumps += 1
-            found.append(number("totals", self.folder / f"callgrind.{self.dumps}"))
+            found.append(self.dump())
         self.control("--instr=off")
         return found
+
+    def dump(self) -> int:
+        """The instructions since the last call, or since counting began."""
+        # This is what callgrind_control --dump sends, without its search for processes.
+        words = ["vgdb", f"--pid={self.process.pid}", "--max-invoke-ms=10", "dump"]
+        subprocess.run(words, check=True, capture_output=True, timeout=120)
+        self.dumps += 1
+        file = self.folder / f"callgrind.{self.dumps}"
+        count = number("totals", file)
+        file.unlink()
+        return count
 
     def ask(self, method: str, path: str, body: object = None, token: str | None = None) -> bytes:
         connection = getattr(self.threads, "connection", None)
