@@ -7,7 +7,7 @@ public struct Pattern: Sendable {
         /// The length of a pattern in UTF-8 bytes.
         public static let length = 64 * 1024
         public static let instructions = 10_000
-        /// The depth of nested groups.
+        /// The depth of nested groups, and of nested repetitions.
         public static let nesting = 200
         public static let groups = 200
         /// The largest count in `{n,m}`, and the largest product of nested counts.

@@ -11,6 +11,15 @@ indirect enum PatternNode: Sendable {
     case alternatives([PatternNode])
     /// `most` is nil when there is no upper limit.
     case repetition(PatternNode, least: Int, most: Int?, isGreedy: Bool)
+
+    /// True if the node has no instruction. A sequence never contains such nodes.
+    var isNothing: Bool {
+        switch self {
+        case .empty: true
+        case .repetition(let inner, _, let most, _): most == 0 || inner.isNothing
+        case .scalar, .any, .anyButNewline, .oneOf, .assertion, .group, .sequence, .alternatives: false
+        }
+    }
 }
 
 enum Assertion: Sendable {

@@ -15,7 +15,7 @@ extension PatternParser {
             return .assertion(assertion)
         }
         var set = ScalarClass(folds: self.flags.foldsCase)
-        if try self.namedSet(into: &set) { return .oneOf(set) }
+        if try self.namedSet(into: &set) { return .oneOf(set.ordered) }
         return self.literal(try self.escapedScalar())
     }
 
@@ -134,7 +134,7 @@ extension PatternParser {
             set.ranges.append(first.value...last.value)
         }
         self.position += 1
-        return set
+        return set.ordered
     }
 
     private mutating func classScalar(of start: Int) throws(PatternError) -> Unicode.Scalar {

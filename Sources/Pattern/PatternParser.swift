@@ -11,6 +11,8 @@ struct PatternParser {
     private struct Piece {
         var node: PatternNode
         var weight = 1
+        /// The number of nested repetitions. `a*(?i)*` has two without a group.
+        var repetitions = 0
     }
 
     let scalars: [Unicode.Scalar]
@@ -56,7 +58,8 @@ struct PatternParser {
         var pieces = [try self.sequence(depth: depth)]
         while self.take("|") { pieces.append(try self.sequence(depth: depth)) }
         let weight = pieces.map(\.weight).max() ?? 1
-        return Piece(node: pieces.count == 1 ? pieces[0].node : .alternatives(pieces.map(\.node)), weight: weight)
+        let node = pieces.count == 1 ? pieces[0].node : .alternatives(pieces.map(\.node))
+        return Piece(node: node, weight: weight, repetitions: pieces.map(\.repetitions).max() ?? 0)
     }
 
     private mutating func sequence(depth: Int) throws(PatternError) -> Piece {
@@ -73,7 +76,8 @@ struct PatternParser {
                 if weight > Pattern.Limit.repeatCount { throw self.error(.invalidRepeatSize, from: start) }
                 let isGreedy = isLazy == self.flags.isUngreedy
                 let node = PatternNode.repetition(piece.node, least: least, most: most, isGreedy: isGreedy)
-                pieces.append(Piece(node: node, weight: weight))
+                if piece.repetitions > Pattern.Limit.nesting { throw self.error(.nestingDepth, self.whole) }
+                pieces.append(Piece(node: node, weight: weight, repetitions: piece.repetitions + 1))
                 lastOperator = start
                 continue
             }
@@ -85,8 +89,11 @@ struct PatternParser {
             }
         }
         let weight = pieces.map(\.weight).max() ?? 1
-        if pieces.isEmpty { return Piece(node: .empty) }
-        return Piece(node: pieces.count == 1 ? pieces[0].node : .sequence(pieces.map(\.node)), weight: weight)
+        // The limit on instructions can't stop the compiler from repeating these a thousand times.
+        pieces.removeAll { $0.node.isNothing }
+        if pieces.isEmpty { return Piece(node: .empty, weight: weight) }
+        let node = pieces.count == 1 ? pieces[0].node : .sequence(pieces.map(\.node))
+        return Piece(node: node, weight: weight, repetitions: pieces.map(\.repetitions).max() ?? 0)
     }
 
     // MARK: repetitions
@@ -169,7 +176,7 @@ struct PatternParser {
             guard mapping.unicodeScalars.count == 1, let other = mapping.unicodeScalars.first else { continue }
             ranges.append(other.value...other.value)
         }
-        return .oneOf(ScalarClass(ranges: ranges, folds: true))
+        return .oneOf(ScalarClass(ranges: ranges, folds: true).ordered)
     }
 
     /// Parses `\Q…\E`; without `\E`, the quoted text continues to the end.

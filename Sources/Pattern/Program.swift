@@ -59,9 +59,8 @@ struct PatternCompiler {
         case .any: try self.append(.any)
         case .anyButNewline: try self.append(.anyButNewline)
         case .oneOf(let set):
-            let index = self.program.classes.firstIndex(of: set) ?? self.program.classes.count
-            if index == self.program.classes.count { self.program.classes.append(set) }
-            try self.append(.oneOf(index))
+            try self.append(.oneOf(self.program.classes.count))
+            self.program.classes.append(set)
         case .assertion(let assertion): try self.append(.assertion(assertion))
         case .group(let inner, let index):
             try self.append(.save(2 * index))
@@ -70,7 +69,6 @@ struct PatternCompiler {
         case .sequence(let nodes): for node in nodes { try self.emit(node) }
         case .alternatives(let nodes): try self.emit(alternatives: nodes)
         case .repetition(let inner, let least, let most, let isGreedy):
-            if case .empty = inner { return }
             for _ in 0..<least { try self.emit(inner) }
             if let most {
                 try self.emit(optional: inner, times: most - least, isGreedy)

@@ -16,6 +16,23 @@ struct ScalarClass: Sendable, Equatable {
     /// True ignores case: a scalar also matches if its other case is in the set.
     var folds = false
 
+    /// The same set with sorted ranges that don't overlap, and without repeated categories.
+    var ordered: ScalarClass {
+        var set = self
+        set.categories = []
+        for category in self.categories where !set.categories.contains(category) { set.categories.append(category) }
+        set.ranges = []
+        for range in self.ranges.sorted(by: { $0.lowerBound < $1.lowerBound }) {
+            if let last = set.ranges.last, range.lowerBound <= last.upperBound {
+                set.ranges[set.ranges.count - 1] = last.lowerBound...max(last.upperBound, range.upperBound)
+            } else {
+                set.ranges.append(range)
+            }
+        }
+        return set
+    }
+
+    /// The set must be `ordered`. The time then hardly depends on its size.
     func contains(_ scalar: Unicode.Scalar) -> Bool {
         var isIn = self.holds(scalar)
         if !isIn && self.folds {
@@ -27,7 +44,13 @@ struct ScalarClass: Sendable, Equatable {
     }
 
     private func holds(_ scalar: Unicode.Scalar) -> Bool {
-        self.ranges.contains { $0.contains(scalar.value) } || self.categories.contains { $0.contains(scalar) }
+        var (low, high) = (0, self.ranges.count)
+        while low < high {
+            let middle = (low + high) / 2
+            if self.ranges[middle].contains(scalar.value) { return true }
+            if scalar.value < self.ranges[middle].lowerBound { high = middle } else { low = middle + 1 }
+        }
+        return self.categories.contains { $0.contains(scalar) }
     }
 
     mutating func insert(_ other: [ClosedRange<UInt32>], inverted: Bool) {

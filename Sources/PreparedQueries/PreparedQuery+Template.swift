@@ -1,6 +1,11 @@
 import Pattern
 
 extension PreparedQuery {
+    /// The longest name for a template, in bytes. Each expression may copy it.
+    static let longestTemplateName = 512
+    /// The most bytes in all texts of a filled template.
+    static let largestFilledTemplate = 1 << 20
+
     /// Rejects a template that is invalid for every name. Queries without a template are always accepted.
     public func checkTemplate() throws(PreparedQueryError) {
         if !self.isTemplate { return }
@@ -21,18 +26,26 @@ extension PreparedQuery {
 
     /// The query with all template expressions replaced for this name.
     func filledIn(for name: String, segment: String = "") throws(PreparedQueryError) -> PreparedQuery {
+        guard name.utf8.count <= Self.longestTemplateName else {
+            throw .badTemplate("a name for a query template may have \(Self.longestTemplateName) bytes")
+        }
         let isBeginning = name.utf8.starts(with: self.name.utf8)
         let rest = isBeginning ? String(decoding: name.utf8.dropFirst(self.name.utf8.count), as: UTF8.self) : name
         let scope = TemplateScope(
             variables: ["name.full": name, "name.prefix": self.name, "name.suffix": rest, "agent.segment": segment],
             matches: try self.matches(in: name))
         var query = self
+        var room = Self.largestFilledTemplate
         query.service = try self.service.changingTexts { text, path throws(PreparedQueryError) in
+            let filled: String
             do throws(TemplateFault) {
-                return try TemplateExpression(text).value(in: scope).text
+                filled = try TemplateExpression(text).value(in: scope).text
             } catch {
                 throw .badTemplate("Bad evaluation for '\(text)' in Service\(path): \(error.text)")
             }
+            room -= filled.utf8.count
+            if room >= 0 { return filled }
+            throw .badTemplate("the texts of a query template may have \(Self.largestFilledTemplate) bytes when filled")
         }
         if self.template.removesEmptyTags { query.service.tags = (query.service.tags ?? []).filter { !$0.isEmpty } }
         return query

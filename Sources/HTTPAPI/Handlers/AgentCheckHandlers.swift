@@ -30,7 +30,7 @@ enum AgentCheckHandlers {
     private static func filter(_ request: APIRequest) throws(APIError) -> RowFilter<HealthCheck>? {
         guard let text = request.query.first("filter"), !text.isEmpty else { return nil }
         do throws(FilterError) {
-            return try FilterSchema.check.filter(try FilterExpression(text))
+            return try FilterSchema.check.filter(try FilterExpression(ofRequest: text))
         } catch .mismatch(let text) {
             throw APIError(500, text)
         } catch {

@@ -11,7 +11,7 @@ extension APIRequest {
     func filter<Row>(_ schema: FilterSchema<Row>) throws(APIError) -> RowFilter<Row>? {
         guard !self.query.isEmpty, let text = self.query.first("filter"), !text.isEmpty else { return nil }
         do throws(FilterError) {
-            return try schema.filter(try FilterExpression(text))
+            return try schema.filter(try FilterExpression(ofRequest: text))
         } catch {
             // Consul validates the other parameters of a read before the filter. For the agent's own lists it has no
             // other parameters.
