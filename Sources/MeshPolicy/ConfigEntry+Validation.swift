@@ -6,7 +6,8 @@ import Units
 // in Serai. They are rejected with "not offered", because accepting them would be a false promise.
 
 extension ConfigEntry {
-    func validate() throws(ConfigEntryError) {
+    /// Checks the values of an entry that has the structure of its kind.
+    public func validate() throws(ConfigEntryError) {
         try self.validateName()
         var checks = EntryChecks()
         switch self.kind {

@@ -50,6 +50,13 @@ public struct ConfigEntry: Sendable, Equatable {
 
     /// Reads an entry from user input. Field names may be in CamelCase or snake_case, in any case.
     public init(reading value: HCLValue) throws(ConfigEntryError) {
+        try self.init(unvalidated: value)
+        try self.validate()
+    }
+
+    /// Reads only the structure, in linear time. The entry must not be used before `validate`, which compiles patterns
+    /// and filters. So a caller's rights can be checked in between.
+    public init(unvalidated value: HCLValue) throws(ConfigEntryError) {
         guard let written = value.fields else { throw .malformed("'' expected a map, got '\(value.goKind)'") }
         guard let kind = written.last(where: { $0.name.asciiLowercased == "kind" }),
             case .text(let text) = kind.value.content
@@ -59,7 +66,11 @@ public struct ConfigEntry: Sendable, Equatable {
         let fields = try reader.object(written, kind.shape, at: "")
         try reader.refuseUnknown()
         self.init(kind, fields)
-        try self.validate()
+        // Servers and agents of earlier versions can't read a deeper one.
+        let deepest = HCLDocument.Limits().depth
+        if self.content.depth > deepest {
+            throw .malformed("objects and lists are nested too deeply: at most \(deepest) levels")
+        }
     }
 
     /// The fields must already have the structure of the kind.
@@ -71,8 +82,11 @@ public struct ConfigEntry: Sendable, Equatable {
 
     /// Nil for a body that this version can't read.
     public init?(_ document: Document) {
+        var limits = HCLDocument.Limits()
+        // Earlier versions have stored whatever a request can have: 128 levels, and the lists around single values.
+        limits.depth = 160
         guard let kind = Kind(rawValue: document.kind),
-            let content = try? HCLDocument.parse(document.body, syntax: .json, file: document.name)
+            let content = try? HCLDocument.parse(document.body, syntax: .json, file: document.name, limits: limits)
         else { return nil }
         self.kind = kind
         self.name = kind.onlyName ?? EntryFields(content).text("Name")

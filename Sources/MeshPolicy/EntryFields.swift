@@ -94,6 +94,15 @@ extension HCLValue {
         }
     }
 
+    /// The levels below this value.
+    var depth: Int {
+        switch self.content {
+        case .object(let fields): fields.reduce(0) { max($0, 1 + $1.value.depth) }
+        case .list(let items): items.reduce(0) { max($0, 1 + $1.depth) }
+        case .null, .bool, .integer, .number, .text: 0
+        }
+    }
+
     /// True for Go's zero values.
     var isZero: Bool {
         switch self.content {

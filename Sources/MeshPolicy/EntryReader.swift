@@ -5,17 +5,19 @@ import Units
 /// fields. It accepts the same variants as Consul: text for numbers, a single value for a list, and a list with one
 /// element for a single value, because HCL writes blocks that way.
 struct EntryReader {
-    /// The paths of fields that the kind does not have.
+    /// The paths of the first fields that the kind does not have, and the number of all.
     private(set) var unknown: [String] = []
+    private var unknownCount = 0
 
     func refuseUnknown() throws(ConfigEntryError) {
         if self.unknown.isEmpty { return }
         if self.unknown.count == 1 { throw .malformed("invalid config key \(quote(self.unknown[0]))") }
-        let lines = self.unknown.prefix(Self.mostShown).map { "\t* invalid config key \(quote($0))\n" }
-        throw .malformed("\(self.unknown.count) errors occurred:\n\(lines.joined())\n")
+        let lines = self.unknown.map { "\t* invalid config key \(quote($0))\n" }
+        throw .malformed("\(self.unknownCount) errors occurred:\n\(lines.joined())\n")
     }
 
     private static let mostShown = 32
+    private static let longestName = 512
 
     mutating func object(
         _ written: [HCLField], _ shape: [EntryField], at path: String
@@ -26,7 +28,8 @@ struct EntryReader {
             if let place = shape.firstIndex(where: { Self.isSame(field.name, $0.name) }) {
                 found[place] = field
             } else if !(try self.isIgnored(field, at: path)) {
-                self.unknown.append(path + field.name)
+                self.unknownCount += 1
+                if self.unknownCount <= Self.mostShown { self.unknown.append(path + field.name) }
             }
         }
         var fields: [HCLField] = []
@@ -105,6 +108,10 @@ struct EntryReader {
                 try Self.text(item, at: path)
             }
         case .map(let fields):
+            // The path of everything below a name contains that name.
+            if value.fields?.contains(where: { $0.name.utf8.count > Self.longestName }) == true {
+                throw .malformed("'\(path)' has a name of more than \(Self.longestName) bytes")
+            }
             return try self.named(value, shape, at: path) { item, path throws(ConfigEntryError) in
                 try self.fields(item, fields, at: path)
             }

@@ -12,13 +12,14 @@ enum ConfigHandlers {
         let json = try request.json(Self.decodingFailed)
         let entry: ConfigEntry
         do throws(ConfigEntryError) {
-            entry = try ConfigEntry(reading: HCLValue(json: json))
+            entry = try ConfigEntry(unvalidated: HCLValue(json: json))
         } catch {
             throw APIError(error)
         }
         let index = try self.index(request)
         // A conflict tells about other entries.
         try request.require(entry.kind.needToWrite(entry.name))
+        do throws(ConfigEntryError) { try entry.validate() } catch { throw APIError(error) }
         let stored = try GatewayCertificates.sealed(entry, api).document
         let registry = try await api.view(.default).registry
         // The caller has seen an older entry. So it must read again, whatever its entry would conflict with.

@@ -15,6 +15,9 @@ enum IntentionHandlers {
         }
     }
 
+    /// Each name gets a list of its own, which may have all intentions.
+    private static let mostNames = 128
+
     static func match(_ api: HTTPAPI, _ request: APIRequest) async throws(APIError) -> APIResponse {
         let isBySource: Bool
         switch try self.parameter("by", request) {
@@ -24,6 +27,9 @@ enum IntentionHandlers {
         }
         let names = request.query.all("name")
         if names.isEmpty { throw APIError(500, "required query parameter 'name' not set") }
+        if names.count > self.mostNames {
+            throw APIError(400, "more than \(self.mostNames) parameters 'name': send several requests")
+        }
         let services = try names.map { name throws(APIError) in try ServiceReference(name, "name").service }
         for service in services { try request.require(.read(.intention, service)) }
         let query: (Registry) throws(APIError) -> Answer<Shown<[[Intention]]>> = { registry in
@@ -114,7 +120,7 @@ enum IntentionHandlers {
         let (source, destination) = try self.pair(request)
         var draft = try request.decode { json throws(JSONError) in try IntentionBody(json) }.draft
         (draft.source, draft.destination) = (source, destination)
-        try await self.make(.put(try self.read(draft)), api, request)
+        try await self.make(.put(try self.read(draft, request)), api, request)
         return .bool(request, true)
     }
 
@@ -136,7 +142,7 @@ enum IntentionHandlers {
     static func create(_ api: HTTPAPI, _ request: APIRequest) async throws(APIError) -> APIResponse {
         let body = try self.body(request)
         if !body.id.isEmpty { throw APIError(500, "ID must be empty when creating a new intention") }
-        var wanted = try self.read(body.draft, hasID: true)
+        var wanted = try self.read(body.draft, request, hasID: true)
         wanted.legacyID = QueryHandlers.newID(api, request)
         try await self.make(.add(wanted), api, request)
         return .json(request) { writer in writer.object { $0.field("ID", wanted.legacyID) } }
@@ -162,7 +168,7 @@ enum IntentionHandlers {
         guard let existing = try await self.find(id, api) else {
             throw APIError(500, "Cannot modify non-existent intention: '\(id)'")
         }
-        let wanted = try self.read(body.draft, hasID: true)
+        let wanted = try self.read(body.draft, request, hasID: true)
         try await self.make(.replace(existing, by: wanted), api, request)
         if !existing.leads(to: wanted.destination) {
             try await self.make(.removeID(id, destination: existing.destination), api, request.unnumbered)
@@ -189,7 +195,11 @@ enum IntentionHandlers {
     // MARK: - Changes
 
     /// - Parameter hasID: true for an intention with an id, to which Consul applies more rules.
-    private static func read(_ draft: IntentionDraft, hasID: Bool = false) throws(APIError) -> Intention {
+    private static func read(
+        _ draft: IntentionDraft, _ request: APIRequest, hasID: Bool = false
+    ) throws(APIError) -> Intention {
+        // Permissions can have patterns, which cost far more to compile than to send.
+        if draft.permissions.content != .null { try request.require(.write(.intention, draft.destination)) }
         do throws(ConfigEntryError) {
             if hasID { try draft.check() }
             return try draft.intention(at: HTTPDate.rfc3339(second: HTTPDate.now))

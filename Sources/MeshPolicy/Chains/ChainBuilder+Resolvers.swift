@@ -21,6 +21,7 @@ extension ChainBuilder {
         var passed: Set<String> = []
         while true {
             let id = place.id
+            try self.count(bytes: id.utf8.count)
             if self.resolvers[id] != nil { return id }
             try self.step()
             try self.meet(place.service)
@@ -61,8 +62,10 @@ extension ChainBuilder {
             throw ChainError("service \(quote(place.service)) does not have a subset named \(quote(place.subset))")
         }
         let target = try self.target(place, entry, subset ?? ResolverEntry.Subset())
+        try self.count(bytes: target.filter.utf8.count + target.serverName.utf8.count)
         self.targets[target.id] = target
         if isSpare { return }
+        try self.count(bytes: entry.loadBalancer?.definition.json.utf8.count ?? 0)
         // Two services may replace each other, so this one must be known before its failover is followed.
         self.resolvers[target.id] = DiscoveryChain.Resolver(
             isDefault: entry.isDefault, connectTimeout: target.connectTimeout, requestTimeout: entry.requestTimeout,
@@ -70,6 +73,7 @@ extension ChainBuilder {
             loadBalancerDefinition: entry.loadBalancer?.definition)
         for turn in entry.failover[place.subset] ?? entry.failover["*"] ?? [] {
             let spare = self.turned(place, turn)
+            try self.count(bytes: target.id.utf8.count)
             if spare.id == target.id { continue }
             let id = try self.resolve(spare, isSpare: true)
             self.resolvers[target.id]?.failover.append(id)

@@ -84,16 +84,23 @@ extension ChainBuilder {
     ) throws(ChainError) -> [DiscoveryChain.Split] {
         if let known = folded[service] { return known }
         var legs: [DiscoveryChain.Split] = []
+        var bytes = 0
         for outer in self.splitters[service] ?? [] {
+            let own = outer.definition.json.utf8.count + outer.next.text.utf8.count
             guard case .splitter(let other) = outer.next else {
                 legs.append(outer)
+                bytes += own
                 continue
             }
-            for inner in try self.fold(other, &folded) {
+            let inners = try self.fold(other, &folded)
+            for inner in inners {
                 try self.step()
                 legs.append(outer.followed(by: inner))
             }
+            bytes += own * inners.count + (self.splitterBytes[other] ?? 0)
         }
+        try self.count(bytes: bytes)
+        self.splitterBytes[service] = bytes
         folded[service] = legs
         return legs
     }

@@ -9,6 +9,8 @@ struct ChainBuilder {
         /// Routes, splits, redirects, subsets by default and failover targets, all together.
         static let steps = 10_000
         static let nestedSplitters = 50
+        /// What a chain repeats: a splitter for each route and leg that leads to it, a resolver for each of its subsets.
+        static let bytes = 16 << 20
     }
 
     let service: String
@@ -22,10 +24,13 @@ struct ChainBuilder {
     /// The protocol of the first service. All others must have the same.
     private var protocolText: String?
     private var steps = 0
+    private var bytes = 0
 
     var routes: [DiscoveryChain.Route] = []
     /// By service. A leg may lead to another splitter until these are folded.
     var splitters: [String: [DiscoveryChain.Split]] = [:]
+    /// By service: the bytes of the folded legs.
+    var splitterBytes: [String: Int] = [:]
     /// By the id of their target.
     var resolvers: [String: DiscoveryChain.Resolver] = [:]
     var targets: [String: DiscoveryChain.Target] = [:]
@@ -44,6 +49,9 @@ struct ChainBuilder {
         try self.refuseCircles(from: start)
         let isSplit = !self.splitters.isEmpty
         try self.foldSplitters()
+        for route in self.routes {
+            if case .splitter(let service) = route.next { try self.count(bytes: self.splitterBytes[service] ?? 0) }
+        }
         let spoken = self.protocolText ?? ServiceProtocol.tcp.rawValue
         if !self.hasRequests, isSplit || !self.routes.isEmpty {
             throw ChainError(
@@ -113,6 +121,15 @@ struct ChainBuilder {
             throw ChainError(
                 "discovery chain \(quote(self.service)) has more than \(Limit.steps) "
                     + "routes, splits, redirects and failover targets")
+        }
+    }
+
+    mutating func count(bytes: Int) throws(ChainError) {
+        self.bytes += bytes
+        if self.bytes > Limit.bytes {
+            throw ChainError(
+                "discovery chain \(quote(self.service)) has more than \(Limit.bytes) bytes, "
+                    + "because its routes, splits and subsets multiply")
         }
     }
 
