@@ -127,11 +127,17 @@ struct APIRequest: Sendable {
 
     /// Parses the body as JSON. An error's text begins with `what`.
     func json(_ what: String = "Request decode failed: ") throws(APIError) -> JSONValue {
+        let json: JSONValue
         do throws(JSONError) {
-            return try JSONValue.parse(Array(self.body.readableBytesView))
+            json = try JSONValue.parse(Array(self.body.readableBytesView))
         } catch {
             throw APIError(400, what + error.text)
         }
+        // Each object has at least two bytes.
+        if self.body.readableBytes > 2 * JSONLimit.objects, json.objectCount > JSONLimit.objects {
+            throw APIError(413, "Request body has more than \(JSONLimit.objects) objects: send several requests")
+        }
+        return json
     }
 
     /// Decodes the JSON body with `read`. Errors have status 400.

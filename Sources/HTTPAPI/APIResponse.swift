@@ -93,8 +93,11 @@ struct APIResponse: Sendable {
         _ request: APIRequest, status: Int = 200, mark: ReadMark? = nil, capacity: Int = 256,
         _ write: (inout JSONWriter) -> Void
     ) -> APIResponse {
-        var writer = JSONWriter(pretty: request.isPretty, capacity: capacity)
+        var writer = JSONWriter(pretty: request.isPretty, capacity: capacity, limit: JSONLimit.answerBytes)
         write(&writer)
+        if writer.isTooLarge {
+            return .text(413, "the answer is larger than \(JSONLimit.answerBytes) bytes: ask for less, or use ?filter")
+        }
         return APIResponse(status: status, content: .json, body: writer.finish(), mark: mark)
     }
 

@@ -34,6 +34,8 @@ struct ApplyContext {
     let now: UInt64
     var touched: [Touch] = []
     var everythingTouched = false
+    /// The real result was too large to be made. The one that the client gets must not be kept in its place.
+    var isResultLost = false
     var changes: [Change] = []
     /// The keys of the nodes whose services all have this entry's index already. A service that comes later gets it, too.
     var bumpedNodes: Set<ByteKey> = []

@@ -38,6 +38,11 @@ public struct Document: Sendable, Equatable {
     /// The largest body, in bytes.
     public static let largestBody = 512 * 1024
 
+    /// Nil for a body that may be stored. The state keeps the text, so it must never change.
+    public static func refusal(ofSize bytes: Int) -> String? {
+        bytes <= self.largestBody ? nil : "\(bytes) bytes are more than a document may have: \(self.largestBody)"
+    }
+
     static func isKind(_ text: String) -> Bool {
         !text.isEmpty && text.utf8.count <= 64
             && text.utf8.allSatisfy { $0 == 0x2D || (0x30...0x39).contains($0) || (0x61...0x7A).contains($0 | 0x20) }

@@ -38,6 +38,9 @@ enum StoredResult: Sendable, Equatable {
     case encoded([UInt8])
     /// The request was applied, but its result was too large to keep.
     case tooLarge
+
+    /// The size of a result that has more than 4 KiB; 0 for all others.
+    var largeBytes: Int { if case .encoded(let bytes) = self, bytes.count > 4096 { bytes.count } else { 0 } }
 }
 
 struct RequestIdentity {
@@ -66,6 +69,9 @@ extension Registry {
     static let resultsPerClient: UInt64 = 4096
     /// A result with a longer encoding is not kept. A retry of its request is answered "forgotten".
     static let largestKeptResult = ByteCount.kibibytes(256)
+    /// From `boundedLevel` on, a large result is not kept while the kept large ones have this size. A request of 200
+    /// bytes could otherwise add 256 KiB to the state for an hour, again and again.
+    static let largestKeptResults = ByteCount.mebibytes(32)
     /// A requester that sends nothing for this long loses its stored results, but keeps its floor.
     static let resultsOutlive = Nanoseconds.seconds(3600)
     /// A requester that sends nothing for this long also loses its floor. The time is far beyond any request's
@@ -99,8 +105,11 @@ extension Registry {
         guard fresh != nil || known != nil else { return }
         var window = known ?? ClientWindow()
         if let fresh {
-            let stored = try Self.stored(fresh)
-            self.results.set(ResultKey(client: asked.client, sequence: asked.sequence), stored)
+            var stored = context.isResultLost ? .tooLarge : try Self.stored(fresh)
+            if self.keepsEnoughResults, self.featureLevel >= Self.boundedLevel, stored.largeBytes > 0 {
+                stored = .tooLarge
+            }
+            self.loadResult(ResultKey(client: asked.client, sequence: asked.sequence), stored)
             window.kept += 1
         }
         window.seenWall = context.now
@@ -113,6 +122,14 @@ extension Registry {
             self.dropResults(of: asked.client, &window, below: .max, atMost: window.kept - Self.resultsPerClient)
         }
         self.clients.set(asked.client, window)
+    }
+
+    /// True when further large results must not be kept.
+    public var keepsEnoughResults: Bool { self.largeResultBytes >= Self.largestKeptResults.rawValue }
+
+    mutating func loadResult(_ key: ResultKey, _ result: StoredResult) {
+        self.largeResultBytes += result.largeBytes
+        self.results.set(key, result)
     }
 
     private static func stored(_ result: LogResult) throws(RegistryError) -> StoredResult {
@@ -136,7 +153,7 @@ extension Registry {
             let oldest = self.results.rows.lowerBound(ResultKey(client: client, sequence: window.floor))?.key,
             oldest.client == client, oldest.sequence < below
         {
-            self.results.remove(oldest)
+            self.largeResultBytes -= self.results.remove(oldest)?.largeBytes ?? 0
             window.floor = oldest.sequence
             window.kept -= 1
             left -= 1

@@ -18,9 +18,7 @@ extension Registry {
         _ put: LogDocumentPut, _ context: inout ApplyContext
     ) throws(CommandFailure) -> Bool {
         guard Document.isKind(put.kind), !put.name.isEmpty else { throw .invalid("a document without kind or name") }
-        guard put.body.count <= Document.largestBody else {
-            throw .invalid("\(put.body.count) bytes are more than a document may have: \(Document.largestBody)")
-        }
+        if let text = Document.refusal(ofSize: put.body.count) { throw .invalid(text) }
         let key = documentKey(put.kind, put.name)
         let existing = self.documents.get(key)
         if put.onlyIfUnchanged, (existing?.modifyIndex ?? 0) != put.casIndex { return false }

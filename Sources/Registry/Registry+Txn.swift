@@ -10,7 +10,13 @@ extension Registry {
         if answer.errors.isEmpty {
             let before = self
             let progress = context.progress
-            answer = try self.runTxn(txn, &context)
+            let results = try self.runTxn(txn, into: TxnResults(), &context)
+            if results.isTooLarge, self.featureLevel < Self.boundedLevel {
+                // Older servers carry it out and keep no result. This server must reach the same state.
+                context.isResultLost = true
+                return .failure(.failureInvalid, "the transaction was carried out, but " + LogTxnResult.tooLargeText)
+            }
+            answer = results.isTooLarge ? .tooLarge : results.answer
             if !answer.errors.isEmpty {
                 self = before
                 context.revert(to: progress)
@@ -39,24 +45,46 @@ extension Registry {
     }
 
     /// Answers a read-only transaction from this state, without the log.
-    public func query(_ txn: LogTxn) -> LogTxnResult {
-        var answer = LogTxnResult()
+    /// - Parameter isShown: which keys it returns. The others don't count towards the limit.
+    public func query(_ txn: LogTxn, showing isShown: @escaping (ByteKey) -> Bool = { _ in true }) -> LogTxnResult {
         guard Self.isReadOnly(txn) else {
+            var answer = LogTxnResult()
             answer.errors = [LogTxnError(0, "a transaction that writes must go through the log")]
             return answer
         }
-        // Reading transactions use the same code as writing ones, on a copy. The copy costs nothing.
+        return self.answerOnCopy(txn, into: TxnResults(reading: txn, showing: isShown))
+    }
+
+    /// What a transaction that writes would answer in this state. Nil if it returns no stored rows: its results are then
+    /// not larger than itself.
+    public func trial(of txn: LogTxn) -> LogTxnResult? {
+        let returnsRows = txn.ops.contains { operation in
+            switch operation.kind {
+            case .kv(let kv): kv.verb == .kvGet || kv.verb == .kvGetOrEmpty || kv.verb == .kvGetTree
+            case .node(let node): node.verb == .rowGet
+            case .service(let service): service.verb == .rowGet
+            case .check(let check): check.verb == .rowGet
+            case .session, nil: false
+            }
+        }
+        return returnsRows ? self.answerOnCopy(txn, into: TxnResults()) : nil
+    }
+
+    /// Uses the same code as the log. The copy costs nothing.
+    private func answerOnCopy(_ txn: LogTxn, into results: TxnResults) -> LogTxnResult {
         var copy = self
-        var context = ApplyContext(index: self.appliedIndex.rawValue, now: 0)
+        var context = ApplyContext(index: self.appliedIndex.rawValue + 1, now: 0)
         do {
-            answer = try copy.runTxn(txn, &context)
+            let results = try copy.runTxn(txn, into: results, &context)
+            return results.isTooLarge ? .tooLarge : results.answer
         } catch {
+            var answer = LogTxnResult()
             switch error {
             case .refused(_, let text): answer.errors = [LogTxnError(0, text)]
             case .stop(let error): answer.errors = [LogTxnError(0, error.description)]
             }
+            return answer
         }
-        return answer
     }
 
     /// Checked before any operation runs, so that the answer contains these errors only.
@@ -72,20 +100,25 @@ extension Registry {
         return answer
     }
 
-    private mutating func runTxn(_ txn: LogTxn, _ context: inout ApplyContext) throws(CommandFailure) -> LogTxnResult {
-        var answer = LogTxnResult()
+    private mutating func runTxn(
+        _ txn: LogTxn, into results: TxnResults, _ context: inout ApplyContext
+    ) throws(CommandFailure) -> TxnResults {
+        var results = results
         for (position, operation) in txn.ops.enumerated() {
+            if case .kv(let kv) = operation.kind, kv.verb == .kvGetTree {
+                results.addTree(ByteKey(kv.key.array), of: self)
+                continue
+            }
             do {
-                answer.rows += try self.runOperation(operation, &context)
+                for row in try self.runOperation(operation, &context) { results.add(row) }
             } catch {
                 switch error {
-                case .refused(_, let text): answer.errors.append(LogTxnError(position, text))
+                case .refused(_, let text): results.fail(position, text)
                 case .stop: throw error
                 }
             }
         }
-        if !answer.errors.isEmpty { answer.rows = [] }
-        return answer
+        return results
     }
 
     private mutating func runOperation(
@@ -118,8 +151,10 @@ extension Registry {
     private mutating func runKV(_ kv: LogTxnKV, _ context: inout ApplyContext) throws(CommandFailure) -> [LogTxnRow] {
         let key = ByteKey(kv.key.array)
         switch kv.verb {
-        case .kvGet, .kvGetOrEmpty, .kvGetTree, .kvCheckIndex, .kvCheckSession, .kvCheckNotExists:
+        case .kvGet, .kvGetOrEmpty, .kvCheckIndex, .kvCheckSession, .kvCheckNotExists:
             return try self.readKV(kv, key)
+        // `runTxn` adds a tree row by row.
+        case .kvGetTree: return []
         case .kvDelete:
             self.deleteKey(key, &context)
             return []
@@ -165,9 +200,6 @@ extension Registry {
 
     private func readKV(_ kv: LogTxnKV, _ key: ByteKey) throws(CommandFailure) -> [LogTxnRow] {
         let entry = self.kv.get(key)
-        if kv.verb == .kvGetTree {
-            return self.kvEntries(prefix: key).value.map { LogTxnRow($0, withValue: true) }
-        }
         if kv.verb == .kvCheckNotExists {
             if entry != nil { throw .invalid("key \(quoted(key)) exists") }
             return []

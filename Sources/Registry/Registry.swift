@@ -47,6 +47,8 @@ public struct Registry: Sendable {
     // Deduplication: one row for each requester, and the results that it may still ask for.
     var clients = HashedTable<UInt64, ClientWindow>(seed: 9)
     var results = HashedTable<ResultKey, StoredResult>(seed: 10)
+    /// The sum of `largeBytes` over `results`.
+    var largeResultBytes = 0
 
     var revoked = HashedTable<UInt64, RevokedNode>(seed: 11)
 

@@ -118,7 +118,7 @@ extension Registry {
                 client, ClientWindow(floor: floor, kept: kept, seenWall: seenWall, seenIndex: seenIndex))
         case .dedupResult(let client, let sequence, let result):
             var reader = RowReader(result)
-            self.results.set(ResultKey(client: client, sequence: sequence), try StoredResult(&reader))
+            self.loadResult(ResultKey(client: client, sequence: sequence), try StoredResult(&reader))
         case .revokedNode(let id, let name): self.revoked.set(id, RevokedNode(name: name))
         case .restoreStaging(let id, let totalBytes, let hash, let seenWall):
             self.staging = RestoreStaging(id: id, totalBytes: totalBytes, hash: hash, seenWall: seenWall)

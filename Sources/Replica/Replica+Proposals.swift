@@ -19,6 +19,10 @@ extension Replica {
             self.proposalRefused(token: token, .notLeader(nil), into: &directives)
             return
         }
+        if let reason = self.registry.refusal(of: envelope.command) {
+            directives.append(.refuse(token: token, .invalid(reason), mayApply: false))
+            return
+        }
         var stamped = envelope
         self.admitOwnNode(of: &stamped, at: now)
         stamped.format = Self.envelopeFormat

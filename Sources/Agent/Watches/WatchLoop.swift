@@ -67,7 +67,9 @@ public struct WatchProgress: Sendable {
         self.index = answer.index
         let events: [(time: UInt64, json: JSONValue)]
         do throws(JSONError) {
-            guard case .array(let list) = try JSONValue.parse(answer.body) else { throw JSONError("not a list") }
+            guard case .array(let list) = try JSONValue.parse(answer.body, maximumDepth: JSONLimit.answerDepth) else {
+                throw JSONError("not a list")
+            }
             events = list.map { (Self.time(of: $0), $0) }
         } catch {
             throw WatchFailure("the answer is not a list of events: \(error.text)")
@@ -115,7 +117,9 @@ public struct WatchProgress: Sendable {
     private func pairs(_ answer: WatchAnswer) throws(WatchFailure) -> [UInt8] {
         let pairs: [JSONValue]
         do throws(JSONError) {
-            guard case .array(let list) = try JSONValue.parse(answer.body) else { throw JSONError("not a list") }
+            guard case .array(let list) = try JSONValue.parse(answer.body, maximumDepth: JSONLimit.answerDepth) else {
+                throw JSONError("not a list")
+            }
             pairs = list.map(Self.withSession)
         } catch {
             throw WatchFailure("the answer is not a list of keys: \(error.text)")

@@ -65,6 +65,11 @@ public struct DocumentStore: Sendable {
     public func put(
         _ document: Document, ifModifiedAt index: UInt64? = nil, newestKept: UInt32 = 0
     ) async throws(ClusterError) -> Outcome {
+        if let text = Document.refusal(ofSize: document.body.count) {
+            var failure = LogFailure()
+            (failure.kind, failure.text) = (.failureInvalid, text)
+            return .refused(failure)
+        }
         var command = Self.putting(document)
         command.documentPut.onlyIfUnchanged = index != nil
         command.documentPut.casIndex = index ?? 0

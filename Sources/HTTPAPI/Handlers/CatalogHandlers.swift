@@ -31,6 +31,8 @@ enum CatalogHandlers {
     ) async throws(APIError) -> LogResult {
         var command = LogCommand()
         command.register = register
+        // The leader refuses this too, but only after the rights of each check were looked at.
+        if register.checks.count > 16, let reason = Registry().refusal(of: command) { throw APIError(400, reason) }
         guard register.skipNodeUpdate, register.node.address.isEmpty else {
             return try await api.propose(command, request)
         }

@@ -71,7 +71,9 @@ enum KVHandlers {
 
     private static func reply(_ request: APIRequest, _ entries: [KVEntry], _ mark: ReadMark) -> APIResponse {
         if entries.isEmpty { return APIResponse(status: 404, mark: mark) }
-        return .json(request, mark: mark, capacity: entries.count * 160) { writer in
+        // With room for all values, the limit for answers does not apply. This list repeats nothing.
+        let capacity = entries.reduce(0) { $0 + $1.value.count * 4 / 3 + $1.key.count + 256 }
+        return .json(request, mark: mark, capacity: capacity) { writer in
             writer.array(entries) { $0.kvEntry($1) }
         }
     }

@@ -17,19 +17,32 @@ enum TxnHandlers {
             let mark = ReadMark(index: nil, knownLeader: view.knownLeader, lastContact: view.lastContact)
             let errors = decoder.errors + self.forbidden(txn, view.registry, request)
             if errors.isEmpty { api.note(AccessNeeds.of(txn, in: view.registry), request) }
-            let result = errors.isEmpty ? view.registry.query(txn) : self.refusal(errors)
+            let result =
+                errors.isEmpty ? view.registry.query(txn) { $0.isVisible(to: request.caller) } : self.refusal(errors)
             return self.reply(api, request, result, view.registry, mark)
         }
         if !request.caller.isUnlimited, let registry = try api.server.currentView?.registry {
             decoder.errors += self.forbidden(txn, registry, request)
         }
         if !decoder.errors.isEmpty { return self.reply(api, request, self.refusal(decoder.errors), nil, nil) }
+        try await self.demandSmallResults(of: txn, api, request)
         var command = LogCommand()
         command.kind = .txn(txn)
         guard case .txn(let result)? = try await api.propose(command, request).kind else {
             throw APIError(500, "the servers returned an unexpected result for the transaction")
         }
         return self.reply(api, request, result, try api.server.currentView?.registry, nil)
+    }
+
+    /// Keeps a transaction with too large results out of the log. The state may still grow before it is applied, so the
+    /// servers stop at the limit, too.
+    private static func demandSmallResults(
+        of txn: LogTxn, _ api: HTTPAPI, _ request: APIRequest
+    ) async throws(APIError) {
+        guard let registry = try api.server.currentView?.registry, let result = registry.trial(of: txn) else { return }
+        if result.isTooLarge { throw APIError(413, LogTxnResult.tooLargeText) }
+        // Below this level, the servers would keep more and more results.
+        if registry.keepsEnoughResults { try await api.prepareServers(request, for: Registry.boundedLevel) }
     }
 
     /// The operations that the caller may not do.
@@ -60,7 +73,8 @@ enum TxnHandlers {
     private static func reply(
         _ api: HTTPAPI, _ request: APIRequest, _ result: LogTxnResult, _ registry: Registry?, _ mark: ReadMark?
     ) -> APIResponse {
-        .json(request, status: result.errors.isEmpty ? 200 : 409, mark: mark) { writer in
+        if result.isTooLarge { return .text(413, LogTxnResult.tooLargeText) }
+        return .json(request, status: result.errors.isEmpty ? 200 : 409, mark: mark) { writer in
             writer.object { writer in
                 writer.key("Results")
                 if result.errors.isEmpty {

@@ -7,8 +7,12 @@ struct AnswerBytes: ~Copyable {
     private var start: UnsafeMutablePointer<UInt8>
     private var capacity: Int
     private var count = 0
+    /// True when bytes were dropped, because there were more than `limit` and than the first `capacity`.
+    private(set) var isTooLarge = false
+    private let limit: Int
 
-    init(capacity: Int) {
+    init(capacity: Int, limit: Int = .max) {
+        self.limit = limit
         self.capacity = max(capacity, 64)
         self.start = .allocate(capacity: self.capacity)
     }
@@ -33,7 +37,11 @@ struct AnswerBytes: ~Copyable {
 
     @inline(never)
     private mutating func grow(by count: Int) {
-        let capacity = max(2 * self.capacity, self.count + count)
+        if self.count + count > self.limit {
+            (self.isTooLarge, self.count) = (true, 0)
+            if count <= self.capacity { return }
+        }
+        let capacity = max(min(2 * self.capacity, self.limit), self.count + count)
         let larger = UnsafeMutablePointer<UInt8>.allocate(capacity: capacity)
         larger.update(from: self.start, count: self.count)
         self.start.deallocate()

@@ -8,6 +8,7 @@ enum CanonicalJSON {
     /// - Parameter destinationType: the default type for upstreams. Agents use `service`, the catalog uses none.
     static func proxy(_ value: JSONValue, destinationType: String = "") throws(JSONError) -> [UInt8] {
         try ProxyTypes.check(value)
+        try value.demandStorable(as: "Proxy")
         guard case .object(let fields) = value, !fields.isEmpty else { return [] }
         var ordered = self.order(fields, by: self.proxyFields)
         if ordered.isEmpty { return [] }
@@ -101,12 +102,14 @@ enum CanonicalJSON {
             !["SidecarService", "Locality", "Ports"].contains { self.isSame(field.name, $0) }
         }
         let ordered = self.order(ownFields, by: ["Native"])
+        try JSONValue.object(ordered).demandStorable(as: "Connect")
         return ordered.isEmpty ? [] : self.bytes(.object(ordered))
     }
 
     /// Encodes a check's `Definition`. Durations have Go's text format.
     static func definition(_ value: JSONValue) throws(JSONError) -> [UInt8] {
         let fields = try JSONFields(value, type: "structs.HealthCheckDefinition")
+        try value.demandStorable(as: "Definition")
         guard case .object(let written) = value else { return [] }
         var ordered: [JSONValue.Field] = []
         let durations = ["Interval", "Timeout", "DeregisterCriticalServiceAfter"]

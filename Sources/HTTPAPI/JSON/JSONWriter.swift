@@ -12,10 +12,14 @@ public struct JSONWriter: ~Copyable {
     private var needsComma = false
     private var afterKey = false
 
-    public init(pretty: Bool = false, capacity: Int = 256) {
-        self.output = AnswerBytes(capacity: capacity)
+    /// - Parameter limit: the most bytes, unless `capacity` is larger. See `isTooLarge`.
+    public init(pretty: Bool = false, capacity: Int = 256, limit: Int = .max) {
+        self.output = AnswerBytes(capacity: capacity, limit: limit)
         self.pretty = pretty
     }
+
+    /// True when the document has exceeded its limit. It is then incomplete.
+    var isTooLarge: Bool { self.output.isTooLarge }
 
     /// Returns the document. With `pretty`, it ends with a newline.
     public consuming func finish() -> ByteBuffer {
@@ -42,7 +46,7 @@ public struct JSONWriter: ~Copyable {
         _ elements: Elements, _ write: (inout JSONWriter, Elements.Element) -> Void
     ) {
         self.array { writer in
-            for element in elements { write(&writer, element) }
+            for element in elements where !writer.isTooLarge { write(&writer, element) }
         }
     }
 
@@ -151,9 +155,9 @@ public struct JSONWriter: ~Copyable {
         self.needsComma = true
     }
 
-    /// Writes compact JSON that is already encoded. With `pretty`, it is formatted again.
+    /// Writes compact JSON that is already encoded. With `pretty`, it is formatted again unless it is large.
     public mutating func raw(json: [UInt8]) {
-        if self.pretty, let value = try? JSONValue.parse(json) {
+        if self.pretty, json.count <= JSONLimit.prettyBlockBytes, let value = try? JSONValue.parse(json) {
             self.value(value)
         } else {
             self.beginElement()

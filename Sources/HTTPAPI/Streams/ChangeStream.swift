@@ -136,7 +136,9 @@ final class ChangeStream: @unchecked Sendable {
     /// Nil when the answer is an error. A missing key, which has status 404 with an index, counts as a list without rows.
     private func rows(of answer: APIResponse) -> [(identity: JSONValue, row: JSONValue)]? {
         if answer.status == 404, Self.index(of: answer) > 0 { return [] }
-        guard answer.status == 200, let value = try? JSONValue.parse(Array(answer.body.readableBytesView)) else {
+        guard answer.status == 200,
+            let value = try? JSONValue.parse(Array(answer.body.readableBytesView), maximumDepth: JSONLimit.answerDepth)
+        else {
             return nil
         }
         return self.kind.rows(of: value)

@@ -1,5 +1,6 @@
 import HealthChecks
 import Protocol
+import Registry
 import Units
 
 /// Identifies a service or a check on this machine.
@@ -133,6 +134,38 @@ struct LocalRows: Sendable {
         }
         if !newChecks.isEmpty, self.checks.count + newChecks.count > settings.maximumChecks {
             throw .overloaded("this agent already has \(settings.maximumChecks) checks, which is the limit")
+        }
+        try self.demandFewCopies(after: changes)
+    }
+
+    /// The leader refuses a write whose checks copy too much from their services, and with it all other rows of the batch.
+    /// It may count a check twice, as stored and as written. So all checks of an agent get half of its limit.
+    private func demandFewCopies(after changes: [RowChange]) throws(LocalAgentError) {
+        var sizes: [ByteKey: Int] = [:]
+        var owners: [ByteKey: ByteKey] = [:]
+        for change in changes {
+            switch change {
+            case .putService(let service, _, _):
+                sizes[ByteKey(service.effectiveID)] = CheckCopies.size(name: service.name, tags: service.tags)
+            case .putCheck(let check, _): owners[ByteKey(check.effectiveID)] = ByteKey(check.serviceID)
+            case .removeService, .removeCheck: break
+            }
+        }
+        func size(of id: ByteKey) -> Int {
+            let size = sizes[id] ?? self.services[id].map { CheckCopies.size(name: $0.row.name, tags: $0.row.tags) }
+            sizes[id] = size ?? 0
+            return size ?? 0
+        }
+        guard (Array(sizes.keys) + owners.values).contains(where: { size(of: $0) > CheckCopies.usualService }) else {
+            return
+        }
+        for check in self.checks.values where owners[ByteKey(check.row.id)] == nil {
+            owners[ByteKey(check.row.id)] = ByteKey(check.row.serviceID)
+        }
+        if owners.values.reduce(0, { $0 + size(of: $1) }) > CheckCopies.largest / 2 {
+            throw .invalid(
+                "too many checks for names and tags of this size: the copies in all checks of an agent may have "
+                    + "\(CheckCopies.largest / 2) bytes. Use fewer checks, or shorter tags and names")
         }
     }
 
