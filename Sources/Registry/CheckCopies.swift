@@ -85,7 +85,7 @@ public struct CheckCopies {
         var service = Service(name: written.name, tags: written.tags)
         if let before = self.service(key) {
             if before.name == service.name, before.tags == service.tags { return }
-            let stored = before.stored ?? self.storedChecks(of: id, on: node)
+            let stored = before.stored ?? self.registry.serviceChecks(id, on: node).count
             (service.written, service.stored) = (before.written, stored)
             self.bytes += (stored + before.written) * (Self.row + node.utf8.count + service.size)
         }
@@ -101,15 +101,11 @@ public struct CheckCopies {
         service.written += 1
         // A check that the service has already must always be able to report its status.
         if service.size > Self.usualService, service.stored == nil, self.isNew(check, on: node) {
-            let stored = self.storedChecks(of: check.serviceID, on: node)
+            let stored = self.registry.serviceChecks(check.serviceID, on: node).count
             service.stored = stored
             self.bytes += stored * service.size
         }
         self.services[key] = service
-    }
-
-    private func storedChecks(of service: String, on node: String) -> Int {
-        self.registry.nodeChecks(node).count { sameFolded($0.serviceID, service) }
     }
 
     private func isNew(_ check: LogCheck, on node: String) -> Bool {
