@@ -39,7 +39,7 @@ class Row:
     ids: tuple[str, ...] = ("",) * TRIES
     #: The secrets for the tries, if the usual token is not the right one.
     tokens: tuple[str, ...] = ()
-    #: True if a later row works on what this one writes. Then it takes part in each try.
+    #: True if other rows need what this one writes. Then it takes part in each try.
     prepares: bool = False
 
 
@@ -395,7 +395,7 @@ def access(server: Server, n: int) -> Iterator[Row]:
 
 
 def agent(server: Server, n: int) -> Iterator[Row]:
-    """Half of the services are sidecars, each with an alias check. No check sends anything."""
+    """A third of the services are sidecars, each with an alias check. No check sends anything."""
 
     def service(own: str, count: int = 1, name: str = "local") -> Body:
         checks = [{"CheckID": f"{own}-{i}", "TTL": "24h", "Status": "passing"} for i in range(count)]
@@ -407,18 +407,19 @@ def agent(server: Server, n: int) -> Iterator[Row]:
 
     for i in range(n // 2):
         put(server, "/agent/service/register", meshed(f"l{i}", 30000 + i))
+        put(server, "/agent/service/register", service(f"h{i}", name="healthy"))
     put(server, "/agent/service/register", service("alone", name="alone"))
     yield Row("services", LIST, "GET /v1/agent/services")
     yield Row("checks", LIST, "GET /v1/agent/checks")
-    yield Row("proxies", LIST, "GET /v1/agent/connect/proxies")
+    yield Row("proxies", LIST, "GET /v1/agent/connect/proxies?refused")
     yield Row("one service", SAME, "GET /v1/agent/service/l5")
     yield Row("health by id", SAME, "GET /v1/agent/health/service/id/l5")
     yield Row("health by name", SAME, "GET /v1/agent/health/service/name/alone")
-    yield Row("health of many by name", LIST, "GET /v1/agent/health/service/name/local")
+    yield Row("health of many by name", LIST, "GET /v1/agent/health/service/name/healthy")
     add = "PUT /v1/agent/service/register"
     yield Row("register", SAME, add, lambda k: service(f"new{k}"))
     yield Row("register with a sidecar", SAME, add, lambda k: meshed(f"meshed{k}", 0))
-    check = {"TTL": "24h", "ServiceID": "l5"}
+    check = {"TTL": "24h", "ServiceID": "l7"}
     yield Row("register a check", SAME, "PUT /v1/agent/check/register", lambda k: check | {"Name": f"new{k}"})
     yield Row("report the same status", SAME, "PUT /v1/agent/check/pass/l6-0?note={k}")
     yield Row("report a warning", SAME, "PUT /v1/agent/check/warn/l1{k}-0")
@@ -429,7 +430,8 @@ def agent(server: Server, n: int) -> Iterator[Row]:
     yield Row("deregister", SAME, "PUT /v1/agent/service/deregister/l4{k}")
     yield Row("register many checks", JOB, add, lambda k: service(f"large{k}", n), prepares=True)
     yield Row("deregister many checks", JOB, "PUT /v1/agent/service/deregister/large{k}")
-    yield Row("maintain the node", JOB, "PUT /v1/agent/maintenance?enable={id}", ids=("true", "false") * TRIES)
+    yield Row("maintain the node", JOB, "PUT /v1/agent/maintenance?enable=true", prepares=True)
+    yield Row("end the node's maintenance", JOB, "PUT /v1/agent/maintenance?enable=false", prepares=True)
 
 
 AREAS = [keys, catalog, mesh, access, agent]
