@@ -11,6 +11,31 @@ public struct FilterSchema<Row: Sendable>: Sendable {
         RowFilter(test: try self.test(expression.root))
     }
 
+    /// For expressions that give rights. A comparison with something that the row lacks is neither true nor false, and
+    /// so is its negation. A row is admitted only if the expression is true without such comparisons.
+    /// - Parameter has: false if the row lacks what the selector names.
+    public func filter(
+        _ expression: FilterExpression, comparingOnly has: @escaping @Sendable (Row, _ selector: [String]) -> Bool
+    ) throws(FilterError) -> RowFilter<Row> {
+        RowFilter(test: try self.test(expression.root, isSurely: true, has))
+    }
+
+    private func test(
+        _ node: FilterNode, isSurely wanted: Bool, _ has: @escaping @Sendable (Row, [String]) -> Bool
+    ) throws(FilterError) -> @Sendable (Row) -> Bool {
+        switch node {
+        case .match(let match):
+            let test = try self.test(match, at: 0)
+            return { has($0, match.selector) && test($0) == wanted }
+        case .not(let inner): return try self.test(inner, isSurely: !wanted, has)
+        case .all(let nodes), .any(let nodes):
+            let tests = try nodes.map { node throws(FilterError) in try self.test(node, isSurely: wanted, has) }
+            // `and` is true if all parts are, and false if one is. For `or` it is the other way round.
+            let needsAll = if case .all = node { wanted } else { !wanted }
+            return { row in needsAll ? tests.allSatisfy { $0(row) } : tests.contains { $0(row) } }
+        }
+    }
+
     private func test(_ node: FilterNode) throws(FilterError) -> @Sendable (Row) -> Bool {
         switch node {
         case .match(let match): return try self.test(match, at: 0)

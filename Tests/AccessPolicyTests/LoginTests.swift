@@ -55,12 +55,47 @@ import Testing
         arguments: [
             (#""nomad_service" in value"#, true), (#""nomad_service" not in value"#, false),
             ("value.nomad_job_id == shop", true), ("value.nomad_job_id matches `^web`", false),
-            ("dev in list.groups", true), ("admin in list.groups", false), ("list.others is empty", true),
+            ("dev in list.groups", true), ("admin in list.groups", false), ("others not in list", true),
             ("dev in list.groups and value.nomad_namespace != default", false),
         ])
     func selectors(_ selector: String, _ matches: Bool) {
         let granted = try? self.grants([self.rule("service", "web", selector)])
         #expect((granted != nil) == matches)
+    }
+
+    @Test("No comparison with a missing claim lets a rule match, however it is negated")
+    func missingClaims() {
+        func matches(_ selector: String) -> Bool { (try? self.grants([self.rule("service", "web", selector)])) != nil }
+        let onValues = ["==", "!=", "contains", "not contains", "matches", "not matches"].map { "value.a \($0) x" }
+        let onLists = ["x in list.a", "x not in list.a", "list.a is empty", "list.a is not empty"]
+        let (yes, no) = ("dev in list.groups", "admin in list.groups")
+        for comparison in onValues + onLists + [#"value["groups"] != x"#, "x not in list.nomad_job_id"] {
+            for unknown in [comparison, "not \(comparison)", "not (not (\(comparison)))"] {
+                let undecided = [unknown, "\(unknown) and \(yes)", "\(no) or \(unknown)"]
+                for selector in undecided + undecided.map({ "not (\($0))" }) {
+                    #expect(!matches(selector), "\(selector)")
+                }
+                // Here the other part decides alone.
+                for selector in ["\(unknown) or \(yes)", "not (\(unknown) and \(no))", "a not in value or \(unknown)"] {
+                    #expect(matches(selector), "\(selector)")
+                }
+            }
+        }
+    }
+
+    @Test("A name with a missing claim gives nothing, even if the rest of it is a name")
+    func missingClaimInName() throws {
+        let rules = [
+            self.rule("policy", "deploy${value.a}"), self.rule("role", "nomad-tasks-${value.a}default"),
+            self.rule("service", "db${value.a}"), self.rule("node", "${value.a}n"),
+            self.rule("templated-policy", "builtin/service", variable: "db${value.a}"),
+        ]
+        let own = [self.rule("service", "web")]
+        #expect(try self.grants(rules + own) == self.grants(own))
+        for rule in rules {
+            #expect(throws: LoginFailure(403, "Permission denied")) { try self.grants([rule]) }
+            #expect(try self.grants([rule], of: ProvenIdentity(values: ["a": ""])) != LoginGrants())
+        }
     }
 
     @Test("Roles and policies that don't exist give nothing, and a login with no right at all is refused")

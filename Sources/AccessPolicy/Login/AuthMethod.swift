@@ -100,7 +100,11 @@ extension ProvenIdentity {
     /// A variable of the method that the credential does not contain is "". Nil for other variables.
     /// - Parameter variable: such as `value.team`.
     func value(of variable: String, from method: AuthMethodSettings) -> String? {
-        guard let point = variable.firstIndex(of: "."), method.variables.contains(variable) else { return nil }
-        return self.values[String(variable[variable.index(after: point)...])] ?? ""
+        method.variables.contains(variable) ? self.claim(of: variable) ?? "" : nil
+    }
+
+    /// Nil if the credential does not contain it.
+    func claim(of variable: String) -> String? {
+        variable.firstIndex(of: ".").flatMap { self.values[String(variable[$0...].dropFirst())] }
     }
 }

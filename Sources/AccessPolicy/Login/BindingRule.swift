@@ -60,7 +60,8 @@ public struct BindingRule: AccessRecord {
         if !bound.isValid { throw AccessRecordError("Invalid Binding Rule: invalid BindName") }
     }
 
-    /// False for everybody if this version can't read the selector.
+    /// A comparison with a claim that the identity lacks never makes the rule match, not even in a negation. False for
+    /// everybody if this version can't read the selector.
     func matches(_ identity: ProvenIdentity, from kind: AuthMethodSettings.Kind) -> Bool {
         self.selector.isEmpty || (try? kind.filter(self.selector).admits(identity)) ?? false
     }
@@ -117,6 +118,10 @@ extension AuthMethodSettings.Kind {
             case .jwt, .oidc: Self.claims
             case .kubernetes: Self.account
             }
-        return try schema.filter(try FilterExpression(selector))
+        return try schema.filter(try FilterExpression(selector)) { identity, path in
+            // `"email" in value` asks whether the claim is there, which is always known.
+            guard path.count > 1 else { return true }
+            return path[0] == "list" ? identity.lists[path[1]] != nil : identity.values[path[1]] != nil
+        }
     }
 }

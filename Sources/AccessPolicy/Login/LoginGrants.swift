@@ -21,8 +21,12 @@ public struct LoginGrants: Sendable, Equatable {
             // A kind that only newer versions know gives no right here.
             guard let target = BindingRule.Target(rawValue: rule.type) else { continue }
             let bound: BoundName
+            var lacksClaim = false
             do throws(AccessRecordError) {
-                bound = try BoundName(rule, target) { identity.value(of: $0, from: method) }
+                bound = try BoundName(rule, target) { variable in
+                    if identity.claim(of: variable) == nil { lacksClaim = true }
+                    return identity.value(of: variable, from: method)
+                }
             } catch {
                 throw LoginFailure(500, "cannot compute \"\(rule.type)\" bind name for bind target: \(error.text)")
             }
@@ -30,7 +34,8 @@ public struct LoginGrants: Sendable, Equatable {
                 let name = target == .template ? bound.templateName : bound.name
                 throw LoginFailure(500, "computed \"\(rule.type)\" bind name for bind target is invalid: \"\(name)\"")
             }
-            self.add(target, bound, registry, datacenter)
+            // Without the claim, `admin${value.team}` would name the role `admin`.
+            if !lacksClaim { self.add(target, bound, registry, datacenter) }
         }
         if self == LoginGrants() { throw LoginFailure(403, "Permission denied") }
     }
