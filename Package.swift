@@ -72,6 +72,7 @@ let rooms: [Room] = [
     Room(name: "Allocator", tested: false, kind: .c),
     Room(name: "CFaultVFS", tested: false, kind: .c),
     Room(name: "CZlib", tested: false, kind: .system),
+    Room(name: "Gzip", rooms: ["CZlib"], products: [nioCore], tested: false),
     Room(name: "CSQLite", tested: false, kind: .system),
     Room(name: "COpenSSL", tested: false, kind: .system),
     Room(name: "Cryptography", rooms: ["COpenSSL", "Units"]),
@@ -95,7 +96,7 @@ let rooms: [Room] = [
         testRooms: ["Cryptography"], testProducts: [nioHTTP1], optimized: .no),
     Room(
         name: "IdentityProviders",
-        rooms: ["Cryptography", "Units", "AccessPolicy", "Certificates", "Transport", "WebClient"],
+        rooms: ["Cryptography", "Units", "AccessPolicy", "Certificates", "Transport", "WebClient", "Gzip"],
         products: [nioCore, nioSSL, logging],
         testRooms: ["Processes"]),
     // ways
@@ -129,6 +130,7 @@ let rooms: [Room] = [
         rooms: [
             "Cryptography", "Units", "Pattern", "Filter", "HCL", "Protocol", "Registry", "CatalogFilters",
             "PreparedQueries", "MeshPolicy", "AccessPolicy", "CZlib", "Certificates", "Cluster", "LocalAgent", "WebUI",
+            "Gzip",
         ],
         products: [nioCore, nioPosix, nioHTTP1, nioSSL, nioTLS, logging],
         testRooms: ["Compatibility", "Processes"], testProducts: [product("NIOEmbedded", "swift-nio")]),
@@ -158,7 +160,7 @@ let rooms: [Room] = [
         rooms: [
             "Units", "Pattern", "HCL", "Protocol", "Raft", "Registry", "MeshPolicy", "AccessPolicy", "Agent",
             "Certificates", "Storage", "Cluster", "Replica", "HTTPAPI", "SidecarProxy", "Processes", "WebClient",
-            "Allocator", "LocalAgent",
+            "Allocator", "LocalAgent", "Gzip",
         ],
         products: [arguments, nioCore, nioPosix, nioHTTP1, nioSSL, protobuf, logging],
         testRooms: ["Compatibility"], optimized: .no, kind: .executable),

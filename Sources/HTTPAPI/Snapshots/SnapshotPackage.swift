@@ -1,5 +1,6 @@
 import Cluster
 import Cryptography
+import Gzip
 import NIOCore
 import Units
 

@@ -1,3 +1,5 @@
+import Gzip
+
 /// Creates archives of files: tar (POSIX ustar) in gzip format (RFC 1952).
 package enum Tar {
     static let blockBytes = 512

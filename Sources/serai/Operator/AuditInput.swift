@@ -1,4 +1,5 @@
 import Foundation
+import Gzip
 import HTTPAPI
 
 /// The lines of one file or of standard input, which may be compressed with gzip.

@@ -2,11 +2,11 @@ import CZlib
 import NIOCore
 
 /// Compresses a stream in pieces (RFC 1952). Unchecked: only the actor that creates the writer uses it.
-final class GzipWriter: @unchecked Sendable {
+package final class GzipWriter: @unchecked Sendable {
     private let stream: UnsafeMutablePointer<z_stream>
 
     /// Nil when out of memory.
-    init?() {
+    package init?() {
         self.stream = .allocate(capacity: 1)
         self.stream.initialize(to: z_stream())
         if czlib_gzip_init(self.stream, 1) != Z_OK {
@@ -21,7 +21,7 @@ final class GzipWriter: @unchecked Sendable {
     }
 
     /// Returns the output that is ready, which is often empty. With `isLast`, returns the complete rest.
-    func write(_ bytes: [UInt8], isLast: Bool = false) -> ByteBuffer {
+    package func write(_ bytes: [UInt8], isLast: Bool = false) -> ByteBuffer {
         var output = ByteBuffer()
         bytes.withUnsafeBufferPointer { source in
             // zlib only reads from this pointer, although its type allows writing.
@@ -47,7 +47,7 @@ final class GzipWriter: @unchecked Sendable {
 package final class GzipReader: @unchecked Sendable {
     package struct Damaged: Error {}
 
-    static let pieceMax = 256 * 1024
+    package static let pieceMax = 256 * 1024
 
     private let stream: UnsafeMutablePointer<z_stream>
     private var input: [UInt8] = []
