@@ -23,6 +23,7 @@ struct HTTPProber: Prober {
         settings.serverName = probe.tls.serverName
         settings.connectTimeout = plan.timeout.timeAmount
         settings.followsRedirects = probe.followsRedirects
+        settings.proxies = .ofProcess
         self.client = WebClient(group: group, settings: settings)
         self.request = Result { () throws(WebError) in
             var request = WebRequest(probe.method, try WebURL(probe.url))
@@ -80,6 +81,7 @@ struct HTTPProber: Prober {
         case .insecure(let cause): return ConnectFailure.reason(cause)
         case .broken(let cause as IOError): return "read: \(ConnectFailure.text(of: cause))"
         case .malformed(let text): return "net/http: HTTP/1.x transport connection broken: \(text)"
+        case .proxy(let proxy, let cause): return "proxyconnect tcp: \(self.reason(cause, dialling: proxy))"
         case .unsendable, .broken, .unanswered, .cutOff, .redirected, .tooLong: return error.description
         }
     }

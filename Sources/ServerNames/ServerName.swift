@@ -30,7 +30,7 @@ public struct ServerName: Sendable {
             separator: dot, omittingEmptySubsequences: false)
     }
 
-    fileprivate func check(_ certificate: NIOSSLCertificate) throws(ServerNameMissing) {
+    package func check(_ certificate: NIOSSLCertificate) throws(ServerNameMissing) {
         let names = certificate._subjectAlternativeNames()
         // Without alternative names there is no address either. SwiftNIO SSL has then compared the common name.
         if names.isEmpty { return }
@@ -45,6 +45,7 @@ public struct ServerName: Sendable {
 /// The server's certificate is trusted, but it is for other names.
 public struct ServerNameMissing: Error, CustomStringConvertible {
     public var name: String
+    public init(name: String) { self.name = name }
     public var description: String { "the certificate is not valid for \(self.name)" }
 }
 

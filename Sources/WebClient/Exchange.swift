@@ -2,7 +2,6 @@ import NIOCore
 import NIOPosix
 import NIOSSL
 import NIOTLS
-import ServerNames
 import Units
 
 /// One request over its own connection. It ends when the response has been read or nobody needs it any more.
@@ -16,11 +15,18 @@ final class Exchange: ChannelInboundHandler, NIOAsyncSequenceProducerDelegate, @
         var body: ByteBuffer
         var reader: ReplyReader
         /// Nil without TLS.
-        var tls: NIOSSLContext?
-        var serverName: String?
+        var tls: Handshake?
         var connectTimeout: TimeAmount
         var end: NIODeadline?
         var headEnd: NIODeadline?
+        var proxy: Proxy?
+    }
+
+    struct Proxy: Sendable {
+        var url: WebURL
+        var tls: Handshake?
+        /// The request for a tunnel. Nil if the proxy reads the request itself.
+        var tunnel: ByteBuffer?
     }
 
     private enum State {
@@ -45,6 +51,8 @@ final class Exchange: ChannelInboundHandler, NIOAsyncSequenceProducerDelegate, @
     private var wantsMore = true
     /// True when the request's body may be sent: the TLS handshake is complete, or there is no TLS.
     private var isSecured: Bool
+    /// Why the client has refused a certificate.
+    private var distrust: (any Error)?
 
     /// - Parameter answered: completed in every case.
     init(_ plan: Plan, _ loop: any EventLoop, _ answered: EventLoopPromise<WebResponse>) {
@@ -53,7 +61,7 @@ final class Exchange: ChannelInboundHandler, NIOAsyncSequenceProducerDelegate, @
         self.answered = answered
         self.reader = plan.reader
         self.unsent = plan.body
-        self.isSecured = plan.tls == nil
+        self.isSecured = plan.tls == nil && plan.proxy?.tls == nil
     }
 
     // MARK: - Beginning and end
@@ -67,10 +75,15 @@ final class Exchange: ChannelInboundHandler, NIOAsyncSequenceProducerDelegate, @
         self.connect().whenComplete { result in
             switch result {
             case .success(let channel): self.begin(on: channel)
-            case .failure(ChannelError.connectTimeout): self.end(WebError.timedOut)
-            case .failure(let error): self.end(WebError.unreachable(error))
+            case .failure(ChannelError.connectTimeout): self.end(self.atProxy(.timedOut))
+            case .failure(let error): self.end(self.atProxy(.unreachable(error)))
             }
         }
+    }
+
+    /// Names the proxy, if there is one.
+    private func atProxy(_ error: WebError) -> WebError {
+        self.plan.proxy.map { .proxy(address: $0.url.address, error) } ?? error
     }
 
     private func connect() -> EventLoopFuture<any Channel> {
@@ -84,10 +97,11 @@ final class Exchange: ChannelInboundHandler, NIOAsyncSequenceProducerDelegate, @
                 self.channels.append(channel)
                 return channel.eventLoop.makeSucceededVoidFuture()
             }
-        switch self.plan.url.place {
+        let url = self.plan.proxy?.url ?? self.plan.url
+        switch url.place {
         case .socket(let path): return bootstrap.connect(unixDomainSocketPath: path)
         case .host(let host, _):
-            let port = self.plan.url.port
+            let port = url.port
             // An IP address needs no resolver and no thread for it.
             if IPAddress(host) != nil, let address = try? SocketAddress(ipAddress: host, port: port) {
                 return bootstrap.connect(to: address)
@@ -102,11 +116,27 @@ final class Exchange: ChannelInboundHandler, NIOAsyncSequenceProducerDelegate, @
         self.state = .waiting
         guard channel.isActive else { return self.end(WebError.unanswered) }
         do {
-            let pipeline = channel.pipeline.syncOperations
-            if let tls = self.plan.tls {
-                try pipeline.addHandler(NIOSSLClientHandler.asking(for: self.plan.serverName, tls))
+            try self.secure(channel, self.plan.proxy?.tls)
+            guard let request = self.plan.proxy?.tunnel else { return self.ask(on: channel) }
+            let tunnel = Tunnel(request) { error in
+                guard let error else { return self.ask(on: channel) }
+                self.end(self.atProxy(self.distrust.map { .insecure($0) } ?? error))
             }
-            try pipeline.addHandler(self)
+            try channel.pipeline.syncOperations.addHandler(tunnel)
+        } catch {
+            self.end(self.atProxy(.insecure(error)))
+        }
+    }
+
+    private func secure(_ channel: any Channel, _ tls: Handshake?) throws {
+        guard let tls else { return }
+        try channel.pipeline.syncOperations.addHandler(tls.handler { [weak self] in self?.distrust = $0 })
+    }
+
+    private func ask(on channel: any Channel) {
+        do {
+            try self.secure(channel, self.plan.tls)
+            try channel.pipeline.syncOperations.addHandler(self)
         } catch {
             return self.end(WebError.insecure(error))
         }
@@ -215,13 +245,9 @@ final class Exchange: ChannelInboundHandler, NIOAsyncSequenceProducerDelegate, @
     }
 
     func errorCaught(context: ChannelHandlerContext, error: any Error) {
-        switch error {
         // A missing TLS close message is a normal end. The reader of the response knows whether data is missing.
-        case NIOSSLError.uncleanShutdown: break
-        case is NIOSSLError, is BoringSSLError, is NIOSSLExtraError, is ServerNameMissing:
-            self.end(WebError.insecure(error))
-        default: self.end(WebError.broken(error))
-        }
+        if case NIOSSLError.uncleanShutdown = error { return }
+        self.end(self.distrust.map { WebError.insecure($0) } ?? WebError(connection: error))
     }
 
     // MARK: - The answer's reader

@@ -6,8 +6,15 @@ import Units
 /// Sends HTTP/1.1 requests. Each request uses a new connection, which is closed after the response. The client keeps
 /// nothing open, so it needs no shutdown.
 public struct WebClient: Sendable {
+    /// Throws unless the certificates of a server are trusted. They are in DER, and its own is the first.
+    public typealias Trust = @Sendable ([[UInt8]]) throws -> Void
+
     public struct Settings: Sendable {
         public var tls = TLSConfiguration.makeClientConfiguration()
+        /// Decides instead of `tls.trustRoots`. The server's name is checked all the same.
+        public var trust: Trust?
+        /// None by default. As in Go, an https proxy is checked with the same CAs as the server.
+        public var proxies = WebProxies()
         /// The name that an https server must prove with its certificate; nil for the host in the URL.
         public var serverName: String?
         /// The time limit for establishing a connection, including name resolution.
@@ -24,6 +31,9 @@ public struct WebClient: Sendable {
     private let group: any EventLoopGroup
     private let settings: Settings
     private let security: Security
+    /// For a server that has only an IP address and is behind a proxy. SwiftNIO SSL would look for the proxy's address.
+    /// Nil if the settings check no names.
+    private let tunnelled: Security?
 
     public init(group: any EventLoopGroup = MultiThreadedEventLoopGroup.singleton, settings: Settings = Settings()) {
         self.group = group
@@ -33,6 +43,9 @@ public struct WebClient: Sendable {
         // Send the TLS close message, but do not wait for that of the server.
         tls.shutdownTimeout = .zero
         self.security = Security(tls)
+        let checksNames = tls.certificateVerification == .fullVerification
+        tls.certificateVerification = .noHostnameVerification
+        self.tunnelled = checksNames ? Security(tls) : nil
     }
 
     /// Returns as soon as the response's header has arrived, whatever its status. Throws `WebError`. If the task is
@@ -57,12 +70,20 @@ public struct WebClient: Sendable {
     private func exchange(
         _ request: WebRequest, end: NIODeadline?, headEnd: NIODeadline?
     ) async throws -> WebResponse {
-        let plan = Exchange.Plan(
-            url: request.url, head: try request.head(), body: request.body,
+        let url = request.url
+        let proxy = try self.settings.proxies.proxy(for: url)
+        var plan = Exchange.Plan(
+            url: url, head: try request.head(for: url.scheme == .http ? proxy : nil), body: request.body,
             reader: ReplyReader(answering: request.method, limits: self.settings.limits),
-            tls: request.url.scheme == .https ? try self.security.context() : nil,
-            serverName: (self.settings.serverName ?? request.url.host).flatMap(Self.askable),
+            tls: try self.handshake(url, as: self.settings.serverName, isBehindProxy: proxy != nil),
             connectTimeout: min(self.settings.connectTimeout, Self.longest), end: end, headEnd: headEnd)
+        if let proxy {
+            plan.proxy = Exchange.Proxy(url: proxy, tls: try self.handshake(proxy, as: nil, isBehindProxy: false))
+            if url.scheme == .https {
+                let agent = request.headers.first(name: "User-Agent")
+                plan.proxy?.tunnel = try Tunnel.request(to: url, through: proxy, as: agent)
+            }
+        }
         let loop = self.group.next()
         let answered = loop.makePromise(of: WebResponse.self)
         let exchange = Exchange(plan, loop, answered)
@@ -74,11 +95,17 @@ public struct WebClient: Sendable {
         }
     }
 
-    /// Nil for an IP address, which SNI does not allow (RFC 6066 §3). The certificate must then contain the address of
-    /// the connection.
-    private static func askable(_ name: String) -> String? {
-        let host = String(name.prefix { $0 != "%" })
-        return IPAddress(host) == nil ? name : nil
+    /// Nil without TLS.
+    private func handshake(_ url: WebURL, as name: String?, isBehindProxy: Bool) throws(WebError) -> Handshake? {
+        guard url.scheme == .https else { return nil }
+        let name = name ?? url.host
+        let address = name.map { String($0.prefix { $0 != "%" }) }.flatMap { IPAddress($0) == nil ? nil : $0 }
+        if let address, isBehindProxy, let tunnelled = self.tunnelled {
+            return Handshake(context: try tunnelled.context(), address: address, trust: self.settings.trust)
+        }
+        // SNI does not allow an IP address (RFC 6066 §3).
+        return Handshake(
+            context: try self.security.context(), name: address == nil ? name : nil, trust: self.settings.trust)
     }
 
     /// 100 years. A longer time would not fit into a deadline.

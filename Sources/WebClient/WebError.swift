@@ -20,6 +20,8 @@ public enum WebError: Error, Sendable {
     case redirected(Int)
     /// The body is longer than the reader's limit, in bytes.
     case tooLong(Int)
+    /// The proxy has not connected the client to the server. The address has no credentials.
+    indirect case proxy(address: String, WebError)
 }
 
 extension WebError: CustomStringConvertible {
@@ -32,6 +34,7 @@ extension WebError: CustomStringConvertible {
         case .cutOff: "unexpected EOF"
         case .redirected(let count): "stopped after \(count) redirects"
         case .tooLong(let limit): "the answer is longer than \(limit) bytes"
+        case .proxy(let address, let cause): "the proxy \(address): \(cause)"
         }
     }
 }

@@ -25,19 +25,20 @@ public struct WebRequest: Sendable {
     }
 
     /// The request line and the header.
-    func head() throws(WebError) -> ByteBuffer {
+    /// - Parameter proxy: the one that reads the request and passes it on (RFC 9112 §3.2.2).
+    func head(for proxy: WebURL?) throws(WebError) -> ByteBuffer {
         guard !self.method.isEmpty, self.method.utf8.allSatisfy(\.isTokenByte) else {
             throw .unsendable("net/http: invalid method " + quoted(self.method))
         }
-        var text = "\(self.method) \(self.url.target) HTTP/1.1\r\n"
+        let origin = proxy == nil ? "" : "http://\(self.url.authority)"
+        var text = "\(self.method) \(origin)\(self.url.target) HTTP/1.1\r\n"
         let host = self.headers.first(name: "Host") ?? ""
         try Self.write(&text, "Host", host.isEmpty ? self.url.authority : host)
         for field in self.headers.all where !Self.isOwn(field.name) {
             try Self.write(&text, field.name, field.value)
         }
-        if let user = self.url.user, !self.headers.contains(name: "Authorization") {
-            let pair = PercentEncoding.decoded(user) + (user.utf8.contains(UInt8(ascii: ":")) ? "" : ":")
-            try Self.write(&text, "Authorization", "Basic " + Data(pair.utf8).base64EncodedString())
+        for (name, value) in [("Authorization", self.url.credentials), ("Proxy-Authorization", proxy?.credentials)] {
+            if let value, !self.headers.contains(name: name) { try Self.write(&text, name, value) }
         }
         if self.body.readableBytes > 0 || ["POST", "PUT", "PATCH"].contains(self.method) {
             text += "Content-Length: \(self.body.readableBytes)\r\n"
@@ -49,7 +50,7 @@ public struct WebRequest: Sendable {
         ["host", "content-length", "transfer-encoding", "connection"].contains(name.asciiLowercased)
     }
 
-    private static func write(_ text: inout String, _ name: String, _ value: String) throws(WebError) {
+    static func write(_ text: inout String, _ name: String, _ value: String) throws(WebError) {
         guard !name.isEmpty, name.utf8.allSatisfy(\.isTokenByte) else {
             throw .unsendable("net/http: invalid header field name " + quoted(name))
         }
@@ -60,6 +61,16 @@ public struct WebRequest: Sendable {
         text += ": "
         text += value
         text += "\r\n"
+    }
+}
+
+extension WebURL {
+    /// The user and the password as the value of a header (RFC 7617).
+    var credentials: String? {
+        self.user.map { user in
+            let pair = PercentEncoding.decoded(user) + (user.utf8.contains(UInt8(ascii: ":")) ? "" : ":")
+            return "Basic " + Data(pair.utf8).base64EncodedString()
+        }
     }
 }
 

@@ -12,6 +12,8 @@ final class RawServer: Sendable {
         /// Sends zeros, in pieces as fast as the client reads them.
         case flood(Int)
         case pause(Duration)
+        /// Expects a TLS handshake and another request, as the server at the end of a tunnel does.
+        case secure(TLSConfiguration)
         case close
         /// Closes the connection with a reset.
         case abort
@@ -111,6 +113,14 @@ final class RawServer: Sendable {
                 }
             case .pause(let time):
                 context.eventLoop.scheduleTask(in: TimeAmount(time)) { me.value.go(bound.value) }
+            case .secure(let tls):
+                (self.request, self.steps) = ("", nil)
+                do {
+                    let handler = NIOSSLServerHandler(context: try NIOSSLContext(configuration: tls))
+                    try context.pipeline.syncOperations.addHandler(handler, position: .before(self))
+                } catch {
+                    context.close(promise: nil)
+                }
             case .close:
                 context.close(promise: nil)
             case .abort:

@@ -112,6 +112,7 @@ final class Watches: Sendable {
         request.timeout = .nanoseconds(Int64(clamping: handler.timeout.rawValue))
         var settings = WebClient.Settings()
         settings.followsRedirects = true
+        settings.proxies = .ofProcess
         if handler.skipVerify { settings.tls.certificateVerification = .none }
         let answer = try await WebClient(settings: settings).send(request)
         let beginning = try await self.beginning(of: answer.body)
