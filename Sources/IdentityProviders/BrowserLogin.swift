@@ -112,11 +112,11 @@ struct BrowserLogin {
         let audiences = claims.texts("aud")
         let own = self.settings.clientID
         guard audiences.contains(where: { $0.utf8.elementsEqual(own.utf8) }),
-            claims["azp"] == nil ? audiences.count == 1 : claims["azp"].isSame(as: own)
+            claims.given["azp"] == nil ? audiences.count == 1 : claims["azp"].isSame(as: own)
         else { throw .refusedClaim("the token was made for another client id") }
         guard claims["nonce"].isSame(as: login.nonce) else { throw .refusedClaim("Invalid ID token nonce.") }
         // People can change the address that asks for a class. Some providers don't say which class a login has.
-        let (classes, given) = (self.settings.classes, claims["acr"])
+        let (classes, given) = (self.settings.classes, claims.value(at: "acr"))
         if !classes.isEmpty, given != nil, !classes.contains(where: { given.isSame(as: $0) }) {
             throw .refusedClaim("the provider's login is of a class (acr) that OIDCACRValues does not name")
         }

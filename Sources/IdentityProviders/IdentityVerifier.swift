@@ -1,5 +1,6 @@
 import AccessPolicy
 import Certificates
+import Cryptography
 import Logging
 import Synchronization
 import Units
@@ -11,6 +12,7 @@ import Units
 public final class IdentityVerifier: IdentityProviders {
     private let sealer: Sealer
     private let surroundings: Surroundings
+    private let queue: LoginQueue
     private let providers = Mutex<[String: Entry]>([:])
 
     /// What the verifier needs of the world outside. Tests replace it.
@@ -21,6 +23,7 @@ public final class IdentityVerifier: IdentityProviders {
         package var clock: @Sendable () -> Duration = { [start = ContinuousClock.now] in ContinuousClock.now - start }
         package var send: ProviderClient.Send
         package var renewal = Renewal.Settings()
+        package var limits = LoginQueue.Limits()
         package var logger = Logger(label: "identity") { _ in SwiftLogNoOpLogHandler() }
 
         package init(send: @escaping ProviderClient.Send) { self.send = send }
@@ -46,6 +49,11 @@ public final class IdentityVerifier: IdentityProviders {
     package init(sealer: Sealer, _ surroundings: Surroundings) {
         self.sealer = sealer
         self.surroundings = surroundings
+        self.queue = LoginQueue(surroundings.limits, logger: surroundings.logger)
+    }
+
+    public func check(_ settings: AuthMethodSettings) throws(LoginFailure) {
+        do throws(IdentityError) { try settings.checkReadable() } catch { throw error.failure }
     }
 
     // MARK: - Credentials
@@ -56,8 +64,12 @@ public final class IdentityVerifier: IdentityProviders {
         do throws(IdentityError) {
             switch settings.kind {
             case .kubernetes:
-                return try await KubernetesReview(settings: settings, send: self.surroundings.send)
-                    .identity(of: credential)
+                // Kubernetes checks the signature. This only keeps other texts away from it, and out of the queue.
+                _ = try SignedToken(credential, accepting: TokenSignature.allCases)
+                return try await self.queue.run(for: method) { () async throws(IdentityError) in
+                    try await KubernetesReview(settings: settings, send: self.surroundings.send)
+                        .identity(of: credential)
+                }
             case .jwt:
                 let claims = try await self.verified(credential, settings, method)
                 return try settings.identity(from: claims)
@@ -100,7 +112,8 @@ public final class IdentityVerifier: IdentityProviders {
             }
             let send = self.surroundings.send
             let provider = KeptProvider(
-                self.surroundings.renewal, clock: self.surroundings.clock,
+                self.surroundings.renewal, mostWaiting: self.surroundings.limits.waiting,
+                clock: self.surroundings.clock,
                 report: { [logger = self.surroundings.logger] in Self.log($0, method, logger) },
                 load: { () async throws(IdentityError) in try await address.load(send) })
             providers[method] = Entry(address: address, provider: provider, lastUse: now)
@@ -143,11 +156,13 @@ public final class IdentityVerifier: IdentityProviders {
             let login = BrowserLogin(settings: settings, method: method, sealer: self.sealer)
             let pending = try login.pending(state, clientNonce: clientNonce, now: self.surroundings.time())
             let facts = try await self.browserFacts(settings, method)
-            let tokens = try await login.exchange(code, pending, facts, self.surroundings.send)
-            let claims = try await self.verified(tokens.identity, settings, method)
-            try login.check(claims, pending)
-            let all = await login.completed(claims, tokens, facts, self.surroundings.send)
-            var identity = try settings.identity(from: all)
+            let claims = try await self.queue.run(for: method) { () async throws(IdentityError) in
+                let tokens = try await login.exchange(code, pending, facts, self.surroundings.send)
+                let claims = try await self.verified(tokens.identity, settings, method)
+                try login.check(claims, pending)
+                return await login.completed(claims, tokens, facts, self.surroundings.send)
+            }
+            var identity = try settings.identity(from: claims)
             identity.meta = pending.meta
             return identity
         } catch {

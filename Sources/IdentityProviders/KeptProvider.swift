@@ -10,12 +10,16 @@ actor KeptProvider {
     private var kept: ProviderFacts?
     private var failure: IdentityError?
     private var running: Task<Void, Never>?
+    /// The logins that wait for `running`.
+    private var waiting = 0
+    private let mostWaiting: Int
 
     init(
-        _ settings: Renewal.Settings, clock: @escaping @Sendable () -> Duration,
+        _ settings: Renewal.Settings, mostWaiting: Int, clock: @escaping @Sendable () -> Duration,
         report: @escaping @Sendable (IdentityError?) -> Void, load: @escaping Load
     ) {
         self.renewal = Renewal(settings)
+        self.mostWaiting = mostWaiting
         self.clock = clock
         self.report = report
         self.load = load
@@ -32,7 +36,11 @@ actor KeptProvider {
         case .useAndRenew:
             self.renew()
             if let known { return known }
-        case .renewFirst: await self.renew().value
+        case .renewFirst:
+            guard self.waiting < self.mostWaiting else { throw .busy }
+            self.waiting += 1
+            await self.renew().value
+            self.waiting -= 1
         case .refuse: break
         }
         guard let kept = self.kept, !self.renewal.isOver(now: self.clock()) else {

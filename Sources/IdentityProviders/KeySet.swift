@@ -16,23 +16,22 @@ struct KeySet: Sendable, Equatable {
 
     private(set) var keys: [Key]
 
+    /// A text that can't be read is left out, because earlier versions have stored such ones.
     /// - Parameter texts: public keys and certificates in PEM. They have no ids: a token may name any.
     init(pem texts: [String]) throws(IdentityError) {
-        self.keys = []
-        for text in texts {
-            do throws(CryptographyError) {
-                for block in try PEM.all(in: text) {
-                    let key =
-                        block.label == Certificate.pemLabel
-                        ? try Certificate(der: block.bytes).publicKey : try PublicKey(der: block.bytes)
-                    self.keys.append(Key(key: key))
-                }
-            } catch {
-                throw .settings("error parsing public key: \(error)")
-            }
-        }
+        self.keys = texts.flatMap { (try? Self.keys(pem: $0)) ?? [] }
         guard (1...Self.most).contains(self.keys.count) else {
-            throw .settings("an auth method needs 1 to \(Self.most) public keys, and has \(self.keys.count)")
+            throw .settings("an auth method needs 1 to \(Self.most) readable public keys, and has \(self.keys.count)")
+        }
+    }
+
+    /// Never empty.
+    static func keys(pem text: String) throws(CryptographyError) -> [Key] {
+        let blocks = try PEM.all(in: text)
+        if blocks.isEmpty { throw .malformed("no public key or certificate in PEM") }
+        return try blocks.map { block throws(CryptographyError) in
+            let isCertificate = block.label == Certificate.pemLabel
+            return Key(key: try isCertificate ? Certificate(der: block.bytes).publicKey : PublicKey(der: block.bytes))
         }
     }
 
@@ -42,7 +41,7 @@ struct KeySet: Sendable, Equatable {
             throw .provider("its keys are not a JSON Web Key Set")
         }
         guard all.count <= Self.most else { throw .provider("it has more than \(Self.most) keys") }
-        self.keys = all.compactMap { Self.key($0.fields) }
+        self.keys = all.compactMap { Self.key($0.fields.given) }
     }
 
     /// The keys that may have signed this token.
@@ -68,7 +67,10 @@ struct KeySet: Sendable, Equatable {
 
     /// RFC 7518 §6 and, for Ed25519, RFC 8037 §2.
     private static func publicKey(_ fields: [String: JSONValue]) -> PublicKey? {
-        func number(_ name: String) -> [UInt8]? { fields[name]?.text.flatMap(Base64URL.decode) }
+        // Some providers add the padding of base64.
+        func number(_ name: String) -> [UInt8]? {
+            fields[name]?.text.flatMap { Base64URL.decode(String($0.prefix { $0 != "=" })) }
+        }
         switch fields["kty"]?.text {
         case "RSA":
             guard let modulus = number("n"), let exponent = number("e") else { return nil }

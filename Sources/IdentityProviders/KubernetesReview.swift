@@ -1,5 +1,4 @@
 import AccessPolicy
-import Cryptography
 import Units
 
 #if canImport(FoundationEssentials)
@@ -17,17 +16,15 @@ struct KubernetesReview {
     private static let annotation = "consul.hashicorp.com/service-name"
 
     func identity(of credential: String) async throws(IdentityError) -> ProvenIdentity {
-        // Kubernetes checks the signature. This only keeps other texts away from it.
-        _ = try SignedToken(credential, accepting: TokenSignature.allCases)
         let user = try await self.reviewed(credential)
         let parts = (user["username"]?.text ?? "").split(separator: ":", omittingEmptySubsequences: false)
         guard parts.count == 4, parts[0] == "system", parts[1] == "serviceaccount", !parts[2].isEmpty, !parts[3].isEmpty
         else { throw .refusedByProvider("username returned is not a service account") }
         let (space, name) = (String(parts[2]), String(parts[3]))
-        return ProvenIdentity(values: [
-            "namespace": space, "name": try await self.annotatedName(space, name) ?? name,
-            "uid": user["uid"]?.text ?? "",
-        ])
+        var identity = ProvenIdentity(values: ["namespace": space])
+        identity.values["name"] = try await self.annotatedName(space, name) ?? name
+        identity.values["uid"] = user["uid"]?.text
+        return identity
     }
 
     private func reviewed(_ credential: String) async throws(IdentityError) -> [String: JSONValue] {
@@ -54,10 +51,9 @@ struct KubernetesReview {
     private func ask(
         _ method: String, _ path: String, _ body: [UInt8] = []
     ) async throws(IdentityError) -> [String: JSONValue] {
-        let host = self.settings.host
-        let base = (host.contains("://") ? "" : "https://") + (host.hasSuffix("/") ? String(host.dropLast()) : host)
         var request = ProviderRequest(
-            method: method, url: base + path, headers: ["Authorization": "Bearer \(self.settings.reviewerToken)"],
+            method: method, url: self.settings.kubernetesURL + path,
+            headers: ["Authorization": "Bearer \(self.settings.reviewer)"],
             body: body, authorities: self.settings.authorities)
         if !body.isEmpty { request.headers["Content-Type"] = "application/json" }
         let reply = try await self.send(request)

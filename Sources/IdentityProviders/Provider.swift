@@ -32,7 +32,7 @@ struct ProviderAddress: Sendable, Hashable {
         // OpenID Connect Discovery 1.0 §4.
         let base = self.discoveryURL.hasSuffix("/") ? String(self.discoveryURL.dropLast()) : self.discoveryURL
         let bytes = try await self.get("\(base)/.well-known/openid-configuration", send)
-        guard let fields = JSONValue.strictObject(bytes) else {
+        guard let fields = JSONValue.strictObject(bytes)?.given else {
             throw .provider("its discovery document is not a JSON object")
         }
         // Otherwise one provider could speak for another (§4.3).
@@ -67,7 +67,7 @@ struct ProviderAddress: Sendable, Hashable {
 
     /// The document was fetched over https, so secrets must not go to http afterwards.
     private func url(_ fields: [String: JSONValue], _ name: String) throws(IdentityError) -> String {
-        guard let url = fields[name]?.text, !url.isEmpty else {
+        guard let url = fields[name]?.text else {
             throw .provider("its discovery document has no \(name)")
         }
         let isSecure = self.discoveryURL.asciiLowercased.hasPrefix("https://")

@@ -1,7 +1,10 @@
+import Cryptography
+import Gzip
 import NIOCore
 import NIOSSL
 import Synchronization
 import Transport
+import Units
 import WebClient
 
 package struct ProviderRequest: Sendable, Equatable {
@@ -25,67 +28,100 @@ package struct ProviderReply: Sendable, Equatable {
     }
 }
 
-/// Sends requests to identity providers, with limits for the time and the size of an answer, and for their number.
+/// Sends requests to identity providers, with limits for the time and the size of an answer.
 package final class ProviderClient: Sendable {
     package typealias Send = @Sendable (ProviderRequest) async throws(IdentityError) -> ProviderReply
 
-    struct Limits: Sendable {
-        /// For a whole exchange, redirects included.
-        var seconds: Int64 = 10
-        /// The keys of large providers have some 10 KB.
-        var replyBytes = 1024 * 1024
-        /// Exchanges at the same time. More are refused at once, because each login waits for its own.
-        var exchanges = 100
+    /// For a whole exchange, redirects included.
+    private static let timeout = TimeAmount.seconds(10)
+    /// Before and after decompression. The keys of large providers have some 10 KB.
+    private static let replyBytes = 1024 * 1024
+    private static let mostClients = 256
+
+    /// Kubernetes has its keys only as a key set's own type (RFC 7517 §8.5), and others use types of their own. Firewalls
+    /// refuse requests without `User-Agent`.
+    private static let headers = HeaderFields([
+        "Accept": "application/json, application/jwk-set+json, */*", "Accept-Encoding": "gzip", "User-Agent": "Serai",
+    ])
+
+    private struct Kind: Hashable {
+        var authorities: String
+        var followsRedirects: Bool
     }
 
-    private let limits: Limits
-    private let running = Mutex(0)
-
-    init(limits: Limits = Limits()) { self.limits = limits }
+    /// Kept, because reading certificates takes longer than a request.
+    private let clients = Mutex<[Kind: WebClient]>([:])
 
     func send(_ request: ProviderRequest) async throws(IdentityError) -> ProviderReply {
-        let isFree = self.running.withLock { running in
-            guard running < self.limits.exchanges else { return false }
-            running += 1
-            return true
-        }
-        guard isFree else { throw .busy }
-        defer { self.running.withLock { $0 -= 1 } }
+        let client = try self.client(Kind(authorities: request.authorities, followsRedirects: request.followsRedirects))
         do {
-            return try await self.exchange(request)
+            var message = WebRequest(request.method, try WebURL(request.url))
+            message.timeout = Self.timeout
+            message.headers = Self.headers
+            for (name, value) in request.headers.sorted(by: { $0.key < $1.key }) {
+                message.headers.add(name: name, value: value)
+            }
+            message.body = ByteBuffer(bytes: request.body)
+            let response = try await client.send(message)
+            let body = Array(try await response.body.collect(upTo: Self.replyBytes).readableBytesView)
+            return ProviderReply(
+                status: response.status.code,
+                body: try Self.decoded(body, response.headers.first(name: "Content-Encoding") ?? ""))
         } catch let error as IdentityError {
             throw error
-        } catch WebError.unreachable(let cause), WebError.insecure(let cause), WebError.broken(let cause) {
-            throw .provider(SocketFailure.text(cause))
         } catch {
-            throw .provider("\(error)")
+            throw .provider(Self.reason(error))
         }
     }
 
-    private func exchange(_ request: ProviderRequest) async throws -> ProviderReply {
+    private static func reason(_ error: any Error) -> String {
+        switch error as? WebError {
+        case .unreachable(let cause)?, .insecure(let cause)?, .broken(let cause)?: SocketFailure.text(cause)
+        case .proxy(let address, let cause)?: "the proxy \(address): \(self.reason(cause))"
+        default: "\(error)"
+        }
+    }
+
+    private func client(_ kind: Kind) throws(IdentityError) -> WebClient {
+        if let known = self.clients.withLock({ $0[kind] }) { return known }
         var settings = WebClient.Settings()
-        settings.followsRedirects = request.followsRedirects
+        settings.followsRedirects = kind.followsRedirects
         settings.staysEncrypted = true
         settings.limits.headBytes = 64 * 1024
-        if !request.authorities.isEmpty {
-            settings.tls.trustRoots = .certificates(try Self.certificates(request.authorities))
+        settings.proxies = .ofProcess
+        if !kind.authorities.isEmpty {
+            let anchors: TrustAnchors
+            do throws(CryptographyError) { anchors = try TrustAnchors(pem: kind.authorities) } catch {
+                throw .settings("the CA certificate of the identity provider can't be read: \(error)")
+            }
+            settings.tls.trustRoots = .certificates([])
+            settings.trust = { try anchors.check(server: $0) }
         }
-        var message = WebRequest(request.method, try WebURL(request.url))
-        message.timeout = .seconds(self.limits.seconds)
-        message.headers.add(name: "Accept", value: "application/json")
-        for (name, value) in request.headers.sorted(by: { $0.key < $1.key }) {
-            message.headers.add(name: name, value: value)
+        let client = WebClient(settings: settings)
+        self.clients.withLock { clients in
+            if clients.count >= Self.mostClients { clients.removeAll() }
+            clients[kind] = client
         }
-        message.body = ByteBuffer(bytes: request.body)
-        let response = try await WebClient(settings: settings).send(message)
-        let body = try await response.body.collect(upTo: self.limits.replyBytes)
-        return ProviderReply(status: response.status.code, body: Array(body.readableBytesView))
+        return client
     }
 
-    private static func certificates(_ pem: String) throws(IdentityError) -> [NIOSSLCertificate] {
-        guard let found = try? NIOSSLCertificate.fromPEMBytes(Array(pem.utf8)), !found.isEmpty else {
-            throw .settings("the CA certificate of the auth method can't be read")
+    /// Like Go's client, this ignores other codings than gzip: some stores write a character set there.
+    package static func decoded(_ body: [UInt8], _ coding: String) throws(IdentityError) -> [UInt8] {
+        guard ["gzip", "x-gzip"].contains(coding.asciiLowercased) else { return body }
+        let damaged = IdentityError.provider("its answer is damaged gzip")
+        var (rest, plain) = (body, [UInt8]())
+        // A file may consist of several members (RFC 1952 §2.2). Each costs a copy of the rest.
+        for _ in 0..<16 where !rest.isEmpty {
+            guard let reader = GzipReader() else { throw .busy }
+            reader.feed(rest)
+            while let piece = try? reader.next() {
+                plain += piece
+                if plain.count > Self.replyBytes { throw .provider(WebError.tooLong(Self.replyBytes).description) }
+            }
+            guard reader.isAtEnd else { throw damaged }
+            rest = reader.rest
         }
-        return found
+        guard rest.isEmpty else { throw damaged }
+        return plain
     }
 }

@@ -31,12 +31,13 @@ struct SignedToken: Sendable {
         guard let algorithm = header["alg"]?.text.flatMap(TokenSignature.init), algorithms.contains(algorithm) else {
             throw .malformed("it is not signed by an accepted algorithm")
         }
-        if let identifier = header["kid"], identifier.text == nil { throw .malformed("its key id is not a string") }
+        let identifier = header.given["kid"]
+        if let identifier, identifier.text == nil { throw .malformed("its key id is not a string") }
         guard let claims = JSONValue.strictObject(decoded[1]) else {
             throw .malformed("its claims are not a JSON object")
         }
         self.algorithm = algorithm
-        self.keyID = header["kid"]?.text
+        self.keyID = identifier?.text
         self.claims = claims
         self.signed = Array("\(parts[0]).\(parts[1])".utf8)
         self.signature = decoded[2]
@@ -45,6 +46,11 @@ struct SignedToken: Sendable {
     func isSigned(by keys: KeySet) -> Bool {
         keys.candidates(for: self).contains { $0.verifies(self.signature, of: self.signed, as: self.algorithm) }
     }
+}
+
+extension [String: JSONValue] {
+    /// Without the members that are null, "" or []. Providers write these for optional members that they don't have.
+    var given: Self { self.filter { ![.null, .string(""), .array([])].contains($0.value) } }
 }
 
 extension JSONValue {

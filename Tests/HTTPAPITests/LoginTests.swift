@@ -13,6 +13,10 @@ final class TrustingProviders: IdentityProviders {
     /// How often somebody has proven who they are.
     var proofs: Int { self.count.withLock { $0 } }
 
+    func check(_ settings: AuthMethodSettings) throws(LoginFailure) {
+        if settings.authorities == "cut off" { throw LoginFailure(500, "no CA") }
+    }
+
     private func identity(_ credential: String) throws(LoginFailure) -> ProvenIdentity {
         self.count.withLock { $0 += 1 }
         guard let json = try? JSONValue.parse(credential) else {
@@ -112,11 +116,23 @@ final class TrustingProviders: IdentityProviders {
                 "400 Failed to decode request body: "))
         let long = #","Meta":{"a":"\#(String(repeating: "x", count: 5000))"}"#
         #expect(await self.login("{}", long).short.hasPrefix("400 Meta: "))
+        let huge = String(repeating: "x", count: 131_072)
+        #expect(await self.login(huge).short == "413 the body of a login may have 131072 bytes")
         #expect(await self.access.ask("POST", "acl/logout", as: "").short == "401 Supplied token does not exist")
         #expect(
             await self.access.ask("POST", "acl/logout", as: root).short
                 == "403 Permission denied: token wasn't created via login")
         #expect(await self.access.ask("GET", "acl/tokens", as: root).body.contains(#""AuthMethod""#) == false)
+    }
+
+    @Test("A method that no login could use does not replace the one that works")
+    func unreadableMethod() async {
+        let root = await self.access.bootstrap()
+        await self.method(as: root)
+        let change = #"{"Config":{"JWKSURL":"https://other","JWKSCACert":"cut off"}}"#
+        let reply = await self.access.ask("PUT", "acl/auth-method/ci", change, as: root)
+        #expect(reply.short == "500 Invalid Auth Method: no CA")
+        #expect(await self.access.ask("GET", "acl/auth-method/ci", as: root).body.contains("http://127.0.0.1/keys"))
     }
 
     @Test("A login with a browser has two halves, and its method takes no other credentials")

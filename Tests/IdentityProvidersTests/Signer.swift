@@ -112,7 +112,7 @@ struct Signer {
         return Data(result)
     }
 
-    private static func openssl(_ arguments: [String]) throws {
+    static func openssl(_ arguments: [String]) throws {
         let outcome = try Program(["openssl"] + arguments).runBlocking()
         try #require(outcome.ending == .code(0), "\(outcome.output.text)")
     }

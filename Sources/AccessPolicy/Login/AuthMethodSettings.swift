@@ -77,6 +77,9 @@ public struct LoginFailure: Error, Sendable, Equatable {
 
 /// Checks the credentials of logins. A server has one.
 public protocol IdentityProviders: Sendable {
+    /// Throws if a key, a certificate or an address in the settings can't be read. For methods that are being written.
+    func check(_ settings: AuthMethodSettings) throws(LoginFailure)
+
     /// Checks a JWT, or a Kubernetes service account's token.
     /// - Parameter method: the auth method's name. Keys and connections are kept for it.
     func identity(

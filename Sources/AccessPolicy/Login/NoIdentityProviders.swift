@@ -4,6 +4,8 @@ public struct NoIdentityProviders: IdentityProviders {
 
     public init() {}
 
+    public func check(_ settings: AuthMethodSettings) {}
+
     public func identity(
         of credential: String, by settings: AuthMethodSettings, method: String
     ) async throws(LoginFailure) -> ProvenIdentity { throw Self.refusal }

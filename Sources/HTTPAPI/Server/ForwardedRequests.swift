@@ -227,7 +227,7 @@ extension HTTPAPI {
     /// The server's own wait with its jitter, plus the time for the transfer.
     private func forwardTimeout(_ request: APIRequest) throws(APIError) -> Nanoseconds {
         let margin = self.forwardMargin
-        guard request.isBlocking else { return margin }
+        guard request.isBlocking else { return margin + LoginHandlers.patience(for: request) }
         let wait = try ReadOptions(request.query, self.settings).wait
         return wait + Nanoseconds(wait.rawValue / 16) + margin
     }

@@ -51,6 +51,9 @@ enum AuthMethodHandlers {
                 } catch {
                     throw .refused(status: 500, text: error.text)
                 }
+                do throws(LoginFailure) { try api.identities.check(method.settings) } catch {
+                    throw .refused(status: 500, text: "Invalid Auth Method: \(error.text)")
+                }
                 return .put(try method.sealed(secrets).document)
             }
         }

@@ -5,6 +5,11 @@ import Units
 
 /// Gives tokens to those who can prove to another system who they are (see Consul's API documentation, "ACL", "Login").
 enum LoginHandlers {
+    /// What a login may take beyond a write: the wait for its turn, and the requests to the provider. 0 for other requests.
+    static func patience(for request: APIRequest) -> Nanoseconds {
+        request.path.hasPrefix("/v1/acl/login") || request.path.hasPrefix("/v1/acl/oidc/") ? .seconds(50) : .zero
+    }
+
     /// What all logins have in common. A token in the request has no effect.
     private struct Form {
         let fields: JSONFields
@@ -13,8 +18,13 @@ enum LoginHandlers {
         let meta: String
 
         private static let longestMeta = 4096
+        /// Anybody may log in, and a login that waits keeps its body. A credential has at most half of this.
+        private static let longestBody = 128 * 1024
 
         init(_ request: APIRequest, _ others: [String]) throws(APIError) {
+            if request.body.readableBytes > Self.longestBody {
+                throw APIError(413, "the body of a login may have \(Self.longestBody) bytes")
+            }
             let what = "Failed to decode request body: "
             self = try request.decode(what) { json throws(JSONError) in try Form(json, others) }
             if self.meta.utf8.count > Self.longestMeta {
@@ -234,5 +244,7 @@ private struct Login {
 }
 
 extension APIError {
-    fileprivate init(_ failure: LoginFailure) { self.init(failure.status, failure.text) }
+    fileprivate init(_ failure: LoginFailure) {
+        self.init(failure.status, failure.text, retryAfter: failure.status == 503 ? 5 : nil)
+    }
 }

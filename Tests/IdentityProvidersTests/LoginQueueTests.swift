@@ -1,0 +1,69 @@
+import IdentityProviders
+import Logging
+import Synchronization
+import Testing
+
+@Suite("Logins that wait for their turn", .timeLimit(.minutes(1))) struct LoginQueueTests {
+    /// Logins of one method. Each runs until the test ends it.
+    private final class Crowd: Sendable {
+        let queue: LoginQueue
+        let begun = Mutex<[Int]>([])
+        let mayEnd = Atomic(false)
+
+        init(running: Int, waiting: Int, patience: Duration = .seconds(3600)) {
+            var limits = LoginQueue.Limits()
+            (limits.running, limits.waiting, limits.patience) = (running, waiting, patience)
+            self.queue = LoginQueue(limits, logger: Logger(label: "test") { _ in SwiftLogNoOpLogHandler() })
+        }
+
+        /// False if it is refused. An odd one is refused by its provider.
+        func login(_ number: Int) async -> Bool {
+            do throws(IdentityError) {
+                try await self.queue.run(for: "pods") { () async throws(IdentityError) in
+                    self.begun.withLock { $0.append(number) }
+                    while !self.mayEnd.load(ordering: .relaxed) { try? await Task.sleep(for: .milliseconds(2)) }
+                    if number % 2 == 1 { throw .refusedByProvider("odd") }
+                }
+                return true
+            } catch { return error != .busy }
+        }
+
+        /// Returns when the login runs or waits.
+        func add(_ number: Int) async throws -> Task<Bool, Never> {
+            let before = await self.count()
+            let task = Task { await self.login(number) }
+            while await self.count() == before { try await Task.sleep(for: .milliseconds(1)) }
+            return task
+        }
+
+        private func count() async -> Int { await self.queue.waiting(for: "pods") + self.begun.withLock(\.count) }
+    }
+
+    @Test func loginsWaitInOrderUpToTheBound() async throws {
+        let crowd = Crowd(running: 1, waiting: 4)
+        var logins: [Task<Bool, Never>] = []
+        for number in 0..<5 { logins.append(try await crowd.add(number)) }
+        #expect(await !crowd.login(5))
+        #expect(try await crowd.queue.run(for: "people") { "another method" } == "another method")
+        // Whoever goes away makes room.
+        let gone = logins.remove(at: 2)
+        gone.cancel()
+        #expect(await !gone.value)
+        logins.append(try await crowd.add(6))
+        #expect(crowd.begun.withLock { $0 } == [0])
+        crowd.mayEnd.store(true, ordering: .relaxed)
+        for login in logins { #expect(await login.value) }
+        #expect(await crowd.login(7))
+        #expect(crowd.begun.withLock { $0 } == [0, 1, 3, 4, 6, 7])
+    }
+
+    @Test func aWaitHasAnEnd() async throws {
+        let crowd = Crowd(running: 2, waiting: 4, patience: .milliseconds(1))
+        let running = [try await crowd.add(0), try await crowd.add(1)]
+        #expect(await !crowd.login(2))
+        #expect(await crowd.queue.waiting(for: "pods") == 0)
+        crowd.mayEnd.store(true, ordering: .relaxed)
+        for login in running { #expect(await login.value) }
+        #expect(await crowd.login(3))
+    }
+}
