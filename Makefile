@@ -14,8 +14,8 @@ AGENTS ?= 1
 ACL ?=
 PROXY ?= envoy
 
-.PHONY: up down mesh-demo test test-nomad verify chaos bench simulate acceptance lint format pictures package dist build build-all needs-build \
-    needs-test needs-bench needs-chaos clean
+.PHONY: up down mesh-demo test test-nomad test-providers verify chaos bench simulate acceptance lint format pictures package dist build \
+    build-all needs-build needs-test needs-bench needs-chaos clean
 
 needs-build:
 	@.ci/need git libsqlite3-dev libssl-dev zlib1g-dev libjemalloc-dev
@@ -58,6 +58,10 @@ test: needs-test build-all
 test-nomad: needs-test build
 	@.ci/need containernetworking-plugins iptables
 	Tests/Nomad/run
+
+# Logins with a real Kubernetes and a real Vault. PROVIDERS=folder has their programs; else micromamba installs them.
+test-providers: needs-test build
+	Tests/Providers/run
 
 # `test`, and slower tests that rarely find anything.
 verify: test needs-chaos
