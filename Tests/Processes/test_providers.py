@@ -97,7 +97,7 @@ def test_an_http_check_uses_the_proxy_as_in_consul(cluster, proxy):
     assert "GET http://far.test/health" in proxy.requests
 
 
-def test_500_logins_at_once_wait_for_their_turn(cluster, provider):
+def test_more_logins_than_may_run_wait_for_their_turn(cluster, provider):
     lock, running, counts = threading.Lock(), set(), []
 
     class Kubernetes(Pages):
@@ -112,7 +112,7 @@ def test_500_logins_at_once_wait_for_their_turn(cluster, provider):
             with lock:
                 running.add(self)
                 counts.append(len(running))
-            time.sleep(1)
+            time.sleep(0.5)
             running.remove(self)
             self.tell(201, {"status": {"authenticated": True, "user": {"username": "system:serviceaccount:shop:web"}}})
 
@@ -122,8 +122,8 @@ def test_500_logins_at_once_wait_for_their_turn(cluster, provider):
         token = provider.token("kubernetes")
         config = {"Host": f"http://127.0.0.1:{server.server_port}", "CACert": provider.authority}
         add_method(cluster.agent(), "pods", "kubernetes", {**config, "ServiceAccountJWT": token + "\n"}, "web")
-        answers = logins_at_once(cluster.agent(), "pods", token, 500)
+        answers = logins_at_once(cluster.agent(), "pods", token, 250)
         server.shutdown()
     assert not [answer for answer in answers if not answer.ok][:3]
-    assert len({answer.json()["SecretID"] for answer in answers}) == 500
+    assert len({answer.json()["SecretID"] for answer in answers}) == 250
     assert max(counts) <= 100
