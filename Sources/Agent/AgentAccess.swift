@@ -11,7 +11,7 @@ final class AgentAccess: Sendable {
     let callers: any CallerDirectory
     let slots: AccessTokenSlots
     private let keeper: AccessUseKeeper?
-    /// Nil on a server, and without access control.
+    /// Nil on a server.
     private let proxyRights: ProxyRightsFile?
     private let writing = Mutex<Task<Void, Never>?>(nil)
     private let run = Mutex<Task<Void, Never>?>(nil)
@@ -22,13 +22,11 @@ final class AgentAccess: Sendable {
         self.slots = slots
         let keeper = configuration.access.recordsUses ? AccessUseKeeper(role, configuration, logger) : nil
         self.keeper = keeper
-        guard configuration.access.isEnabled else {
+        switch role {
+        case .server where !configuration.access.isEnabled:
             self.callers = OpenDoors(uses: keeper?.uses)
             self.proxyRights = nil
             self.work = {}
-            return
-        }
-        switch role {
         case .server(let server):
             self.callers = ServerCallers(
                 server, settings: configuration.access, slots: slots, uses: keeper?.uses,
@@ -42,7 +40,8 @@ final class AgentAccess: Sendable {
             self.proxyRights = file
             let callers = AgentCallers(
                 forwarder: link, node: link.identity.nodeName, settings: configuration.access, slots: slots,
-                uses: keeper?.uses, stored: file.callers, clock: { SystemClock.wallTime() })
+                uses: keeper?.uses, stored: file.callers, servers: AccessModeFile.follow(link, configuration, logger),
+                clock: { SystemClock.wallTime() })
             self.callers = callers
             self.work = { await callers.follow() }
         }

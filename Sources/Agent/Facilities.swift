@@ -45,7 +45,10 @@ final class Facilities: AgentFacilities {
         var reload: (@Sendable () async throws(LocalAgentError) -> Void)?
         var metrics: (@Sendable () async -> [Metric])?
         var outOfSync: (@Sendable () async -> Int)?
+        var callers: (any CallerDirectory)?
     }
+
+    private var hasAccessControl: Bool { self.doors.withLock { $0.callers }?.isEnabled ?? false }
 
     init(_ role: Role, _ configuration: AgentConfiguration) {
         self.role = role
@@ -94,7 +97,7 @@ final class Facilities: AgentFacilities {
         wide: Bool
     ) -> Member {
         var tags: [(name: String, value: String)] = [
-            ("acls", self.configuration.access.isEnabled ? "1" : "0"), ("build", "\(ReplicaVersion.reported):serai"),
+            ("acls", self.hasAccessControl ? "1" : "0"), ("build", "\(ReplicaVersion.reported):serai"),
             ("dc", node.datacenter), ("id", node.id),
         ]
         if let serverPort {
@@ -129,7 +132,7 @@ final class Facilities: AgentFacilities {
                 (
                     "consul",
                     [
-                        ("acl", self.configuration.access.isEnabled ? "enabled" : "disabled"),
+                        ("acl", self.hasAccessControl ? "enabled" : "disabled"),
                         ("known_servers", "\(link.serverAddresses.count)"), ("server", "false"),
                         ("server_in_use", link.serverInUse),
                     ]
@@ -139,7 +142,7 @@ final class Facilities: AgentFacilities {
                 (
                     "consul",
                     [
-                        ("acl", self.configuration.access.isEnabled ? "enabled" : "disabled"),
+                        ("acl", self.hasAccessControl ? "enabled" : "disabled"),
                         ("bootstrap", "\(self.configuration.bootstrapExpect == 1)"),
                         ("known_datacenters", "1"),
                         ("leader", "\(server.isLeader)"), ("leader_addr", await server.leaderAddress()),

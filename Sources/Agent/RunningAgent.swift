@@ -169,7 +169,7 @@ package final class RunningAgent: Sendable {
                 metrics: {
                     await Metrics.collect(role, http, names: nameTimes.summary) + mesh.metrics() + Metrics.of(audit)
                 },
-                outOfSync: { await local.outOfSync() }))
+                outOfSync: { await local.outOfSync() }, callers: access.callers))
     }
 
     // MARK: - Listeners

@@ -44,7 +44,7 @@ extension AgentConfiguration {
 
 extension ConfigurationKeys {
     static let access: [ConfigurationKey] = [
-        .used("acl.enabled", .flag, default: "false", "turns access control on; needed on every server and agent"),
+        .used("acl.enabled", .flag, default: "false", "turns access control on; client agents follow the servers"),
         .used(
             "acl.default_policy", .text, default: "`allow`", "`allow` or `deny`: decides where no rule of a token does"),
         .used(

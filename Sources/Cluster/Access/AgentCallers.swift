@@ -7,6 +7,7 @@ import Units
 public final class AgentCallers: CallerDirectory {
     private let forwarder: any RequestForwarder
     private let settings: AccessSettings
+    private let servers: ServersAccessMode
     public let slots: AccessTokenSlots
     public let uses: AccessUses?
     private let now: @Sendable () -> Instant
@@ -20,14 +21,17 @@ public final class AgentCallers: CallerDirectory {
     private static let askingTime = Nanoseconds.seconds(3)
     private static let followingTime = Nanoseconds.seconds(60)
 
-    /// - Parameter node: the name of this node.
+    /// - Parameters:
+    ///   - node: the name of this node.
+    ///   - servers: nil if what the servers say about access control need not outlast this value.
     package init(
         forwarder: any RequestForwarder, node: String, settings: AccessSettings, slots: AccessTokenSlots,
-        uses: AccessUses? = nil, stored: StoredCallers? = nil,
+        uses: AccessUses? = nil, stored: StoredCallers? = nil, servers: ServersAccessMode? = nil,
         now: @escaping @Sendable () -> Instant = { SystemClock.now() }, clock: @escaping @Sendable () -> UInt64
     ) {
         self.forwarder = forwarder
         self.settings = settings
+        self.servers = servers ?? .init(own: AccessMode(settings), stored: nil, hasServer: { true }, changed: { _ in })
         self.slots = slots
         self.uses = uses
         self.stored = [.extendCache, .asyncCache].contains(settings.downPolicy) ? stored : nil
@@ -37,12 +41,14 @@ public final class AgentCallers: CallerDirectory {
         self.recovery = .recovery(ofNode: node)
     }
 
-    public var isEnabled: Bool { self.settings.isEnabled }
+    public var isEnabled: Bool { self.servers.isEnabled }
+    public var modeOfServers: AccessMode? { self.servers.mode }
+    public var awaitsFirstServer: Bool { self.servers.awaitsFirstServer }
 
     private var moment: KnownCallers.Moment { .init(self.now(), wallTime: self.clock()) }
 
     public func known(_ token: String) -> Caller? {
-        if !self.settings.isEnabled { return .everybody }
+        if self.servers.isOpen { return .everybody }
         let mark = TokenMark(self.used(token))
         if self.slots.isRecovery(mark) { return self.recovery }
         let moment = self.moment
@@ -104,9 +110,10 @@ public final class AgentCallers: CallerDirectory {
         while !Task.isCancelled {
             let request = CallerQuestions.change(after: index, wait: Self.followingTime)
             let time = Self.followingTime + .seconds(15)
-            guard let answer = try? await self.forwarder.forward(request, timeout: time),
-                let next = CallerQuestions.index(in: answer)
-            else {
+            let followed = try? await self.servers.follow(request, by: self.forwarder, timeout: time)
+            // With another mode, all tokens have other rights.
+            if followed?.hasChanged == true { index = 0 }
+            guard let next = followed.flatMap({ CallerQuestions.index(in: $0.answer) }) else {
                 do { try await Task.sleep(nanoseconds: 1_000_000_000) } catch { return }
                 continue
             }

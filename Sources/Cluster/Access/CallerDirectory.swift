@@ -7,6 +7,13 @@ public protocol CallerDirectory: AnyObject, Sendable {
     /// False while access control is off. Then every request comes from `Caller.everybody`.
     var isEnabled: Bool { get }
 
+    /// The mode that a client agent follows. It can change while the agent runs. Nil on a server.
+    var modeOfServers: AccessMode? { get }
+
+    /// True on a client agent without `acl.enabled` that has never reached a server. It can't know any caller. Its own
+    /// registrations and its process are open then, as its configuration says. Nothing of the cluster is.
+    var awaitsFirstServer: Bool { get }
+
     /// The tokens that this node uses by itself, and for requests without one.
     var slots: AccessTokenSlots { get }
 
@@ -26,6 +33,8 @@ public protocol CallerDirectory: AnyObject, Sendable {
 }
 
 extension CallerDirectory {
+    public var modeOfServers: AccessMode? { nil }
+    public var awaitsFirstServer: Bool { false }
     public var uses: AccessUses? { nil }
 
     public func store(_ token: String) {}

@@ -93,7 +93,7 @@ enum AgentHandlers {
             let host =
                 identity.advertiseAddress.contains(":") ? "[\(identity.advertiseAddress)]" : identity.advertiseAddress
             writer.field("SerfAdvertiseAddrLAN", "tcp://\(host):\(identity.serverPort)")
-            writer.field("ACLDefaultPolicy", api.settings.defaultPolicy)
+            writer.field("ACLDefaultPolicy", api.defaultPolicy)
             writer.key("ACLsEnabled")
             writer.bool(api.callers.isEnabled)
             writer.field("DefaultQueryTime", GoDuration.format(api.settings.defaultWait))

@@ -29,7 +29,7 @@ extension HTTPAPI {
         switch route.needs {
         case .free, .agents: return true
         case .byContent:
-            guard self.takeCaller(of: &request) else { return false }
+            guard self.takeCaller(of: &request, route) else { return false }
             self.noteListed(request, route)
             return true
         case .single(let action, let resource): question = .init(action, resource, .single)
@@ -37,14 +37,29 @@ extension HTTPAPI {
         case .here(let action, let resource):
             question = .init(action, resource, .named(ByteKey(self.cluster.identity.nodeName)))
         }
-        guard self.takeCaller(of: &request) else { return false }
+        guard self.takeCaller(of: &request, route) else { return false }
         try request.require(question)
         self.noteListed(request, route)
         return true
     }
 
-    private func takeCaller(of request: inout APIRequest) -> Bool {
-        guard let caller = request.identified ?? self.callers.known(request.token) else { return false }
+    /// The value of the header `X-Consul-Default-Acl-Policy`. A client agent has that of the servers.
+    var defaultPolicy: String {
+        guard let mode = self.callers.modeOfServers else { return self.settings.defaultPolicy }
+        return mode == .deny ? "deny" : "allow"
+    }
+
+    /// An agent can be used before its servers exist. This opens only what is its own.
+    private func callerBeforeServers(_ route: Route) -> Caller? {
+        guard self.callers.awaitsFirstServer, route.isLocal else { return nil }
+        let path = route.pattern.description
+        let isOwn = route.subject == .agent || path.hasPrefix("/v1/agent/") && !path.hasPrefix("/v1/agent/connect/")
+        return isOwn ? .everybody : nil
+    }
+
+    private func takeCaller(of request: inout APIRequest, _ route: Route) -> Bool {
+        guard let caller = request.identified ?? self.callers.known(request.token) ?? self.callerBeforeServers(route)
+        else { return false }
         request.caller = caller
         request.uses = self.uses.map { .passUnretained($0) }
         // A request that waits is identified again.

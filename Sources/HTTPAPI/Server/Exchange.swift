@@ -15,7 +15,7 @@ extension HTTPAPI {
         let write: @Sendable (APIResponse) -> Void = { response in
             var bytes = response.encodedHead(
                 contentLength: response.body.readableBytes, closes: response.closes,
-                policy: self.settings.defaultPolicy, common: self.settings.responseHeaders)
+                policy: self.defaultPolicy, common: self.settings.responseHeaders)
             bytes.writeImmutableBuffer(response.body)
             reply(bytes)
         }

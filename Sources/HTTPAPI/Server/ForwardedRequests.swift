@@ -101,7 +101,7 @@ extension HTTPAPI {
         peer.status = UInt32(response.status)
         peer.headers.reserveCapacity(8)
         peer.body = response.body.withUnsafeReadableBytes { Data(copying: $0) }
-        response.eachHeader(defaultPolicy: self.settings.defaultPolicy) { constant, name, value in
+        response.eachHeader(defaultPolicy: self.defaultPolicy) { constant, name, value in
             var header = PeerHeader()
             header.name = constant?.description ?? name
             header.value = value

@@ -120,7 +120,7 @@ extension HTTPConnection {
         let isCopied = body.readableBytes <= Self.copiedBodyMax
         var head = response.encodedHead(
             contentLength: length, isChunked: form.mayBeChunked, closes: closes,
-            policy: self.api.settings.defaultPolicy, common: self.api.settings.responseHeaders,
+            policy: self.api.defaultPolicy, common: self.api.settings.responseHeaders,
             room: isCopied ? body.readableBytes : 0)
         if isCopied {
             head.writeBuffer(&body)
@@ -154,7 +154,7 @@ private struct ConnectionLink: Sendable {
         self.loop = context.eventLoop
         self.bound = NIOLoopBound((connection, context), eventLoop: context.eventLoop)
         self.signal = connection.signal
-        self.policy = connection.api.settings.defaultPolicy
+        self.policy = connection.api.defaultPolicy
         self.common = connection.api.settings.responseHeaders
     }
 

@@ -31,7 +31,7 @@ enum AccessStatusHandlers {
         return .json(request) { writer in
             writer.object { writer in
                 writer.field("Node", api.cluster.identity.nodeName)
-                writer.field("DefaultPolicy", api.settings.defaultPolicy)
+                writer.field("DefaultPolicy", api.defaultPolicy)
                 writer.key("Slots")
                 writer.array(slots) { writer, slot in
                     writer.object { $0.slot(slot.name, slot.caller, slot.failure, slot.missing) }

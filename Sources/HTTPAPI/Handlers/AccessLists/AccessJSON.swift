@@ -97,7 +97,7 @@ struct AccessExpansion: Sendable {
             (grants.flatMap(\.policies).compactMap { registry.accessPolicy($0).value }
             + grants.flatMap(\.generated).map { StoredAccessPolicy($0) }).filter { seen.insert($0.id).inserted }
         self.roles = roles.map { ShownRole($0, &names) }
-        self.defaultPolicy = api.settings.defaultPolicy
+        self.defaultPolicy = api.defaultPolicy
         self.downPolicy = api.settings.downPolicy
         self.agent = api.cluster.identity.nodeName
     }
