@@ -119,7 +119,7 @@ let rooms: [Room] = [
         name: "Xds",
         rooms: [
             "Cryptography", "Units", "Pattern", "Filter", "Protocol", "EnvoyProtocol", "Registry", "CatalogFilters",
-            "MeshPolicy", "Certificates", "GRPC", "Cluster", "LocalAgent",
+            "MeshPolicy", "AccessPolicy", "Certificates", "GRPC", "Cluster", "LocalAgent",
         ],
         products: [protobuf, nioCore, nioPosix, nioSSL, logging],
         testRooms: ["HCL"]),

@@ -29,6 +29,17 @@ public struct Shown<Value: Sendable>: AccessFiltered {
     public mutating func removeHidden(from caller: Caller) -> Bool { false }
 }
 
+/// A result that was made from visible rows only. Folders, counts and summaries need this: once they are made, no filter can take
+/// the hidden rows out of them.
+public struct Sifted<Value: Sendable>: AccessFiltered {
+    public var value: Value
+    /// True if rows were left out.
+    public var isReduced: Bool
+
+    public init(_ value: Value, isReduced: Bool) { (self.value, self.isReduced) = (value, isReduced) }
+    public mutating func removeHidden(from caller: Caller) -> Bool { self.isReduced }
+}
+
 extension Array: AccessFiltered where Element: ProtectedRow {
     public mutating func removeHidden(from caller: Caller) -> Bool {
         let count = self.count
@@ -90,6 +101,11 @@ extension NodeCoordinate: ProtectedRow {
     public func isVisible(to caller: Caller) -> Bool { caller.permits(.read(.node, self.node)) }
 }
 
+extension Caller {
+    /// The node by whose distance a list may be sorted: this one, or "" for none. An order would show where a hidden node is.
+    public func origin(near node: String) -> String { node.isEmpty || self.permits(.read(.node, node)) ? node : "" }
+}
+
 // MARK: - Access control
 
 extension StoredAccessPolicy: ProtectedRow {
@@ -107,13 +123,16 @@ extension BindingRule: ProtectedRow {
 extension JournalRow: ProtectedRow {
     /// A caller who may read an object may also read its history.
     public func isVisible(to caller: Caller) -> Bool {
-        // The row stands for many.
-        let isRest = self.name.isEmpty && self.count > 1
+        // The row stands for all further changes of its kind in one second.
+        let isRest = self.name.isEmpty
         switch self.kind {
-        case .key: return caller.permits(.init(.read, .key, isRest ? .all : .named(self.name)))
+        case .key:
+            // A row for many keys counts all that were deleted below its name.
+            return caller.permits(
+                .init(.read, .key, isRest || self.count > 1 ? .beneath(self.name) : .named(self.name)))
         case .node: return caller.permits(isRest ? .init(.read, .node, .all) : .read(.node, self.node))
         case .service, .check:
-            if isRest { return caller.permits(.init(.read, .service, .all)) }
+            if isRest { return caller.seesCatalog }
             return caller.permits(.read(.node, self.node))
                 && (self.service.isEmpty || caller.permits(.read(.service, self.service)))
         case .intention:
@@ -121,8 +140,10 @@ extension JournalRow: ProtectedRow {
             let source = String(decoding: self.name.bytes, as: UTF8.self)
             return caller.permits(.read(.intention, source)) || caller.permits(.read(.intention, self.service))
         case .config:
-            return self.service.isEmpty
-                ? caller.permits(.read(.operator)) : caller.permits(.read(.service, self.service))
+            if isRest { return caller.permits(.read(.operator)) && caller.permits(.init(.read, .service, .all)) }
+            // The name is `kind/name`.
+            let kind = String(decoding: self.name.bytes.prefix { $0 != UInt8(ascii: "/") }, as: UTF8.self)
+            return caller.permits(ConfigEntry.Kind(rawValue: kind)?.needToRead(self.service) ?? .read(.operator))
         case .query:
             return caller.permits(self.text.isEmpty ? .write(.acl) : .read(.query, self.text))
         case .token, .policy, .role: return caller.permits(.read(.acl))
@@ -156,6 +177,22 @@ extension PreparedQuery: ProtectedRow {
     /// every name, so it needs the right for the empty prefix.
     public func need(_ action: AccessAction) -> AccessQuestion? {
         self.name.isEmpty && !self.isTemplate ? nil : .init(action, .query, .named(ByteKey(self.name)))
+    }
+}
+
+extension Registry {
+    /// The instances of a query that the caller may see. Whether some are hidden does not depend on the query's conditions.
+    public func instances(
+        for query: PreparedQuery.Service, connect: Bool = false, seenBy caller: Caller
+    ) -> Sifted<[ServiceHealth]> {
+        var found = self.instances(for: query, connect: connect)
+        if caller.seesCatalog { return Sifted(found, isReduced: false) }
+        var all = (connect || query.connect ? self.meshEndpoints(of: query.name) : self.health(ofService: query.name))
+            .value
+        // Proxies have names of their own.
+        guard caller.permits(.read(.service, query.name)) else { return Sifted([], isReduced: !all.isEmpty) }
+        _ = found.removeHidden(from: caller)
+        return Sifted(found, isReduced: all.removeHidden(from: caller))
     }
 }
 

@@ -39,6 +39,7 @@ final class AgentProxies: Sendable {
                     if !caller.permits(need) { throw .refused(caller.refusal(of: need)) }
                     callers.store(token)
                     callers.uses?.note(need, by: caller, .proxy, from: client)
+                    return caller
                 } catch {
                     if case .refused = error { audit?.refuse(service, to: known, at: client) }
                     throw XdsError(error)

@@ -15,6 +15,13 @@ extension ResponderWork {
         return rows
     }
 
+    /// The proxies or gateways of a service. They have names of their own, so the right for the service is needed, too.
+    func seen(_ endpoints: [ServiceHealth], of service: String) -> [ServiceHealth] {
+        if self.asker.caller.permits(.read(.service, service)) { return self.seen(endpoints) }
+        if !endpoints.isEmpty { self.asker.hidden?.note() }
+        return []
+    }
+
     /// All instances with their node and the checks of both, in the registry's order. Empty if the service is unknown.
     func lookup(service name: String) -> [ServiceHealth] { self.seen(self.registry.health(ofService: name).value) }
 
@@ -26,8 +33,8 @@ extension ResponderWork {
     func lookup(servicesAt address: IPAddress) -> [String] {
         let found = self.registry.services { instance in
             let own = instance.service.address
-            return !own.isEmpty && IPAddress(unmapping: own) == address
+            return !own.isEmpty && IPAddress(unmapping: own) == address && self.seen(Optional(instance)) != nil
         }
-        return self.seen(found.value).map(\.name)
+        return found.value.map(\.name)
     }
 }

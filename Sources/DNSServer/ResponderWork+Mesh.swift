@@ -21,7 +21,7 @@ extension ResponderWork {
             case .connect: self.registry.meshEndpoints(of: service).value
             case .ingress: self.registry.health(ofGatewaysTo: service).value
             }
-        let instances = self.seen(all).filter {
+        let instances = self.seen(all, of: service).filter {
             $0.status != .critical && (!self.settings.onlyPassing || $0.status == .passing)
         }
         return self.prepare(
@@ -47,7 +47,7 @@ extension ResponderWork {
 
 extension ResponderWork {
     private func isInMesh(_ service: String, port: String?) -> Bool {
-        let endpoints = self.seen(self.registry.meshEndpoints(of: service).value)
+        let endpoints = self.seen(self.registry.meshEndpoints(of: service).value, of: service)
         if let port { return endpoints.contains { $0.service.meshPort(named: port) != nil } }
         // A name without instances may lead to another service.
         let kinds = [ConfigEntry.Kind.serviceResolver, .serviceRouter, .serviceSplitter]

@@ -1,3 +1,4 @@
+import AccessPolicy
 import PreparedQueries
 import Registry
 import Units
@@ -18,12 +19,13 @@ extension ResponderWork {
         guard let query = try? self.registry.preparedQuery(named: name) else { return PreparedAnswer(isThere: false) }
         var work = self
         if !query.token.isEmpty, let caller = self.asker.callers?.known(query.token) { work.asker.caller = caller }
-        var instances = work.seen(self.registry.instances(for: query.service))
+        var instances = work.seen(self.registry.instances(for: query.service, seenBy: work.asker.caller)).value
         var dependsOnClient = false
-        let near = query.near(agent: self.asker.agent) {
+        let wish = query.near(agent: self.asker.agent) {
             dependsOnClient = true
-            return IPAddress(bytes: self.asker.address).flatMap { self.lookup(nodesAt: $0).first?.name } ?? ""
+            return IPAddress(bytes: self.asker.address).flatMap { work.lookup(nodesAt: $0).first?.name } ?? ""
         }
+        let near = work.asker.caller.origin(near: wish)
         if !near.isEmpty {
             var order = self.order
             instances = self.registry.sorted(order.shuffle(instances), near: near)

@@ -27,11 +27,15 @@ extension Registry {
 
     /// `?keys`, in bytewise order. With a separator, each key is cut after the first separator that follows the prefix,
     /// and equal results appear once.
-    public func kvKeys(prefix: ByteKey, separator: ByteKey = ByteKey([])) -> Answer<[ByteKey]> {
+    /// - Parameter isVisible: gets the whole keys. Those for which it is false make no folder.
+    public func kvKeys(
+        prefix: ByteKey, separator: ByteKey = ByteKey([]), isVisible: (ByteKey) -> Bool = { _ in true }
+    ) -> Answer<[ByteKey]> {
         var keys: [ByteKey] = []
         var highest: UInt64 = 0
         self.kv.forEach(prefix: prefix) { key, entry in
             highest = max(highest, entry.modifyIndex)
+            guard isVisible(key) else { return true }
             let shown = Self.cut(key, after: separator, from: prefix.count)
             if keys.last != shown { keys.append(shown) }
             return true

@@ -16,6 +16,8 @@ public struct ProxySnapshot: Sendable, Equatable {
     public var redirected: RedirectedConnections?
     /// Those whose tokens requests to or through this proxy must carry.
     public var issuers: [TokenIssuer] = []
+    /// The clusters of services that the proxy's token may not read. They have no endpoints.
+    var hiddenClusters: Set<String> = []
     /// What the proxy was told to do and does not do.
     public var problems: [Problem] = []
 
@@ -25,6 +27,8 @@ public struct ProxySnapshot: Sendable, Equatable {
         public var summary: String
         /// "" if the problem is not that of one service.
         public var service = ""
+        /// "" if the reason names no node.
+        public var node = ""
         public var reason: String
     }
 

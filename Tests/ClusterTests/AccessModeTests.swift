@@ -14,7 +14,10 @@ struct AccessModeTests {
         /// An older server does not say its mode.
         private let isOld: Bool
 
-        init(_ mode: AccessMode?, isOld: Bool = false) { (self.mode, self.isOld) = (Mutex(mode), isOld) }
+        init(_ mode: AccessMode?, isOld: Bool = false) {
+            self.mode = Mutex(mode)
+            self.isOld = isOld
+        }
 
         func forward(_ request: PeerHTTPRequest, timeout: Nanoseconds) async throws(ClusterError) -> PeerHTTPResponse {
             while let mode = self.mode.withLock({ $0 }), request.target.hasSuffix("&mode=\(mode)") {

@@ -1,3 +1,4 @@
+import AccessPolicy
 import Certificates
 import EnvoyProtocol
 import GRPC
@@ -43,6 +44,7 @@ import Xds
             cluster: self.cluster, agent: self.agent, credentials: try MemoryCredentials(), store: store,
             authorizer: { token, service, _ throws(XdsError) in
                 if token == "stolen" { throw .denied("\(token) is not for \(service)") }
+                return .everybody
             }, isSettled: { isSettled },
             logger: Logger(label: "test") { _ in SwiftLogNoOpLogHandler() })
     }

@@ -69,7 +69,8 @@ public final class ServersAccessMode: Sendable {
     ) async throws(ClusterError) -> (answer: PeerHTTPResponse, hasChanged: Bool) {
         let before = self.state.withLock { $0 }
         var question = question
-        question.target += "&\(AccessMode.parameter)=\(before.mode.flatMap { before.isCurrent ? $0.rawValue : nil } ?? "")"
+        question.target +=
+            "&\(AccessMode.parameter)=\(before.mode.flatMap { before.isCurrent ? $0.rawValue : nil } ?? "")"
         let answer: PeerHTTPResponse
         let mode: AccessMode
         do throws(ClusterError) {

@@ -164,7 +164,12 @@ enum AgentHandlers {
             if wide { throw APIError(400, "Cannot provide a segment with wan=true") }
             throw APIError(500, "Network segments are not supported in this version of Consul")
         }
-        let members = await api.agent.members(wide: wide).filter { request.caller.permits(.read(.node, $0.name)) }
+        // Among datacenters, a member's name is that of its node with a suffix.
+        let suffix = wide ? ".\(api.cluster.identity.datacenter)" : ""
+        let members = await api.agent.members(wide: wide).filter {
+            request.caller.permits(
+                .read(.node, $0.name.hasSuffix(suffix) ? String($0.name.dropLast(suffix.count)) : $0.name))
+        }
         return .json(request, capacity: members.count * 400) { writer in
             writer.array(members.filtered(by: filter)) { $0.member($1) }
         }

@@ -122,7 +122,7 @@ enum AgentServiceHandlers {
         let status = AggregatedStatus(state.checks(of: service))
         if request.wantsText { return self.text(status.httpStatus, status.rawValue) }
         return APIResponse.json(request, status: status.httpStatus) {
-            self.write(service, status, state, api, &$0)
+            self.write(service, status, state, api, request.caller, &$0)
         }.with("X-Consul-Reason", status.rawValue)
     }
 
@@ -141,20 +141,22 @@ enum AgentServiceHandlers {
         let worst = AggregatedStatus.worst(statuses)
         if request.wantsText { return self.text(worst.httpStatus, worst.rawValue) }
         return APIResponse.json(request, status: worst.httpStatus) { writer in
-            writer.array(zip(services, statuses)) { self.write($1.0, $1.1, state, api, &$0) }
+            writer.array(zip(services, statuses)) { self.write($1.0, $1.1, state, api, request.caller, &$0) }
         }.with("X-Consul-Reason", worst.rawValue)
     }
 
     private static func write(
         _ service: LogService, _ status: AggregatedStatus, _ state: LocalState, _ api: HTTPAPI,
-        _ writer: inout JSONWriter
+        _ caller: Caller, _ writer: inout JSONWriter
     ) {
         writer.object { writer in
             writer.field("AggregatedStatus", status.rawValue)
             writer.key("Service")
             writer.agentService(service, datacenter: api.cluster.identity.datacenter)
             writer.key("Checks")
-            writer.array(state.checks(of: service)) { writer, check in
+            // The checks of a hidden node still count for the status, because load balancers go by it.
+            let seesNode = caller.permits(.read(.node, api.cluster.identity.nodeName))
+            writer.array(state.checks(of: service).filter { seesNode || !$0.serviceID.isEmpty }) { writer, check in
                 // Consul leaves these fields empty only in this response.
                 var shown = check
                 (shown.type, shown.interval, shown.timeout) = ("", "", "")

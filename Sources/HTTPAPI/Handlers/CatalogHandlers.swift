@@ -167,9 +167,17 @@ enum CatalogHandlers {
     static func services(_ api: HTTPAPI, _ request: APIRequest) async throws(APIError) -> APIResponse {
         let meta = MetaFilter(request.query)
         let filter = try request.filter(.instance)
-        let query: @Sendable (Registry) throws(APIError) -> Answer<[ServiceSummary]> = { registry in
-            meta.isEmpty && filter == nil
-                ? registry.allServices() : registry.services { meta.admits($0.node) && filter.admits($0) }
+        let query: @Sendable (Registry) throws(APIError) -> Answer<[ServiceSummary]> = {
+            [caller = request.caller] registry in
+            if meta.isEmpty && filter == nil { return registry.allServices() }
+            let seesAll = caller.seesCatalog
+            return registry.services { instance in
+                var instance = instance
+                // No condition learns anything about a hidden row. `read` removes the hidden services.
+                if !seesAll, !instance.service.isVisible(to: caller) { return true }
+                if !seesAll, !instance.node.isVisible(to: caller) { instance.node = Node(name: "") }
+                return meta.admits(instance.node) && filter.admits(instance)
+            }
         }
         let isPlain = meta.isEmpty && filter == nil
         let index: @Sendable (Registry) -> UInt64 = { isPlain ? $0.servicesIndex : $0.servicesAndNodesIndex }
@@ -194,7 +202,10 @@ enum CatalogHandlers {
         let filter = try request.filter(.instance)
         let near = Near(request, api)
         let query: @Sendable (Registry) throws(APIError) -> Answer<[CatalogInstance]> = {
-            near.sorted($0.instances(ofService: name, tags: tags), in: $0, \.node.name)
+            [caller = request.caller] registry in
+            let found = registry.instances(ofService: name, tags: tags)
+            return near.sorted(
+                caller.narrowed(found, of: registry.instances(ofService: name)), in: registry, \.node.name)
         }
         return try await api.readKept(request, index: { $0.serviceIndex(named: name) }, query) { instances, mark in
             .json(request, mark: mark, capacity: instances.count * 512) { writer in

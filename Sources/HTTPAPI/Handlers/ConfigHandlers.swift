@@ -59,11 +59,13 @@ enum ConfigHandlers {
                 registry.configEntries(kind).map { registry.withStatus($0) }
             }
             return Answer(
-                value: answers.flatMap(\.value).filtered(by: filter), index: answers.map(\.index).max() ?? 0,
+                value: answers.flatMap(\.value), index: answers.map(\.index).max() ?? 0,
                 watch: answers.flatMap(\.watch))
         }
         return try await api.read(request, query) { entries, mark in
-            .json(request, mark: mark) { writer in writer.array(entries) { $0.raw(json: $1.bodyWithIndexes) } }
+            .json(request, mark: mark) { writer in
+                writer.array(entries.filtered(by: filter)) { $0.raw(json: $1.bodyWithIndexes) }
+            }
         }
     }
 

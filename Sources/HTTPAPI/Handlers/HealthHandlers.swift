@@ -1,3 +1,4 @@
+import AccessPolicy
 import Cluster
 import Registry
 import Units
@@ -12,7 +13,9 @@ enum HealthHandlers {
         let meta = MetaFilter(request.query)
         let near = Near(request, api)
         let query: @Sendable (Registry) throws(APIError) -> Answer<[ServiceHealth]> = {
-            near.sorted($0.health(ofService: name, tags: tags, passingOnly: passing), in: $0, \.node.name)
+            [caller = request.caller] registry in
+            let found = registry.health(ofService: name, tags: tags, passingOnly: passing)
+            return near.sorted(caller.narrowed(found, of: registry.health(ofService: name)), in: registry, \.node.name)
         }
         return try await api.readKept(
             request, showsOutputs: true, index: { $0.serviceIndex(named: name) }, query
@@ -58,7 +61,11 @@ enum HealthHandlers {
             let answer = near.sorted(query(registry), in: registry, \.node)
             if meta.isEmpty { return answer }
             return answer.map { checks in
-                checks.filter { check in registry.node(named: check.node).value.map { meta.admits($0) } ?? false }
+                // Hidden checks stay, so that the header does not tell whether their nodes match.
+                checks.filter { check in
+                    !check.isVisible(to: request.caller)
+                        || registry.node(named: check.node).value.map { meta.admits($0) } ?? false
+                }
             }
         }
         return try await api.read(request, isCatalog: true, filtered) { checks, mark in

@@ -8,9 +8,9 @@ import Units
 enum IntentionHandlers {
     static func list(_ api: HTTPAPI, _ request: APIRequest) async throws(APIError) -> APIResponse {
         let filter = try request.filter(.intention)
-        return try await api.read(request, { $0.intentions().map { $0.filtered(by: filter) } }) { intentions, mark in
+        return try await api.read(request, { $0.intentions() }) { intentions, mark in
             .json(request, mark: mark, capacity: intentions.count * 400) { writer in
-                writer.array(intentions) { $0.intention($1) }
+                writer.array(intentions.filtered(by: filter)) { $0.intention($1) }
             }
         }
     }

@@ -1,3 +1,4 @@
+import AccessPolicy
 import Certificates
 import Cluster
 import Protocol
@@ -29,7 +30,8 @@ enum IssuedCertificates {
                 }
             }
         }
-        let lines = newest.sorted { $0.key < $1.key }.map(\.value)
+        let lines = newest.filter { request.caller.permits(.read(.node, $0.key)) }.sorted { $0.key < $1.key }.map(
+            \.value)
         return .json(request) { writer in writer.array(lines) { $0.value($1) } }
     }
 

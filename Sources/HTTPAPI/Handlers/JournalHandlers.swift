@@ -43,6 +43,7 @@ enum JournalHandlers {
             query.by = self.authors(name, request.caller, registry)
         }
         var rows: [JournalRow] = []
+        let wanted = query.limit
         // A caller who may see little still gets as many rows as were asked for, if there are that many among these.
         for _ in 0..<16 {
             var page = try await self.rows(api, query)
@@ -50,9 +51,9 @@ enum JournalHandlers {
             if !request.caller.isUnlimited, page.removeHidden(from: request.caller) {
                 mark.isFiltered = request.caller.kind == .token
             }
-            rows += page.prefix(query.limit - rows.count)
-            if count < query.limit || rows.count == query.limit { break }
-            query.before = oldest
+            rows += page.prefix(wanted - rows.count)
+            if count < query.limit || rows.count == wanted { break }
+            (query.before, query.limit) = (oldest, max(wanted, JournalQuery().limit))
         }
         let names = self.names(of: rows, request.caller, registry)
         return .json(request, mark: mark, capacity: rows.count * 300) { writer in

@@ -88,7 +88,18 @@ enum KVHandlers {
         _ api: HTTPAPI, _ request: APIRequest, _ prefix: ByteKey
     ) async throws(APIError) -> APIResponse {
         let separator = ByteKey(request.query.first("separator") ?? request.query["seperator"])
-        return try await api.read(request, { $0.kvKeys(prefix: prefix, separator: separator) }) { keys, mark in
+        let caller = request.caller
+        let query: (Registry) throws(APIError) -> Answer<Sifted<[ByteKey]>> = { registry in
+            var isReduced = false
+            let answer = registry.kvKeys(prefix: prefix, separator: separator) { key in
+                if caller.isUnlimited || key.isVisible(to: caller) { return true }
+                isReduced = true
+                return false
+            }
+            return answer.map { Sifted($0, isReduced: isReduced) }
+        }
+        return try await api.read(request, query) { found, mark in
+            let keys = found.value
             if keys.isEmpty && !prefix.isEmpty { return APIResponse(status: 404, mark: mark) }
             return .json(request, mark: mark, capacity: keys.count * 32) { writer in
                 writer.array(keys) { $0.string(bytes: $1.bytes) }

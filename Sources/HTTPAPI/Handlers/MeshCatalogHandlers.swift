@@ -30,20 +30,19 @@ enum MeshCatalogHandlers {
     /// `/v1/health/connect/:service`
     static func health(_ api: HTTPAPI, _ request: APIRequest) async throws(APIError) -> APIResponse {
         let name = try self.name(request, "service")
-        let passing = try request.flag("passing") ?? false
-        return try await self.health(api, request) { $0.meshEndpoints(of: name, passingOnly: passing) }
+        return try await self.health(api, request) { $0.meshEndpoints(of: name) }
     }
 
     /// `/v1/health/ingress/:service`
     static func gateways(_ api: HTTPAPI, _ request: APIRequest) async throws(APIError) -> APIResponse {
         let name = try self.name(request, "service")
-        let passing = try request.flag("passing") ?? false
-        return try await self.health(api, request) { $0.health(ofGatewaysTo: name, passingOnly: passing) }
+        return try await self.health(api, request) { $0.health(ofGatewaysTo: name) }
     }
 
     private static func health(
         _ api: HTTPAPI, _ request: APIRequest, _ find: (Registry) -> Answer<[ServiceHealth]>
     ) async throws(APIError) -> APIResponse {
+        let passing = try request.flag("passing") ?? false
         let meta = MetaFilter(request.query)
         let filter = try request.filter(.health)
         let near = Near(request, api)
@@ -52,7 +51,10 @@ enum MeshCatalogHandlers {
         }
         return try await api.read(request, isCatalog: true, query) { instances, mark in
             .json(request, mark: mark, capacity: instances.count * 1024) { writer in
-                writer.array(instances) { if meta.admits($1.node), filter.admits($1) { $0.instance($1) } }
+                writer.array(instances) { writer, instance in
+                    if passing, instance.status != .passing { return }
+                    if meta.admits(instance.node), filter.admits(instance) { writer.instance(instance) }
+                }
             }
         }
     }

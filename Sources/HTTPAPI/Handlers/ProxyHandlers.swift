@@ -9,6 +9,21 @@ extension HTTPAPI {
     }
 }
 
+extension ProxyStream {
+    /// Without what it tells of services and nodes that the caller may not see.
+    fileprivate func seen(by caller: Caller) -> ProxyStream {
+        if caller.seesCatalog { return self }
+        var stream = self
+        // A cluster's instances may come from several services, on any nodes.
+        stream.unreachable = []
+        stream.problems.removeAll {
+            !$0.service.isEmpty && !caller.permits(.read(.service, $0.service))
+                || !$0.node.isEmpty && !caller.permits(.read(.node, $0.node))
+        }
+        return stream
+    }
+}
+
 /// `/v1/agent/connect/proxies`, a route of our own: the proxies that this agent configures, and their acknowledgements.
 /// With `?refused`, also those that it refuses, and the registered ones that have no stream.
 enum ProxyHandlers {
@@ -24,7 +39,7 @@ enum ProxyHandlers {
                 state.service(stream.proxyID).map { .read(.service, $0.name) } ?? .read(.operator))
         }
         return .json(request, capacity: 4096) { writer in
-            writer.array(streams) { writer, stream in self.write(stream, &writer) }
+            writer.array(streams) { writer, stream in self.write(stream.seen(by: request.caller), &writer) }
         }
     }
 

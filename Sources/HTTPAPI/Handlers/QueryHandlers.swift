@@ -204,18 +204,20 @@ private struct QueryExecution {
         }
         let view = try await self.api.view(self.options.consistency)
         let query = try self.query(name, view.registry)
-        var instances = view.registry.instances(for: query.service, connect: connect)
         let caller = try await self.api.caller(of: query, self.request)
-        let isFiltered = !caller.isUnlimited && instances.removeHidden(from: caller)
+        let found = view.registry.instances(for: query.service, connect: connect, seenBy: caller)
+        var instances = found.value
         if query.token.isEmpty { self.request.note(instancesOf: query.service.name) }
         instances.shuffle(by: self.api.surroundings.random)
         let near = query.near(self.request.query["near"], agent: self.agent) {
             let address = self.request.clientAddress
-            return address.isEmpty ? "" : view.registry.allNodes().value.first { $0.address == address }?.name ?? ""
+            if address.isEmpty { return "" }
+            return view.registry.allNodes().value.first { $0.address == address && $0.isVisible(to: caller) }?.name
+                ?? ""
         }
-        if !near.isEmpty { instances = view.registry.sorted(instances, near: near) }
+        if !caller.origin(near: near).isEmpty { instances = view.registry.sorted(instances, near: near) }
         if self.limit > 0 { instances = Array(instances.prefix(self.limit)) }
-        return self.reply(view, isFiltered: isFiltered, capacity: instances.count * 1024) { writer in
+        return self.reply(view, isFiltered: found.isReduced, capacity: instances.count * 1024) { writer in
             writer.field("Service", query.service.name)
             writer.key("Nodes")
             writer.array(self.api.newest(instances)) { $0.instance($1, noneAreNull: true) }

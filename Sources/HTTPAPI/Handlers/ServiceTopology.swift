@@ -33,21 +33,28 @@ struct ServiceTopology: AccessFiltered {
 
     mutating func removeHidden(from caller: Caller) -> Bool {
         let (up, down) = (self.upstreams.removeHidden(from: caller), self.downstreams.removeHidden(from: caller))
-        self.isFiltered = up || down
+        self.isFiltered = self.isFiltered || up || down
         return self.isFiltered
     }
 }
 
 extension Registry {
-    /// - Parameter traffic: adds neighbours that no registration names.
+    /// - Parameters:
+    ///   - reader: only the instances and sidecars that it may see count.
+    ///   - traffic: adds neighbours that no registration names.
     func topology(
-        of service: String, fallback: Intention.Action, traffic: Traffic = [:]
+        of service: String, for reader: Caller, fallback: Intention.Action, traffic: Traffic = [:]
     ) -> Answer<ServiceTopology> {
         var (upstreams, downstreams): (Set<String>, Set<String>) = ([], [])
-        var isTransparent = false
+        var (isTransparent, isFiltered) = (false, false)
         self.forEachSidecar { sidecar in
             guard let caller = sidecar.proxiedService else { return }
             let calls = sidecar.upstreams
+            guard caller == service || calls.contains(service) else { return }
+            guard sidecar.isVisible(to: reader), reader.permits(.read(.node, sidecar.node)) else {
+                isFiltered = true
+                return
+            }
             if caller == service {
                 upstreams.formUnion(calls)
                 isTransparent = isTransparent || sidecar.proxy?.isTransparent == true
@@ -64,8 +71,10 @@ extension Registry {
         let intentions = self.changes(ofDocuments: ConfigEntry.Kind.serviceIntentions.rawValue)
         let ownRules = self.rules(toward: service, fallback: fallback).value
         let known = upstreams.union(downstreams)
+        var nodes = self.wholeNodes(of: known)
+        if !reader.seesCatalog, nodes.removeHidden(from: reader) { isFiltered = true }
         let lines = Dictionary(
-            uniqueKeysWithValues: ServiceLine.all(self.wholeNodes(of: known), only: known).map { ($0.name, $0) })
+            uniqueKeysWithValues: ServiceLine.all(nodes, only: known).map { ($0.name, $0) })
         func neighbour(_ name: String, _ source: String, _ destination: String) -> ServiceTopology.Neighbour {
             let rules = destination == service ? ownRules : self.rules(toward: destination, fallback: fallback).value
             let verdict = rules.explain(from: source, request: nil)
@@ -81,7 +90,8 @@ extension Registry {
         let topology = ServiceTopology(
             speaks: settings.value.protocol, isTransparent: isTransparent || settings.value.redirection.isOn,
             upstreams: upstreams.sorted(by: utf8Precedes).map { neighbour($0, service, $0) },
-            downstreams: downstreams.sorted(by: utf8Precedes).map { neighbour($0, $0, service) })
+            downstreams: downstreams.sorted(by: utf8Precedes).map { neighbour($0, $0, service) }, isFiltered: isFiltered
+        )
         return Answer(
             value: topology, index: self.topologyIndex(of: service),
             watch: Self.catalogWatch + settings.watch + intentions.watch)
@@ -110,17 +120,19 @@ extension UIHandlers {
     static func topology(_ api: HTTPAPI, _ request: APIRequest) async throws(APIError) -> APIResponse {
         let name = request.restText
         if name.isEmpty { throw APIError(400, "Missing service name") }
-        let fallback = api.settings.intentionFallback
+        let (fallback, caller) = (api.settings.intentionFallback, request.caller)
         // Our own parameter: the answer also says who has called whom. That changes without an index.
         if try request.flag("traffic") == true {
             let traffic = try await TrafficHandlers.everywhere(api, request, seconds: 86_400).traffic
-            return try await api.read(request, { $0.topology(of: name, fallback: fallback, traffic: traffic) }) {
+            return try await api.read(
+                request, { $0.topology(of: name, for: caller, fallback: fallback, traffic: traffic) }
+            ) {
                 self.answer(api, request, $0, $1)
             }
         }
         return try await api.readKept(
             request, isCatalog: false, isSummary: true, index: { $0.topologyIndex(of: name) },
-            { $0.topology(of: name, fallback: fallback) }
+            { $0.topology(of: name, for: caller, fallback: fallback) }
         ) { self.answer(api, request, $0, $1) }
     }
 

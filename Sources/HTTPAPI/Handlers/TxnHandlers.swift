@@ -10,7 +10,8 @@ import Units
 enum TxnHandlers {
     static func run(_ api: HTTPAPI, _ request: APIRequest) async throws(APIError) -> APIResponse {
         var decoder = TxnDecoder(settings: api.settings, datacenter: api.cluster.identity.datacenter)
-        let txn = try decoder.decode(request)
+        let txn = try decoder.decode(request).withHarmlessGets(for: request.caller)
+        decoder.errors += try await api.unseenRows(of: txn, request)
         if decoder.errors.isEmpty ? Registry.isReadOnly(txn) : !decoder.hasWrites {
             let options = try ReadOptions(request.query, api.settings)
             let view = try await api.view(options.consistency)

@@ -42,17 +42,20 @@ enum UIHandlers {
         if gateway.isEmpty { throw APIError(400, "Missing gateway name") }
         let datacenter = api.cluster.identity.datacenter
         let domain = "\(datacenter).\(api.settings.domain)"
-        let query: (Registry) throws(APIError) -> Answer<[ServiceLine]> = { registry in
+        let caller = request.caller
+        let query: (Registry) throws(APIError) -> Answer<Sifted<[ServiceLine]>> = { registry in
             let behind = registry.services(behindGateway: gateway)
             let byName = Dictionary(grouping: behind.value, by: \.service.asciiLowercased)
-            let lines = ServiceLine.all(registry.wholeNodes(of: Set(byName.keys)))
+            var nodes = registry.wholeNodes(of: Set(byName.keys))
+            let isReduced = !caller.seesCatalog && nodes.removeHidden(from: caller)
+            let lines = ServiceLine.all(nodes).compactMap { $0.behind(byName[$0.name.asciiLowercased] ?? [], domain) }
             return Answer(
-                value: lines.compactMap { $0.behind(byName[$0.name.asciiLowercased] ?? [], domain) },
-                index: max(behind.index, registry.catalogIndex), watch: behind.watch + Registry.catalogWatch)
+                value: Sifted(lines, isReduced: isReduced), index: max(behind.index, registry.catalogIndex),
+                watch: behind.watch + Registry.catalogWatch)
         }
         return try await api.read(request, query) { lines, mark in
-            .json(request, mark: mark, capacity: lines.count * 320) { writer in
-                writer.array(lines) { $0.serviceLine($1, datacenter) }
+            .json(request, mark: mark, capacity: lines.value.count * 320) { writer in
+                writer.array(lines.value) { $0.serviceLine($1, datacenter) }
             }
         }
     }

@@ -1,6 +1,8 @@
+import AccessPolicy
 import CatalogFilters
 import Filter
 import LocalAgent
+import Registry
 import Units
 
 // The parameter `?filter`. `CatalogFilters` has the fields of the catalog's rows.
@@ -32,6 +34,17 @@ extension Array where Element: Sendable {
     func filtered(by filter: RowFilter<Element>?) -> [Element] {
         guard let filter else { return self }
         return self.filter { filter.admits($0) }
+    }
+}
+
+extension Caller {
+    /// For an answer with the rows that meet the conditions of a request, such as tags. The header `X-Consul-Results-Filtered-By-ACLs` must
+    /// not tell whether hidden rows meet them. So the answer has all hidden rows, for `read` to remove them.
+    func narrowed<Row: ProtectedRow>(
+        _ answer: Answer<[Row]>, of all: @autoclosure () -> Answer<[Row]>
+    ) -> Answer<[Row]> {
+        if self.seesCatalog { return answer }
+        return answer.map { $0.filter { $0.isVisible(to: self) } + all().value.filter { !$0.isVisible(to: self) } }
     }
 }
 

@@ -1,3 +1,4 @@
+import AccessPolicy
 import Cluster
 import Registry
 
@@ -9,7 +10,8 @@ struct Near: Sendable {
     init(_ request: APIRequest, _ api: HTTPAPI) {
         let node = request.query["near"]
         // `_agent` means the agent that received the client's request, not the server that answers it.
-        self.node = node == "_agent" ? request.origin ?? api.cluster.identity.nodeName : node
+        self.node = request.caller.origin(
+            near: node == "_agent" ? request.origin ?? api.cluster.identity.nodeName : node)
     }
 
     /// - Parameter name: returns the name of a row's node.

@@ -41,10 +41,13 @@ public struct ProxyStream: Sendable, Equatable {
     public struct Problem: Sendable, Equatable {
         /// "" if the problem is not that of one service.
         public var service: String
+        /// "" if the text names no node.
+        public var node: String
         public var text: String
 
-        public init(service: String, text: String) {
+        public init(service: String, node: String = "", text: String) {
             self.service = service
+            self.node = node
             self.text = text
         }
     }

@@ -38,7 +38,7 @@ extension ProxyConfigurations {
         var registration = proxy.registration
         // No resource contains the id.
         registration.id = ""
-        let snapshot = ProxySnapshot(registration, reader, facts, after: proxy.snapshot)
+        let snapshot = proxy.sight.snapshot(facts) { ProxySnapshot(registration, reader, $0, after: proxy.snapshot) }
         if snapshot == proxy.snapshot { return self.clear(.encoding(id)) }
         for problem in snapshot.problems where self.reported.insert(problem).inserted { self.log(problem) }
         do {
@@ -53,18 +53,25 @@ extension ProxyConfigurations {
         for service in proxy.snapshot?.represented ?? [] { self.release(.leaf(service)) }
         for keys in snapshot.followedKeys { self.retain(.tokenKeys(keys)) }
         for keys in proxy.snapshot?.followedKeys ?? [] { self.release(.tokenKeys(keys)) }
-        let clusters = Dictionary(snapshot.clusters.map { ($0.name, $0.targets) }) { first, _ in first }
+        // The targets of a hidden cluster may be incomplete, so it must not replace the one that other proxies share.
+        let open = snapshot.clusters.filter { !snapshot.hiddenClusters.contains($0.name) }
+        let clusters = Dictionary(open.map { ($0.name, $0.targets) }) { first, _ in first }
         self.proxies[id]?.clusters = clusters
         for (name, targets) in clusters where targets != proxy.clusters[name] {
             self.retain(name, targets)
             if proxy.clusters[name] != nil {
                 self.release(name)
-            } else if let known = self.destinations[name], known.serverName != nil || !known.hosts.isEmpty {
+            } else if proxy.sight.isLimited {
+                self.refreshReach(name, of: id)
+            } else if self.destinations[name]?.reach?.hasOtherSettings(than: nil) == true {
                 // Another proxy has this cluster already. The snapshot was made without what is known of it.
                 self.outdated.insert(id)
             }
         }
-        for name in proxy.clusters.keys where clusters[name] == nil { self.release(name) }
+        for name in proxy.clusters.keys where clusters[name] == nil {
+            self.proxies[id]?.reaches[name] = nil
+            self.release(name)
+        }
         self.undelivered.insert(id)
     }
 
@@ -83,16 +90,17 @@ extension ProxyConfigurations {
             trustDomain: trustDomain, datacenter: self.cluster.identity.datacenter, fallback: self.fallback)
         facts.tokenKeys = self.tokenKeys
         for cluster in proxy.clusters.keys {
-            guard let destination = self.destinations[cluster] else { continue }
-            facts.serverNames[cluster] = destination.serverName
-            if !destination.hosts.isEmpty { facts.hosts[cluster] = destination.hosts }
+            guard let reach = self.reach(of: cluster, for: proxy) else { continue }
+            facts.serverNames[cluster] = reach.serverName
+            if !reach.hosts.isEmpty { facts.hosts[cluster] = reach.hosts }
         }
         switch registration.kind {
         case .apiGateway: break
-        case .sidecar: if isRedirected, !self.addCallable(by: registration, registry, &facts) { return nil }
+        case .sidecar:
+            if isRedirected, !self.addCallable(by: registration, proxy.sight, registry, &facts) { return nil }
         case .ingressGateway:
             guard let behind = self.services(behindGateway: registration.service, registry) else { return nil }
-            facts.services = behind
+            facts.services = behind.filter { proxy.sight.shows(service: $0) }
         case .terminatingGateway:
             // After a restart of the agent, an Envoy must keep its services until their rights are known.
             if proxy.parts == nil, !proxy.grants.values.allSatisfy(\.isComplete) { return nil }
@@ -108,7 +116,10 @@ extension ProxyConfigurations {
         if proxy.resources == nil, self.awaitsInstances(proxy) { return }
         var resources = parts.all
         for cluster in proxy.clusters.keys {
-            if let endpoints = self.destinations[cluster]?.endpoints { resources.insert(.endpoint, endpoints) }
+            if let endpoints = self.reach(of: cluster, for: proxy)?.endpoints { resources.insert(.endpoint, endpoints) }
+        }
+        for cluster in parts.snapshot.hiddenClusters {
+            if let none = try? EncodedResource.endpoints(of: cluster, []) { resources.insert(.endpoint, none) }
         }
         if let roots { resources.insert(.secret, roots) }
         if let leaf = self.leaves[proxy.registration.service] { resources.insert(.secret, leaf.own) }
@@ -123,7 +134,7 @@ extension ProxyConfigurations {
     /// must not get a cluster without them.
     private func awaitsInstances(_ proxy: Proxy) -> Bool {
         proxy.clusters.contains { name, targets in
-            (targets.count > 1 || targets.contains(where: \.isOutside)) && self.destinations[name]?.endpoints == nil
+            (targets.count > 1 || targets.contains(where: \.isOutside)) && self.destinations[name]?.reach == nil
         }
     }
 

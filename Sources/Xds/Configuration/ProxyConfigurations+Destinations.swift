@@ -33,6 +33,17 @@ extension ProxyConfigurations.CatalogService.Instance {
     }
 }
 
+extension ProxyConfigurations.Reach {
+    /// True if the cluster itself changes.
+    func hasOtherSettings(than other: Self?) -> Bool {
+        self.hosts != other?.hosts ?? [] || self.serverName != other?.serverName
+    }
+
+    func hasOtherEndpoints(than other: Self?) -> Bool {
+        self.endpoints.version != other?.endpoints.version || self.endpoints.isEmptyList != other?.endpoints.isEmptyList
+    }
+}
+
 extension ProxyConfigurations {
     func retain(_ cluster: String, _ targets: [MeshCluster.Target]) {
         self.destinations[cluster, default: Destination(targets: [], filters: [], names: [])].users += 1
@@ -107,22 +118,44 @@ extension ProxyConfigurations {
     }
 
     func refreshEndpoints(_ cluster: String) {
-        guard let destination = self.destinations[cluster],
-            destination.names.isEmpty || self.directory != nil
-        else { return }
+        let before = self.destinations[cluster]?.reach
+        guard let reach = self.reach(of: cluster, Sight(), after: before) else { return }
+        self.destinations[cluster]?.reach = reach
+        let hasOtherSettings = reach.hasOtherSettings(than: before)
+        if hasOtherSettings || before == nil {
+            for (id, proxy) in self.proxies where proxy.clusters[cluster] != nil {
+                if hasOtherSettings { self.outdated.insert(id) }
+                if proxy.resources == nil { self.undelivered.insert(id) }
+            }
+        }
+        for id in self.limited where self.proxies[id]?.clusters[cluster] != nil { self.refreshReach(cluster, of: id) }
+        self.finishBuilding()
+        guard reach.hasOtherEndpoints(than: before) else { return }
+        self.report(reach.active, of: cluster)
+        self.publish(.endpoint, reach.endpoints) { !$0.sight.isLimited && $0.resources?[.cluster][cluster] != nil }
+    }
+
+    /// Where the cluster leads with the instances that are in sight. Nil until all instances are known.
+    func reach(of cluster: String, _ sight: Sight, after last: Reach?) -> Reach? {
+        guard let destination = self.destinations[cluster], destination.names.isEmpty || self.directory != nil else {
+            return nil
+        }
         var instances: [CatalogService.Instance] = []
         for name in destination.names.sorted() {
-            guard let known = self.catalog[name]?.instances else { return }
+            guard let known = self.catalog[name]?.instances else { return nil }
             instances += known
         }
-        var groups = zip(destination.targets, destination.filters).map { self.endpoints(of: $0, $1, among: instances) }
+        let problems = sight.removeHidden(from: &instances, of: destination.targets)
+        var groups = zip(destination.targets, destination.filters).map {
+            self.endpoints(of: $0, $1, among: sight.shows(service: $0.service.service) ? instances : [])
+        }
         // A cluster has one server name, and a gateway takes it for the service that is meant. Sidecars ignore it. So gateways
         // count only for the first target that has some.
         let leading = groups.firstIndex { !$0.gateways.isEmpty }
         for position in groups.indices where position != leading { groups[position].gateways = [] }
         let lists = groups.map { $0.own + $0.gateways }
         let hosts = lists.first { $0.contains(where: \.hasName) } ?? []
-        let serverName = if let leading { destination.targets[leading].serverName } else { destination.serverName }
+        let serverName = if let leading { destination.targets[leading].serverName } else { last?.serverName }
         // The addresses of a `Destination` are a part of the gateway's cluster.
         let isWritten = destination.targets.contains {
             $0.isOutside && self.withDestination.contains($0.service.service)
@@ -131,28 +164,15 @@ extension ProxyConfigurations {
             var endpoints = try EncodedResource.endpoints(of: cluster, inOrder: lists.map { $0.filter { !$0.hasName } })
             if isWritten || !hosts.isEmpty { endpoints.isEmptyList = false }
             self.clear(.endpoints(cluster))
-            let hasOtherSettings = hosts != destination.hosts || serverName != destination.serverName
-            let hasOtherEndpoints =
-                endpoints.version != destination.endpoints?.version
-                || endpoints.isEmptyList != destination.endpoints?.isEmptyList
-            self.destinations[cluster]?.hosts = hosts
-            self.destinations[cluster]?.serverName = serverName
-            self.destinations[cluster]?.endpoints = endpoints
-            if hasOtherSettings || destination.endpoints == nil {
-                for (id, proxy) in self.proxies where proxy.clusters[cluster] != nil {
-                    if hasOtherSettings { self.outdated.insert(id) }
-                    if proxy.resources == nil { self.undelivered.insert(id) }
-                }
-                self.finishBuilding()
-            }
-            guard hasOtherEndpoints else { return }
-            self.report(isWritten ? 0 : lists.firstIndex { !$0.isEmpty }, of: cluster)
-            self.publish(.endpoint, endpoints) { $0.resources?[.cluster][cluster] != nil }
+            return Reach(
+                endpoints: endpoints, hosts: hosts, serverName: serverName,
+                active: isWritten ? 0 : lists.firstIndex { !$0.isEmpty }, problems: problems)
         } catch {
             self.raise(
                 .endpoints(cluster),
                 Problem(summary: "the list of a service's instances can't be encoded", reason: "\(error)"),
                 ["cluster": "\(cluster)"])
+            return nil
         }
     }
 

@@ -247,6 +247,7 @@ extension ProxyConfigurations {
         guard let registry = registry ?? self.kept[.service(named: name)] else { return }
         let all = self.instances(name, in: registry)
         self.catalog[name]?.instances = all.compactMap { CatalogService.Instance($0) }
+        self.catalog[name]?.all = all
         self.reportHostNames(among: all, of: name)
         self.take(RedirectedConnections.Places(all), of: name)
         self.isUnsaved = true
@@ -262,7 +263,7 @@ extension ProxyConfigurations {
         self.raise(
             .instances(name),
             Problem(
-                summary: "an instance in the mesh gets no calls from Envoy", service: name,
+                summary: "an instance in the mesh gets no calls from Envoy", service: name, node: named.node.name,
                 reason: "the address of \"\(named.service.id)\" on \(named.node.name) is a host name. "
                     + "Register it with an IP address"))
     }

@@ -149,7 +149,7 @@ extension ProxyConfigurations {
         }
         var grant = grant
         do throws(XdsError) {
-            try await self.authorizer(token, service, "")
+            _ = try await self.authorizer(token, service, "")
         } catch {
             guard error == XdsError.denied("ACL not found") else { return grant }
             let reason =
@@ -170,7 +170,7 @@ extension ProxyConfigurations {
 
     private func refusal(of service: String, to stream: AdsStream) async throws(XdsError) -> ProxySnapshot.Problem? {
         do throws(XdsError) {
-            try await self.authorizer(stream.token, service, "")
+            _ = try await self.authorizer(stream.token, service, "")
             return nil
         } catch {
             guard case .denied(let text) = error else { throw error }

@@ -48,9 +48,12 @@ extension ProxyConfigurations {
         var found: [String: [ProxyStream.Problem]] = [:]
         for (id, proxy) in self.proxies {
             var all = Set(proxy.snapshot?.problems ?? []).union(proxy.grants.values.flatMap(\.problems))
+            all.formUnion(proxy.reaches.values.flatMap(\.problems))
             all.formUnion(self.problems.filter { self.concerns($0.key, id, proxy) }.values)
             all.formUnion(self.refusedViews(of: proxy) + self.waits(of: proxy))
-            found[id] = all.map { ProxyStream.Problem(service: $0.service, text: $0.text) }.sorted { $0.text < $1.text }
+            found[id] = all.map { ProxyStream.Problem(service: $0.service, node: $0.node, text: $0.text) }.sorted {
+                $0.text < $1.text
+            }
         }
         return found
     }
@@ -122,7 +125,7 @@ extension ProxyConfigurations {
         }
         // Without servers, the saved state serves the proxy.
         let hasAll =
-            proxy.resources != nil && proxy.clusters.keys.allSatisfy { self.destinations[$0]?.endpoints != nil }
+            proxy.resources != nil && proxy.clusters.keys.allSatisfy { self.destinations[$0]?.reach != nil }
         return self.viewErrors.filter { topics.contains($0.key) && ($0.value.isRefusal || !hasAll) }
             .map { ($0.key, $0.value) }
     }

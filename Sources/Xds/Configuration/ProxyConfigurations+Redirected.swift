@@ -10,14 +10,17 @@ extension ProxyConfigurations {
     private static let mostCallable = 2_000
 
     /// Returns false as long as the services are unknown. So a proxy never gets only some of them.
-    func addCallable(by proxy: ProxyRegistration, _ registry: Registry, _ facts: inout MeshFacts) -> Bool {
+    func addCallable(by proxy: ProxyRegistration, _ sight: Sight, _ registry: Registry, _ facts: inout MeshFacts)
+        -> Bool
+    {
         guard let directory, let overview else { return false }
         let callable = self.callable ?? CallableServices(registry, fallback: self.fallback)
         self.callable = callable
         let outside = self.terminatingGateways.contains(where: \.hasWildcard) ? self.servicesOutsideOfMesh : []
         let services = registry.services(
             callableBy: proxy.service, among: directory.services + outside, callable,
-            ChainView(datacenter: facts.datacenter, trustDomain: facts.trustDomain))
+            ChainView(datacenter: facts.datacenter, trustDomain: facts.trustDomain)
+        ).filter { sight.shows(service: $0) }
         if services.count > Self.mostCallable {
             self.raise(
                 .callable(proxy.service),
@@ -30,14 +33,15 @@ extension ProxyConfigurations {
         }
         facts.callable = Array(services.prefix(Self.mostCallable))
         facts.sharedPlaces = overview.shared
-        for service in facts.callable { facts.places[service] = self.places(of: service) }
+        for service in facts.callable { facts.places[service] = self.places(of: service, sight) }
         return true
     }
 
-    private func places(of service: String) -> RedirectedConnections.Places {
+    private func places(of service: String, _ sight: Sight) -> RedirectedConnections.Places {
         var places = RedirectedConnections.Places()
         for name in MeshDirectory.names(of: service, in: self.directory) {
-            guard let known = self.catalog[name]?.places else { continue }
+            guard let found = self.catalog[name] else { continue }
+            let known = sight.isLimited ? RedirectedConnections.Places(found.all.filter(sight.shows)) : found.places
             // Under the other names, the service has only its sidecars.
             if name == service {
                 (places.instances, places.hosts, places.ports) = (known.instances, known.hosts, known.ports)
@@ -48,9 +52,13 @@ extension ProxyConfigurations {
     }
 
     func take(_ places: RedirectedConnections.Places, of name: String) {
-        if self.catalog[name]?.places == places { return }
+        // An address may have moved to a node that a proxy does not see.
+        let isSame = self.catalog[name]?.places == places
+        if isSame, self.limited.isEmpty { return }
         self.catalog[name]?.places = places
-        for (id, proxy) in self.proxies where proxy.snapshot?.redirected != nil { self.rebuild(id) }
+        for (id, proxy) in self.proxies where proxy.snapshot?.redirected != nil && (!isSame || proxy.sight.isLimited) {
+            self.rebuild(id)
+        }
     }
 }
 

@@ -1,3 +1,4 @@
+import AccessPolicy
 import Cluster
 import LocalAgent
 import Logging
@@ -50,6 +51,8 @@ actor ProxyConfigurations {
     /// The last encoded resources, by service. Instances share what is equal.
     var encoded: [String: EncodedParts] = [:]
     var proxies: [String: Proxy] = [:]
+    /// The ids of those whose tokens may not see the whole catalog.
+    var limited: Set<String> = []
     /// By cluster.
     var destinations: [String: Destination] = [:]
     /// By the catalog's names, in lower case.
@@ -93,6 +96,9 @@ actor ProxyConfigurations {
         /// The targets of the snapshot's clusters, by cluster.
         var clusters: [String: [MeshCluster.Target]] = [:]
         var followsOverview = false
+        var sight = Sight()
+        /// By cluster: what replaces the shared one, if `sight` is limited.
+        var reaches: [String: Reach] = [:]
         /// For a terminating gateway: what each stream may represent, by stream.
         var grants: [UInt64: Grant] = [:]
         /// Counts the checks of the grants, so that an old check does not overwrite a newer one.
@@ -116,15 +122,24 @@ actor ProxyConfigurations {
         var filters: [InstanceFilter]
         /// The catalog's names: the services themselves and their sidecars.
         var names: Set<String>
-        /// Nil until all instances are known.
-        var endpoints: EncodedResource?
+        /// For proxies that may see all instances. Nil until these are known.
+        var reach: Reach?
         /// The target that gets the traffic. Nil if none has an instance.
         var active: Int?
+        var users = 0
+    }
+
+    /// Where a cluster leads.
+    struct Reach {
+        var endpoints: EncodedResource
         /// All instances, if some of them have a host name as address. Only services outside of the mesh may.
-        var hosts: [MeshInstance] = []
+        var hosts: [MeshInstance]
         /// The server name of a failover target, if the terminating gateways among the endpoints lead to that one.
         var serverName: String?
-        var users = 0
+        /// The first target with an instance.
+        var active: Int?
+        /// What the proxy's token keeps from it.
+        var problems: Set<ProxySnapshot.Problem> = []
     }
 
     struct CatalogService {
@@ -147,6 +162,8 @@ actor ProxyConfigurations {
 
         /// Nil until they are known.
         var instances: [Instance]?
+        /// Failing ones, too.
+        var all: [ServiceHealth] = []
         /// The addresses for callers whose connections are redirected to their proxies.
         var places = RedirectedConnections.Places()
         var users: Set<String> = []
@@ -179,7 +196,7 @@ actor ProxyConfigurations {
         // The proxy may have been registered just now.
         if self.registered?[id] == nil { self.take(await self.agent.state()) }
         let before = try self.registration(of: id)
-        try await self.authorizer(stream.token, before.service, stream.call.client)
+        let caller = try await self.authorizer(stream.token, before.service, stream.call.client)
         // All streams of a proxy get the same keys. So the rights of a new one must be known before it is added.
         let grant = await self.grant(to: stream, of: before, after: nil)
         // The registration may have changed meanwhile.
@@ -192,7 +209,7 @@ actor ProxyConfigurations {
             self.retain(.directory)
         }
         if let grant { self.take(grant, of: stream.id, at: id) }
-        if isNew || grant != nil { self.rebuild(id) }
+        if self.take(caller, of: stream.id, at: id) || isNew || grant != nil { self.rebuild(id) }
         self.proxies[id]?.streams[stream.id] = stream
         if let resources = self.proxies[id]?.resources { stream.mailbox.put(resources) }
         // The gateway's entry may have changed meanwhile.
@@ -210,10 +227,10 @@ actor ProxyConfigurations {
     /// Ends the streams whose tokens have lost their right.
     func authorizeAgain() async {
         for (id, proxy) in self.proxies where proxy.registration.kind == .terminatingGateway { await self.permit(id) }
-        for proxy in self.proxies.values {
+        for (id, proxy) in self.proxies {
             for stream in proxy.streams.values {
                 do throws(XdsError) {
-                    try await self.authorizer(stream.token, proxy.registration.service, "")
+                    try await self.authorizeAgain(stream, of: proxy.registration.service, at: id)
                 } catch .denied(let text) {
                     stream.mailbox.end(.denied(text))
                 } catch {
@@ -226,7 +243,8 @@ actor ProxyConfigurations {
     func close(_ stream: AdsStream, for id: String) {
         guard self.proxies[id]?.streams.removeValue(forKey: stream.id) != nil else { return }
         if self.proxies[id]?.streams.isEmpty == true { return self.forget(id) }
-        if self.proxies[id]?.grants.removeValue(forKey: stream.id) != nil { self.rebuild(id) }
+        let hadGrant = self.proxies[id]?.grants.removeValue(forKey: stream.id) != nil
+        if self.take(nil, of: stream.id, at: id) || hadGrant { self.rebuild(id) }
     }
 
     private func end(_ id: String, _ reason: XdsError) {
@@ -242,6 +260,7 @@ actor ProxyConfigurations {
         if proxy.followsOverview { self.release(.overview) }
         for cluster in proxy.clusters.keys { self.release(cluster) }
         self.release(.directory)
+        self.limited.remove(id)
         self.problems[.registration(id)] = nil
         self.problems[.encoding(id)] = nil
     }

@@ -13,6 +13,8 @@ public struct MeshFacts: Sendable, Equatable {
     public var services: [String] = []
     /// The services that a terminating gateway may represent, in lower case. Nil for all.
     public var permitted: Set<String>?
+    /// The upstreams whose config entries the proxy may not read, in lower case.
+    public var hidden: Set<String> = []
     /// The instances of clusters outside of the mesh, if some of them have a host name as address.
     public var hosts: [String: [MeshInstance]] = [:]
     /// By cluster: the server name of the failover target that is reached through a terminating gateway.
@@ -102,6 +104,7 @@ extension ProxySnapshot {
     private mutating func route(_ reader: PolicyReader, _ facts: MeshFacts, after last: ProxySnapshot?) {
         for position in self.upstreams.indices {
             let upstream = self.upstreams[position]
+            if facts.hides(upstream.service) { continue }
             do throws(ChainError) {
                 self.upstreams[position].routing = try upstream.routing(reader, facts)?.naming(facts.serverNames)
             } catch {
@@ -135,6 +138,8 @@ extension ProxySnapshot {
 }
 
 extension MeshFacts {
+    func hides(_ service: String) -> Bool { !self.hidden.isEmpty && self.hidden.contains(service.asciiLowercased) }
+
     func identity(_ service: String, in datacenter: String = "") -> ServiceIdentity {
         ServiceIdentity(
             trustDomain: self.trustDomain, datacenter: datacenter.isEmpty ? self.datacenter : datacenter,
@@ -145,7 +150,7 @@ extension MeshFacts {
 extension ProxySnapshot.Upstream {
     /// For a gateway and for redirected connections.
     init(toward service: String, _ own: ServiceSettings, _ reader: PolicyReader, _ facts: MeshFacts) {
-        let target = reader.settings(of: service)
+        let target = facts.hides(service) ? ServiceSettings() : reader.settings(of: service)
         self.init(
             service: service, identity: facts.identity(service), protocol: target.protocol,
             settings: own.upstream(service), requestTimeout: target.localRequestTimeout,
@@ -155,7 +160,7 @@ extension ProxySnapshot.Upstream {
     fileprivate init(
         _ upstream: ProxyRegistration.Upstream, _ own: ServiceSettings, _ reader: PolicyReader, _ facts: MeshFacts
     ) {
-        let target = reader.settings(of: upstream.service)
+        let target = facts.hides(upstream.service) ? ServiceSettings() : reader.settings(of: upstream.service)
         var settings = own.upstream(upstream.service)
         settings.take(upstream.config)
         self.init(

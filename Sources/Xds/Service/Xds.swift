@@ -1,3 +1,4 @@
+import AccessPolicy
 import Cluster
 import GRPC
 import LocalAgent
@@ -31,8 +32,9 @@ public struct XdsListener: Sendable {
 /// Throws if the token may not act for the service, because whoever may do so gets the service's key. The error text is
 /// for whoever started the proxy.
 /// - Parameter client: the address of the proxy that has just sent the token; "" if it is only checked again.
+/// - Returns: the token's rights. The proxy gets only the instances that they show.
 public typealias ProxyAuthorizer =
-    @Sendable (_ token: String, _ service: String, _ client: String) async throws(XdsError) -> Void
+    @Sendable (_ token: String, _ service: String, _ client: String) async throws(XdsError) -> Caller
 
 /// Returns those of the services that a token may write, and records no refusals. Throws only if the rights are unknown.
 public typealias WritableServices =
@@ -55,7 +57,7 @@ public final class Xds: Sendable {
     public init(
         cluster: any ClusterAccess, agent: any LocalAgentAccess, credentials: any MeshCredentials,
         store: any ProxyStore, domain: String = "consul", fallback: Intention.Action = .deny, streamsMax: Int = 16_384,
-        authorizer: @escaping ProxyAuthorizer = { _, _, _ throws(XdsError) in },
+        authorizer: @escaping ProxyAuthorizer = { _, _, _ throws(XdsError) in .everybody },
         writable: @escaping WritableServices = { _, _ throws(XdsError) in [] },
         loadKeys: @escaping TokenKeyLoader = { _ in throw XdsError.badRequest("there is no way to load keys") },
         tally: TrafficTally = TrafficTally(), isSettled: @escaping @Sendable () async -> Bool = { true }, logger: Logger

@@ -1,0 +1,107 @@
+import AccessPolicy
+import Logging
+import MeshPolicy
+import Registry
+import Units
+
+// A proxy gets no more of the catalog than its token would get over HTTP. Nearly all tokens see all of it, and their proxies
+// share the endpoints. The others get their own.
+
+/// What a proxy may see. All its streams get the same resources, so it sees what all their tokens do.
+struct Sight: Sendable {
+    /// By stream. Those that see the whole catalog are left out.
+    var callers: [UInt64: Caller] = [:]
+
+    var isLimited: Bool { !self.callers.isEmpty }
+
+    func shows(service: String) -> Bool { self.callers.values.allSatisfy { $0.permits(.read(.service, service)) } }
+
+    func shows(_ instance: ServiceHealth) -> Bool { self.callers.values.allSatisfy { instance.isVisible(to: $0) } }
+
+    /// Makes a snapshot without the config entries of hidden upstreams. Only a snapshot says which upstreams there are.
+    func snapshot(_ facts: MeshFacts, _ make: (MeshFacts) -> ProxySnapshot) -> ProxySnapshot {
+        let whole = make(facts)
+        guard self.isLimited else { return whole }
+        var facts = facts
+        facts.hidden = Set(whole.upstreams.map(\.service.asciiLowercased).filter { !self.shows(service: $0) })
+        var snapshot = facts.hidden.isEmpty ? whole : make(facts)
+        for cluster in snapshot.clusters {
+            guard let service = cluster.targets.first?.service.service, !self.shows(service: service) else { continue }
+            snapshot.hiddenClusters.insert(cluster.name)
+            snapshot.problems.append(Self.problem(hiding: service))
+        }
+        return snapshot
+    }
+
+    /// The problems here have no `service`, so that callers who may not read it see them, too.
+    private static func problem(hiding service: String) -> ProxySnapshot.Problem {
+        ProxySnapshot.Problem(
+            summary: "a proxy gets no instances of an upstream",
+            reason:
+                "its token lacks permission 'service:read' on \"\(service)\". Give it this right, or remove the upstream"
+        )
+    }
+
+    /// - Returns: what the proxy lacks.
+    func removeHidden(
+        from instances: inout [ProxyConfigurations.CatalogService.Instance], of targets: [MeshCluster.Target]
+    ) -> Set<ProxySnapshot.Problem> {
+        guard self.isLimited else { return [] }
+        let count = instances.count
+        instances.removeAll { !self.shows($0.health) }
+        let services = targets.map(\.service.service)
+        let hidden = services.filter { !self.shows(service: $0) }.map(Self.problem)
+        guard hidden.isEmpty, instances.count < count, let service = services.first else { return Set(hidden) }
+        let reason =
+            "its token lacks permission 'node:read' on nodes of \"\(service)\", or 'service:read' on the proxies or gateways "
+            + "that lead to it. A service identity has both"
+        return [ProxySnapshot.Problem(summary: "a proxy does not get all instances of an upstream", reason: reason)]
+    }
+}
+
+extension ProxyConfigurations {
+    /// Throws if the stream's token has lost its right for the service.
+    func authorizeAgain(_ stream: AdsStream, of service: String, at id: String) async throws(XdsError) {
+        let caller = try await self.authorizer(stream.token, service, "")
+        // The stream may have ended meanwhile.
+        if self.proxies[id]?.streams[stream.id] != nil, self.take(caller, of: stream.id, at: id) { self.rebuild(id) }
+    }
+
+    /// - Parameter caller: nil for a stream that has ended.
+    /// - Returns: true if the proxy must be built again.
+    func take(_ caller: Caller?, of stream: UInt64, at id: String) -> Bool {
+        // A terminating gateway has only the services that it may represent. It gets their keys, and so their instances, too.
+        guard let proxy = self.proxies[id], proxy.registration.kind != .terminatingGateway else { return false }
+        let (before, limited) = (proxy.sight.callers[stream], caller.flatMap { $0.seesCatalog ? nil : $0 })
+        if before === limited { return false }
+        self.proxies[id]?.sight.callers[stream] = limited
+        if before?.wire == limited?.wire { return false }
+        // No stream may get what was made for other rights.
+        self.proxies[id]?.resources = nil
+        self.undelivered.insert(id)
+        if self.proxies[id]?.sight.isLimited == true {
+            self.limited.insert(id)
+            for cluster in proxy.clusters.keys { self.refreshReach(cluster, of: id) }
+        } else {
+            self.limited.remove(id)
+            self.proxies[id]?.reaches = [:]
+        }
+        return true
+    }
+
+    func reach(of cluster: String, for proxy: Proxy) -> Reach? {
+        proxy.sight.isLimited ? proxy.reaches[cluster] : self.destinations[cluster]?.reach
+    }
+
+    /// For a proxy with a limited sight. `finishBuilding` passes the result on.
+    func refreshReach(_ cluster: String, of id: String) {
+        guard let sight = self.proxies[id]?.sight else { return }
+        let before = self.proxies[id]?.reaches[cluster]
+        let reach = self.reach(of: cluster, sight, after: before)
+        self.proxies[id]?.reaches[cluster] = reach
+        guard let reach else { return }
+        for problem in reach.problems.subtracting(before?.problems ?? []) { self.log(problem, ["proxy": "\(id)"]) }
+        if reach.hasOtherSettings(than: before) { self.outdated.insert(id) }
+        if reach.hasOtherEndpoints(than: before) { self.undelivered.insert(id) }
+    }
+}

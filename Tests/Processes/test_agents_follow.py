@@ -1,0 +1,61 @@
+# takes: 30 s
+"""A client agent whose configuration says nothing about access control has that of its servers."""
+
+import pytest
+from harness import Cluster, Setting, Token, eventually
+
+NOBODY = Token("anonymous")
+
+
+@pytest.fixture
+def pair(folder):
+    """A server and such an agent. They do not run yet."""
+    cluster = Cluster(folder, Setting(servers=1, agents=1))
+    del cluster.agent().config["acl"]
+    return cluster
+
+
+def status(node, path):
+    return node.ask(path, headers={"X-Consul-Token": ""}).status
+
+
+def test_it_is_closed_with_its_servers_also_after_a_restart_without_them(pair):
+    with pair as cluster:
+        server, agent = cluster.servers[0], cluster.agent()
+        server.put("/v1/catalog/register", {"Node": "db1", "Address": "10.0.0.1", "Service": {"Service": "db"}})
+        eventually(lambda: agent.get("/v1/health/service/db?stale"))
+        assert agent.get("/v1/health/service/db?stale", token=NOBODY) == []
+        assert agent.dig("+short", "db.service.consul") == []
+        assert status(agent, "/v1/agent/self") == 403
+        assert agent.get("/v1/agent/self")["DebugConfig"]["ACLDefaultPolicy"] == "deny"
+        assert agent.logged("differs from the servers")
+        # A rule for a node also hides its longer name among datacenters.
+        others = cluster.token('node_prefix "" { policy = "read" }\nnode "server-1" { policy = "deny" }')
+        assert agent.get("/v1/agent/members?wan=1", token=others) == []
+        server.kill()
+        agent.kill()
+        agent.start(wait=False)
+        assert eventually(lambda: status(agent, "/v1/agent/self")) == 500
+
+
+def test_it_is_open_only_while_its_servers_are(pair):
+    server, agent = pair.servers[0], pair.agent()
+    with pair as cluster:
+        closed = server.config.pop("acl")
+        server.stop()
+        server.start()
+        eventually(lambda: status(agent, "/v1/agent/self"), lambda code: code == 200)
+        assert agent.get("/v1/catalog/nodes?stale", token=NOBODY)
+        server.config["acl"] = closed
+        server.stop()
+        server.start()
+        eventually(lambda: status(agent, "/v1/agent/self"), lambda code: code == 403)
+        assert agent.get("/v1/catalog/nodes?stale", token=NOBODY) == []
+
+        # Before it has ever reached a server, an agent answers only for itself.
+        server.kill()
+        agent.kill()
+        (cluster.folder / agent.name / "data/access-mode").unlink()
+        agent.start(wait=False)
+        assert eventually(lambda: status(agent, "/v1/agent/services")) == 200
+        assert status(agent, "/v1/agent/connect/ca/leaf/db") == 500
