@@ -1,3 +1,5 @@
+import AccessPolicy
+import Certificates
 import IdentityProviders
 import Logging
 import Synchronization
@@ -55,6 +57,30 @@ import Testing
         for login in logins { #expect(await login.value) }
         #expect(await crowd.login(7))
         #expect(crowd.begun.withLock { $0 } == [0, 1, 3, 4, 6, 7])
+    }
+
+    @Test(arguments: [AuthMethodSettings.Kind.kubernetes, .jwt])
+    func oneLoginTooManyIsRefusedByName(_ kind: AuthMethodSettings.Kind) async throws {
+        let mayAnswer = Crowd(running: 0, waiting: 0)
+        var surroundings = IdentityVerifier.Surroundings { _ async throws(IdentityError) in
+            while !mayAnswer.mayEnd.load(ordering: .relaxed) { try? await Task.sleep(for: .milliseconds(2)) }
+            throw .provider("late")
+        }
+        // One login runs with Kubernetes. With a JWT, all wait for the same keys.
+        (surroundings.limits.running, surroundings.limits.waiting) = (1, kind == .jwt ? 3 : 2)
+        surroundings.limits.patience = .seconds(3600)
+        let verifier = IdentityVerifier(sealer: Sealer(.generate()), surroundings)
+        var settings = AuthMethodSettings()
+        (settings.kind, settings.keysURL, settings.host) = (kind, "https://id.test", "id.test")
+        let refusals = await withTaskGroup(of: String.self) { [settings] group in
+            // {"alg":"RS256"} and {}
+            for _ in 0..<4 { group.addTask { await verifier.refusal("eyJhbGciOiJSUzI1NiJ9.e30.", settings) } }
+            let first = await group.next()
+            mayAnswer.mayEnd.store(true, ordering: .relaxed)
+            return await group.reduce(into: [first]) { $0.append($1) }
+        }
+        let late = "the identity provider can't be used: late"
+        #expect(refusals == ["too many logins are waiting for identity providers; try again later", late, late, late])
     }
 
     @Test func aWaitHasAnEnd() async throws {

@@ -29,6 +29,10 @@ IN_SWIFT = {
         "LocalAgentTests/RegistrationTests.swift boundsRefuseWhatIsNewAndTakeWhatIsKnown"
     ),
     "tokens of an auth method": "HTTPAPITests/LoginTests.swift bound",
+    "logins that wait for an identity provider": (
+        "IdentityProvidersTests/LoginQueueTests.swift oneLoginTooManyIsRefusedByName"
+    ),
+    "answer of an identity provider": "IdentityProvidersTests/RealRepliesTests.swift gzipIsReadWithinTheLimit",
     "requests that wait for a change": "HTTPAPITests/ReadingTests.swift moreWaitersThanAllowedAreTurnedAway",
     "registrations that wait for an agent's disk": (
         "LocalAgentTests/RegistrationTests.swift tooManyWaitingRegistrationsAreRefused"
@@ -381,6 +385,7 @@ request(
     {"Name": "deep", "Rules": "key {" * 9 + "}" * 9},
 )
 request("questions to `/v1/internal/acl/authorize`", "POST", "/v1/internal/acl/authorize", [{}] * 65, token=NOBODY)
+request("body of a login", "POST", "/v1/acl/login", {"AuthMethod": "m", "BearerToken": "t" * 131_072}, token=NOBODY)
 request(
     "`Meta` of a login",
     "POST",
