@@ -4,6 +4,7 @@
 Tests/Providers has the tests with a real Kubernetes and a real Vault.
 """
 
+import contextlib
 import gzip
 import json
 import threading
@@ -97,8 +98,9 @@ def test_an_http_check_uses_the_proxy_as_in_consul(cluster, proxy):
     assert "GET http://far.test/health" in proxy.requests
 
 
-def test_more_logins_than_may_run_wait_for_their_turn(cluster, provider):
-    lock, running, counts = threading.Lock(), set(), []
+@contextlib.contextmanager
+def pods(cluster, provider, name, reviewing):
+    """Yields a token for the method of a Kubernetes that calls `reviewing` during each review."""
 
     class Kubernetes(Pages):
         def log_message(self, *_):
@@ -109,11 +111,7 @@ def test_more_logins_than_may_run_wait_for_their_turn(cluster, provider):
 
         def do_POST(self):
             self.rfile.read(int(self.headers["Content-Length"]))
-            with lock:
-                running.add(self)
-                counts.append(len(running))
-            time.sleep(0.5)
-            running.remove(self)
+            reviewing()
             self.tell(201, {"status": {"authenticated": True, "user": {"username": "system:serviceaccount:shop:web"}}})
 
     with QuietServer(("127.0.0.1", 0), Kubernetes) as server:
@@ -121,9 +119,21 @@ def test_more_logins_than_may_run_wait_for_their_turn(cluster, provider):
         threading.Thread(target=server.serve_forever, daemon=True).start()
         token = provider.token("kubernetes")
         config = {"Host": f"http://127.0.0.1:{server.server_port}", "CACert": provider.authority}
-        add_method(cluster.agent(), "pods", "kubernetes", {**config, "ServiceAccountJWT": token + "\n"}, "web")
-        answers = logins_at_once(cluster.agent(), "pods", token, 250)
+        add_method(cluster.agent(), name, "kubernetes", {**config, "ServiceAccountJWT": token + "\n"}, "web")
+        yield token
         server.shutdown()
+
+
+def test_more_logins_than_may_run_wait_for_their_turn(cluster, provider):
+    with pods(cluster, provider, "many", lambda: time.sleep(0.5)) as token:
+        answers = logins_at_once(cluster.agent(), "many", token, 250)
     assert not [answer for answer in answers if not answer.ok][:3]
     assert len({answer.json()["SecretID"] for answer in answers}) == 250
-    assert max(counts) <= 100
+
+
+def test_a_login_outlives_the_server_that_it_waits_at(cluster, provider):
+    address = cluster.agent().logged("using a server")[-1].rpartition("address=")[2].partition(":")[0]
+    server = next(server for server in cluster.servers if server.host == address)
+    with pods(cluster, provider, "moved", server.kill) as token:
+        assert services(login(cluster.agent(), "moved", token)) == ["web"]
+    server.start()

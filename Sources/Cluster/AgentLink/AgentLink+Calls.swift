@@ -115,7 +115,9 @@ extension AgentLink: ClusterAccess, RequestForwarder {
         let isNumbered = !isRead && Self.isOneWrite(request.target)
         let ticket = isNumbered ? self.requests.begin() : nil
         if let ticket { self.requests.stamp(&call.http, ticket) }
-        return (call, ticket, isRead || isNumbered)
+        // A login may wait for its turn while the agent changes its server. It has no number, which would be forgotten
+        // during a long wait. At worst, a repeated one leaves a token whose secret nobody has seen.
+        return (call, ticket, isRead || isNumbered || request.target.hasPrefix("/v1/acl/login"))
     }
 
     private static func http(_ response: PeerResponse) throws(ClusterError) -> PeerHTTPResponse {

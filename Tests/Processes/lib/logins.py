@@ -21,7 +21,8 @@ def add_method(
 
 
 def login(node: Node, method: str, credential: str) -> Answer:
-    return node.ask("/v1/acl/login", "POST", {"AuthMethod": method, "BearerToken": credential}, token=Token())
+    body = {"AuthMethod": method, "BearerToken": credential}
+    return node.ask("/v1/acl/login", "POST", body, token=Token(), timeout=120)
 
 
 def services(answer: Answer) -> list[str] | Answer:
