@@ -69,6 +69,8 @@ public struct HTTPAPISettings: Sendable {
     /// Nil to allow only one bootstrap of the access lists.
     public var bootstrapReset: BootstrapReset?
 
+    /// The maximum number of rows in one stream. For more, clients must follow a part of the list.
+    package var maximumStreamRows = 200_000
     package var connectionLimits = ConnectionLimits()
     /// False to answer every request in the usual way. Tests compare the answers of both ways.
     package var takesFastWays = true

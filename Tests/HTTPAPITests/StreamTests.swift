@@ -139,6 +139,15 @@ import Testing
         #expect(desk.api.waitingCount == 0)
     }
 
+    @Test func aListWithTooManyRowsIsRefused() async {
+        var settings = HTTPAPISettings()
+        settings.maximumStreamRows = 1
+        let desk = Desk(settings: settings)
+        for key in ["a", "b"] { _ = await desk.put("/v1/kv/\(key)", "1") }
+        let reply = await desk.get("/v1/kv/?recurse&stream")
+        #expect(reply.short == "400 ?stream: the list has 2 rows, the limit is 1: request a part of the list")
+    }
+
     @Test func aListsOwnRefusalIsTheAnswer() async {
         #expect(await self.desk.get("/v1/catalog/nodes?stream&stale&consistent").status == 400)
     }

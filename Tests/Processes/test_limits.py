@@ -24,6 +24,7 @@ TRIALS = {}
 
 #: These limits take too long to reach, or need parts that misbehave. Swift tests try them, most with a lower limit.
 IN_SWIFT = {
+    "rows of a `?stream`": "HTTPAPITests/StreamTests.swift aListWithTooManyRowsIsRefused",
     "kept results of one client": "RegistryTests/DedupTests.swift aWindowHolds4096ResultsAndDropsTheOldest",
     "services and checks of an agent": (
         "LocalAgentTests/RegistrationTests.swift boundsRefuseWhatIsNewAndTakeWhatIsKnown"
@@ -172,8 +173,8 @@ request(
 
 @trial("answer", megabytes=600)
 def _(server, _):
-    server.put(REGISTER, on_node("wide", NodeMeta={"m": "m" * 2_000_000}))
-    for first in range(0, 2048, 128):
+    server.put(REGISTER, on_node("wide", Check={"CheckID": "c", "Definition": {"Body": "b" * 2_000_000}}))
+    for first in range(0, 256, 128):
         rows = [{"ID": f"i{first + number}", "Service": "wide"} for number in range(128)]
         server.put("/v1/txn", [{"Service": {"Verb": "set", "Node": "wide", "Service": row}} for row in rows])
     yield server.ask("/v1/health/service/wide", timeout=120)
@@ -192,14 +193,6 @@ def _(server, _):
         block = [block]
     server.put(REGISTER, on_node("pretty", Service={**PROXY, "Proxy": {"DestinationServiceName": "a", "x": block}}))
     assert 80_000 < len(server.ask("/v1/catalog/service/p?pretty").body) < 90_000
-
-
-@trial("rows of a `?stream`", megabytes=800)
-def _(server, _):
-    for first in range(0, 200_001, 40_001):
-        server.put(REGISTER, on_node("long", Checks=checks(range(first, first + 40_001))))
-    yield server.ask("/v1/health/node/long?stream", timeout=300)
-    server.put("/v1/catalog/deregister", {"Node": "long"})
 
 
 # Transactions

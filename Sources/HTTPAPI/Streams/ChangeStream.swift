@@ -28,8 +28,6 @@ final class ChangeStream: @unchecked Sendable {
     private var index: UInt64
     private var next: ByteBuffer?
 
-    /// The maximum number of rows in one stream. For more, clients must follow a part of the list.
-    private static let rowsMax = 200_000
     private static let wait = 20
     private static let pause = Nanoseconds.seconds(1)
     /// The wait between a change and the next query, so that a list that changes all the time is not created again for
@@ -63,8 +61,8 @@ final class ChangeStream: @unchecked Sendable {
         let wanted = self.request.lastEventID.isEmpty ? self.request.query["index"] : self.request.lastEventID
         let answer = await self.api.respond(to: try self.question(after: nil))
         guard let rows = self.rows(of: answer) else { return answer }
-        if rows.count > Self.rowsMax {
-            let bound = "the limit is \(Self.rowsMax): request a part of the list"
+        if rows.count > self.api.settings.maximumStreamRows {
+            let bound = "the limit is \(self.api.settings.maximumStreamRows): request a part of the list"
             throw APIError(400, "?stream: the list has \(rows.count) rows, \(bound)")
         }
         self.index = Self.index(of: answer)
@@ -113,7 +111,7 @@ final class ChangeStream: @unchecked Sendable {
             return ByteBuffer(string: ": \(answer.status), trying again\n\n")
         }
         // The list has become too long. The client gets the error when it reconnects.
-        if rows.count > Self.rowsMax { return nil }
+        if rows.count > self.api.settings.maximumStreamRows { return nil }
         self.index = Self.index(of: answer)
         let events = self.changes(rows)
         return events.isEmpty ? ByteBuffer(string: ": \(self.index)\n\n") : self.encoded(events, forgetsID: false)
