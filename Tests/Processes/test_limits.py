@@ -11,6 +11,7 @@ import socket
 import pytest
 from harness import Cluster, Setting
 from harness.nodes import Token
+from harness.processes import run
 from harness.web import Connection
 
 ROOT = pathlib.Path(__file__).resolve().parents[2]
@@ -28,6 +29,10 @@ IN_SWIFT = {
     "kept results of one client": "RegistryTests/DedupTests.swift aWindowHolds4096ResultsAndDropsTheOldest",
     "services and checks of an agent": (
         "LocalAgentTests/RegistrationTests.swift boundsRefuseWhatIsNewAndTakeWhatIsKnown"
+    ),
+    "answer of an identity provider": "IdentityProvidersTests/RealRepliesTests.swift gzipIsReadWithinTheLimit",
+    "logins that need an identity provider": (
+        "IdentityProvidersTests/LoginQueueTests.swift loginsWaitInOrderUpToTheBound"
     ),
     "tokens of an auth method": "HTTPAPITests/LoginTests.swift bound",
     "logins that wait for an identity provider": (
@@ -386,6 +391,15 @@ request(
     {"AuthMethod": "m", "BearerToken": "t", "Meta": {"m": "m" * 4096}},
     token=NOBODY,
 )
+
+
+@trial("JWT of a login")
+def _(server, cluster):
+    cluster.expect("longer than 65536")
+    private = run("openssl", "genpkey", "-algorithm", "RSA").stdout
+    config = {"JWTValidationPubKeys": [run("openssl", "pkey", "-pubout", stdin=private).stdout]}
+    server.put("/v1/acl/auth-method", {"Name": "jwt", "Type": "jwt", "Config": config})
+    yield server.ask("/v1/acl/login", "POST", {"AuthMethod": "jwt", "BearerToken": "t" * 65_537}, token=NOBODY)
 
 
 @trial("unknown tokens from one address")
