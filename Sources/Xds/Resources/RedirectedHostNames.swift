@@ -39,9 +39,9 @@ extension ProxySnapshot {
                 secure[host.name] = try .chain(host.upstream?.chainName ?? MeshName.closed)
             }
             let rest = try EnvoyMatcher.OnMatch.chain(others)
-            let tls = secure.isEmpty ? rest : .next(EnvoyMatcher(any: .input("ServerNameInput"), secure, others: rest))
-            let plain = EnvoyMatcher(any: .input("ApplicationProtocolInput"), spoken, others: rest)
-            matchers[port] = EnvoyMatcher(any: .input("TransportProtocolInput"), ["tls": tls], others: .next(plain))
+            let tls = secure.isEmpty ? rest : .next(try EnvoyMatcher(EnvoyServerNameInput(), secure, others: rest))
+            let plain = try EnvoyMatcher(EnvoyApplicationProtocolInput(), spoken, others: rest)
+            matchers[port] = try EnvoyMatcher(EnvoyTransportProtocolInput(), ["tls": tls], others: .next(plain))
         }
         if !ports.isEmpty { try listener.inspect(ports: ports) }
         return matchers
@@ -98,50 +98,30 @@ private struct NamedHost {
     func takes(_ version: HTTPVersion) -> Bool { version == .http1 || self.upstream?.protocol.isHTTP == true }
 }
 
-// MARK: - Messages and fields that `Schemas/envoy` does not contain
-
-extension Google_Protobuf_Any {
-    /// A message without fields.
-    fileprivate static func empty(_ name: String) -> Google_Protobuf_Any {
-        var any = Google_Protobuf_Any()
-        any.typeURL = "type.googleapis.com/\(name)"
-        return any
-    }
-
-    fileprivate static func input(_ name: String) -> Google_Protobuf_Any {
-        .empty("envoy.extensions.matching.common_inputs.network.v3.\(name)")
-    }
-}
-
 extension EnvoyListener {
     /// How long a client may stay silent before its connection counts as one without a name.
-    private static let inspectionSeconds = 2
+    private static let inspectionTime: Nanoseconds = .seconds(2)
 
     /// Reads the first bytes of connections to these ports. At other ports, servers that speak first must not be held up.
     fileprivate mutating func inspect(ports: [Int]) throws {
-        // In a `ListenerFilterChainMatchPredicate`, 1 is `or_match` with at least two rules, 3 is `not_match`, and 5 is
-        // `destination_port_range`, whose end is not included.
-        let ranges = ports.map { field(5, field(1, $0) + field(2, $0 + 1)) }
-        let inspected = ranges.count == 1 ? ranges[0] : field(1, ranges.flatMap { field(1, $0) })
+        let ranges: [EnvoyListenerFilterChainMatchPredicate] = ports.map { port in
+            var range = EnvoyListenerFilterChainMatchPredicate()
+            range.destinationPortRange.start = Int32(clamping: port)
+            // The end is not included.
+            range.destinationPortRange.end = Int32(clamping: port + 1)
+            return range
+        }
+        var any = EnvoyListenerFilterChainMatchPredicate()
+        any.orMatch.rules = ranges
         var http = EnvoyListenerFilter()
         http.name = "envoy.filters.listener.http_inspector"
-        http.typedConfig = .empty("envoy.extensions.filters.listener.http_inspector.v3.HttpInspector")
+        http.typedConfig = try Google_Protobuf_Any(encoding: EnvoyHttpInspector())
         for var filter in [try EnvoyListenerFilter.serverNames(), http] {
-            // `filter_disabled`
-            try filter.merge(serializedBytes: field(4, field(3, inspected)))
+            // Envoy refuses a set with one rule.
+            filter.filterDisabled.notMatch = ranges.count == 1 ? ranges[0] : any
             self.listenerFilters.append(filter)
         }
-        // `listener_filters_timeout` and `continue_on_listener_filters_timeout`
-        try self.merge(serializedBytes: field(15, field(1, Self.inspectionSeconds)) + field(17, 1))
+        self.listenerFiltersTimeout = Google_Protobuf_Duration(Self.inspectionTime)
+        self.continueOnListenerFiltersTimeout = true
     }
-}
-
-private func field(_ number: Int, _ value: Int) -> [UInt8] { varint(number << 3) + varint(value) }
-
-private func field(_ number: Int, _ message: [UInt8]) -> [UInt8] {
-    varint(number << 3 | 2) + varint(message.count) + message
-}
-
-private func varint(_ value: Int) -> [UInt8] {
-    value < 0x80 ? [UInt8(value)] : [UInt8(value & 0x7F) | 0x80] + varint(value >> 7)
 }

@@ -151,12 +151,8 @@ extension RedirectedConnections {
 
 extension EnvoyMatcher {
     /// Selects by one property of a connection. `others` is for all other values.
-    fileprivate init(_ input: some Message, _ map: [String: OnMatch], others: OnMatch) throws {
-        self.init(any: try Google_Protobuf_Any(encoding: input), map, others: others)
-    }
-
     /// - Parameter map: must not be empty, unless `others` is another matcher.
-    init(any input: Google_Protobuf_Any, _ map: [String: OnMatch], others: OnMatch) {
+    init(_ input: some Message, _ map: [String: OnMatch], others: OnMatch) throws {
         // Envoy refuses an empty map.
         if map.isEmpty {
             self = others.matcher
@@ -164,7 +160,7 @@ extension EnvoyMatcher {
         }
         self.init()
         self.matcherTree.input.name = "input"
-        self.matcherTree.input.typedConfig = input
+        self.matcherTree.input.typedConfig = try Google_Protobuf_Any(encoding: input)
         self.matcherTree.exactMatchMap.map = map
         self.onNoMatch = others
     }

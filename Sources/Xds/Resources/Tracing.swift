@@ -12,6 +12,8 @@ extension EncodedResource {
         cluster.name = Self.collector
         cluster.type = .strictDns
         cluster.dnsLookupFamily = .v4Preferred
+        // Otherwise a name server that does not answer would hold up the whole proxy.
+        cluster.waitForWarmOnInit = Google_Protobuf_BoolValue(false)
         cluster.connectTimeout = Google_Protobuf_Duration(.seconds(5))
         cluster.loadAssignment = EnvoyClusterLoadAssignment(
             Self.collector, [[MeshInstance(address: tracing.host, port: tracing.port, weight: 1)]])

@@ -75,12 +75,11 @@ package struct AdsResponse: Sendable {
 
     /// Envoy accepts a secret without reading its files if it equals the last one, even if it has refused that one. So
     /// each copy gets another `tls_certificate.password.inline_string`. Keys that are not encrypted ignore it.
-    private static func randomPassword() -> [UInt8] {
-        let digits = Array(String(UInt64.random(in: 0...UInt64.max)).utf8)
-        let count = UInt8(digits.count)
-        // The fields 2, 3 and 3, each with its length. Protobuf merges them into the message before them.
-        let header: [UInt8] = [0x12, count + 4, 0x1a, count + 2, 0x1a, count]
-        return header + digits
+    private static func randomPassword() -> Data {
+        var secret = EnvoySecret()
+        secret.tlsCertificate.password.inlineString = String(UInt64.random(in: 0...UInt64.max))
+        // Protobuf merges these bytes into the message before them. Only messages with required fields fail to encode.
+        return (try? secret.serializedBytes()) ?? Data()
     }
 
     var delta: EnvoyDeltaDiscoveryResponse {

@@ -59,6 +59,66 @@ public nonisolated struct EnvoyFilterChainMatch: Sendable {
   public init() {}
 }
 
+public nonisolated struct EnvoyListenerFilterChainMatchPredicate: @unchecked Sendable {
+  // SwiftProtobuf.Message conformance is added in an extension below. See the
+  // `Message` and `Message+*Additions` files in the SwiftProtobuf library for
+  // methods supported on all messages.
+
+  public var rule: OneOf_Rule? {
+    get {return _storage._rule}
+    set {_uniqueStorage()._rule = newValue}
+  }
+
+  public var orMatch: EnvoyListenerFilterChainMatchPredicate.MatchSet {
+    get {
+      if case .orMatch(let v)? = _storage._rule {return v}
+      return EnvoyListenerFilterChainMatchPredicate.MatchSet()
+    }
+    set {_uniqueStorage()._rule = .orMatch(newValue)}
+  }
+
+  public var notMatch: EnvoyListenerFilterChainMatchPredicate {
+    get {
+      if case .notMatch(let v)? = _storage._rule {return v}
+      return EnvoyListenerFilterChainMatchPredicate()
+    }
+    set {_uniqueStorage()._rule = .notMatch(newValue)}
+  }
+
+  public var destinationPortRange: EnvoyInt32Range {
+    get {
+      if case .destinationPortRange(let v)? = _storage._rule {return v}
+      return EnvoyInt32Range()
+    }
+    set {_uniqueStorage()._rule = .destinationPortRange(newValue)}
+  }
+
+  public var unknownFields = SwiftProtobuf.UnknownStorage()
+
+  public nonisolated enum OneOf_Rule: Equatable, Sendable {
+    case orMatch(EnvoyListenerFilterChainMatchPredicate.MatchSet)
+    case notMatch(EnvoyListenerFilterChainMatchPredicate)
+    case destinationPortRange(EnvoyInt32Range)
+
+  }
+
+  public nonisolated struct MatchSet: Sendable {
+    // SwiftProtobuf.Message conformance is added in an extension below. See the
+    // `Message` and `Message+*Additions` files in the SwiftProtobuf library for
+    // methods supported on all messages.
+
+    public var rules: [EnvoyListenerFilterChainMatchPredicate] = []
+
+    public var unknownFields = SwiftProtobuf.UnknownStorage()
+
+    public init() {}
+  }
+
+  public init() {}
+
+  fileprivate var _storage = _StorageClass.defaultInstance
+}
+
 public nonisolated struct EnvoyListenerFilter: Sendable {
   // SwiftProtobuf.Message conformance is added in an extension below. See the
   // `Message` and `Message+*Additions` files in the SwiftProtobuf library for
@@ -76,6 +136,15 @@ public nonisolated struct EnvoyListenerFilter: Sendable {
     set {configType = .typedConfig(newValue)}
   }
 
+  public var filterDisabled: EnvoyListenerFilterChainMatchPredicate {
+    get {_filterDisabled ?? EnvoyListenerFilterChainMatchPredicate()}
+    set {_filterDisabled = newValue}
+  }
+  /// Returns true if `filterDisabled` has been explicitly set.
+  public var hasFilterDisabled: Bool {self._filterDisabled != nil}
+  /// Clears the value of `filterDisabled`. Subsequent reads from it will return its default value.
+  public mutating func clearFilterDisabled() {self._filterDisabled = nil}
+
   public var unknownFields = SwiftProtobuf.UnknownStorage()
 
   public nonisolated enum OneOf_ConfigType: Equatable, Sendable {
@@ -84,6 +153,8 @@ public nonisolated struct EnvoyListenerFilter: Sendable {
   }
 
   public init() {}
+
+  fileprivate var _filterDisabled: EnvoyListenerFilterChainMatchPredicate? = nil
 }
 
 public nonisolated struct EnvoyFilterChain: Sendable {
@@ -162,7 +233,18 @@ public nonisolated struct EnvoyListener: Sendable {
 
   public var socketOptions: [EnvoySocketOption] = []
 
+  public var listenerFiltersTimeout: SwiftProtobuf.Google_Protobuf_Duration {
+    get {_listenerFiltersTimeout ?? SwiftProtobuf.Google_Protobuf_Duration()}
+    set {_listenerFiltersTimeout = newValue}
+  }
+  /// Returns true if `listenerFiltersTimeout` has been explicitly set.
+  public var hasListenerFiltersTimeout: Bool {self._listenerFiltersTimeout != nil}
+  /// Clears the value of `listenerFiltersTimeout`. Subsequent reads from it will return its default value.
+  public mutating func clearListenerFiltersTimeout() {self._listenerFiltersTimeout = nil}
+
   public var trafficDirection: EnvoyTrafficDirection = .unspecified
+
+  public var continueOnListenerFiltersTimeout: Bool = false
 
   public var connectionBalanceConfig: EnvoyListener.ConnectionBalanceConfig {
     get {_connectionBalanceConfig ?? EnvoyListener.ConnectionBalanceConfig()}
@@ -225,6 +307,7 @@ public nonisolated struct EnvoyListener: Sendable {
 
   fileprivate var _address: EnvoyAddress? = nil
   fileprivate var _perConnectionBufferLimitBytes: SwiftProtobuf.Google_Protobuf_UInt32Value? = nil
+  fileprivate var _listenerFiltersTimeout: SwiftProtobuf.Google_Protobuf_Duration? = nil
   fileprivate var _connectionBalanceConfig: EnvoyListener.ConnectionBalanceConfig? = nil
   fileprivate var _filterChainMatcher: EnvoyMatcher? = nil
 }
@@ -314,9 +397,159 @@ nonisolated extension EnvoyFilterChainMatch: SwiftProtobuf.Message, SwiftProtobu
   }
 }
 
+nonisolated extension EnvoyListenerFilterChainMatchPredicate: SwiftProtobuf.Message, SwiftProtobuf._MessageImplementationBase, SwiftProtobuf._ProtoNameProviding {
+  public static let protoMessageName: String = _protobuf_package + ".ListenerFilterChainMatchPredicate"
+  public static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{3}or_match\0\u{4}\u{2}not_match\0\u{4}\u{2}destination_port_range\0")
+
+  fileprivate class _StorageClass {
+    var _rule: EnvoyListenerFilterChainMatchPredicate.OneOf_Rule?
+
+      // This property is used as the initial default value for new instances of the type.
+      // The type itself is protecting the reference to its storage via CoW semantics.
+      // This will force a copy to be made of this reference when the first mutation occurs;
+      // hence, it is safe to mark this as `nonisolated(unsafe)`.
+      static nonisolated(unsafe) let defaultInstance = _StorageClass()
+
+    private init() {}
+
+    init(copying source: _StorageClass) {
+      _rule = source._rule
+    }
+  }
+
+  fileprivate mutating func _uniqueStorage() -> _StorageClass {
+    if !isKnownUniquelyReferenced(&_storage) {
+      _storage = _StorageClass(copying: _storage)
+    }
+    return _storage
+  }
+
+  public mutating func decodeMessage<D: SwiftProtobuf.Decoder>(decoder: inout D) throws {
+    _ = _uniqueStorage()
+    try withExtendedLifetime(_storage) { (_storage: _StorageClass) in
+      while let fieldNumber = try decoder.nextFieldNumber() {
+        // The use of inline closures is to circumvent an issue where the compiler
+        // allocates stack space for every case branch when no optimizations are
+        // enabled. https://github.com/apple/swift-protobuf/issues/1034
+        switch fieldNumber {
+        case 1: try {
+          var v: EnvoyListenerFilterChainMatchPredicate.MatchSet?
+          var hadOneofValue = false
+          if let current = _storage._rule {
+            hadOneofValue = true
+            if case .orMatch(let m) = current {v = m}
+          }
+          try decoder.decodeSingularMessageField(value: &v)
+          if let v = v {
+            if hadOneofValue {try decoder.handleConflictingOneOf()}
+            _storage._rule = .orMatch(v)
+          }
+        }()
+        case 3: try {
+          var v: EnvoyListenerFilterChainMatchPredicate?
+          var hadOneofValue = false
+          if let current = _storage._rule {
+            hadOneofValue = true
+            if case .notMatch(let m) = current {v = m}
+          }
+          try decoder.decodeSingularMessageField(value: &v)
+          if let v = v {
+            if hadOneofValue {try decoder.handleConflictingOneOf()}
+            _storage._rule = .notMatch(v)
+          }
+        }()
+        case 5: try {
+          var v: EnvoyInt32Range?
+          var hadOneofValue = false
+          if let current = _storage._rule {
+            hadOneofValue = true
+            if case .destinationPortRange(let m) = current {v = m}
+          }
+          try decoder.decodeSingularMessageField(value: &v)
+          if let v = v {
+            if hadOneofValue {try decoder.handleConflictingOneOf()}
+            _storage._rule = .destinationPortRange(v)
+          }
+        }()
+        default: break
+        }
+      }
+    }
+  }
+
+  public func traverse<V: SwiftProtobuf.Visitor>(visitor: inout V) throws {
+    try withExtendedLifetime(_storage) { (_storage: _StorageClass) in
+      // The use of inline closures is to circumvent an issue where the compiler
+      // allocates stack space for every if/case branch local when no optimizations
+      // are enabled. https://github.com/apple/swift-protobuf/issues/1034 and
+      // https://github.com/apple/swift-protobuf/issues/1182
+      switch _storage._rule {
+      case .orMatch?: try {
+        guard case .orMatch(let v)? = _storage._rule else { preconditionFailure() }
+        try visitor.visitSingularMessageField(value: v, fieldNumber: 1)
+      }()
+      case .notMatch?: try {
+        guard case .notMatch(let v)? = _storage._rule else { preconditionFailure() }
+        try visitor.visitSingularMessageField(value: v, fieldNumber: 3)
+      }()
+      case .destinationPortRange?: try {
+        guard case .destinationPortRange(let v)? = _storage._rule else { preconditionFailure() }
+        try visitor.visitSingularMessageField(value: v, fieldNumber: 5)
+      }()
+      case nil: break
+      }
+    }
+    try unknownFields.traverse(visitor: &visitor)
+  }
+
+  public static func ==(lhs: EnvoyListenerFilterChainMatchPredicate, rhs: EnvoyListenerFilterChainMatchPredicate) -> Bool {
+    if lhs._storage !== rhs._storage {
+      let storagesAreEqual: Bool = withExtendedLifetime((lhs._storage, rhs._storage)) { (_args: (_StorageClass, _StorageClass)) in
+        let _storage = _args.0
+        let rhs_storage = _args.1
+        if _storage._rule != rhs_storage._rule {return false}
+        return true
+      }
+      if !storagesAreEqual {return false}
+    }
+    if lhs.unknownFields != rhs.unknownFields {return false}
+    return true
+  }
+}
+
+nonisolated extension EnvoyListenerFilterChainMatchPredicate.MatchSet: SwiftProtobuf.Message, SwiftProtobuf._MessageImplementationBase, SwiftProtobuf._ProtoNameProviding {
+  public static let protoMessageName: String = EnvoyListenerFilterChainMatchPredicate.protoMessageName + ".MatchSet"
+  public static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{1}rules\0")
+
+  public mutating func decodeMessage<D: SwiftProtobuf.Decoder>(decoder: inout D) throws {
+    while let fieldNumber = try decoder.nextFieldNumber() {
+      // The use of inline closures is to circumvent an issue where the compiler
+      // allocates stack space for every case branch when no optimizations are
+      // enabled. https://github.com/apple/swift-protobuf/issues/1034
+      switch fieldNumber {
+      case 1: try { try decoder.decodeRepeatedMessageField(value: &self.rules) }()
+      default: break
+      }
+    }
+  }
+
+  public func traverse<V: SwiftProtobuf.Visitor>(visitor: inout V) throws {
+    if !self.rules.isEmpty {
+      try visitor.visitRepeatedMessageField(value: self.rules, fieldNumber: 1)
+    }
+    try unknownFields.traverse(visitor: &visitor)
+  }
+
+  public static func ==(lhs: EnvoyListenerFilterChainMatchPredicate.MatchSet, rhs: EnvoyListenerFilterChainMatchPredicate.MatchSet) -> Bool {
+    if lhs.rules != rhs.rules {return false}
+    if lhs.unknownFields != rhs.unknownFields {return false}
+    return true
+  }
+}
+
 nonisolated extension EnvoyListenerFilter: SwiftProtobuf.Message, SwiftProtobuf._MessageImplementationBase, SwiftProtobuf._ProtoNameProviding {
   public static let protoMessageName: String = _protobuf_package + ".ListenerFilter"
-  public static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{1}name\0\u{4}\u{2}typed_config\0")
+  public static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{1}name\0\u{4}\u{2}typed_config\0\u{3}filter_disabled\0")
 
   public mutating func decodeMessage<D: SwiftProtobuf.Decoder>(decoder: inout D) throws {
     while let fieldNumber = try decoder.nextFieldNumber() {
@@ -338,6 +571,7 @@ nonisolated extension EnvoyListenerFilter: SwiftProtobuf.Message, SwiftProtobuf.
           self.configType = .typedConfig(v)
         }
       }()
+      case 4: try { try decoder.decodeSingularMessageField(value: &self._filterDisabled) }()
       default: break
       }
     }
@@ -354,12 +588,16 @@ nonisolated extension EnvoyListenerFilter: SwiftProtobuf.Message, SwiftProtobuf.
     try { if case .typedConfig(let v)? = self.configType {
       try visitor.visitSingularMessageField(value: v, fieldNumber: 3)
     } }()
+    try { if let v = self._filterDisabled {
+      try visitor.visitSingularMessageField(value: v, fieldNumber: 4)
+    } }()
     try unknownFields.traverse(visitor: &visitor)
   }
 
   public static func ==(lhs: EnvoyListenerFilter, rhs: EnvoyListenerFilter) -> Bool {
     if lhs.name != rhs.name {return false}
     if lhs.configType != rhs.configType {return false}
+    if lhs._filterDisabled != rhs._filterDisabled {return false}
     if lhs.unknownFields != rhs.unknownFields {return false}
     return true
   }
@@ -421,7 +659,7 @@ nonisolated extension EnvoyFilterChain: SwiftProtobuf.Message, SwiftProtobuf._Me
 
 nonisolated extension EnvoyListener: SwiftProtobuf.Message, SwiftProtobuf._MessageImplementationBase, SwiftProtobuf._ProtoNameProviding {
   public static let protoMessageName: String = _protobuf_package + ".Listener"
-  public static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{1}name\0\u{1}address\0\u{3}filter_chains\0\u{4}\u{2}per_connection_buffer_limit_bytes\0\u{4}\u{4}listener_filters\0\u{4}\u{4}socket_options\0\u{4}\u{3}traffic_direction\0\u{4}\u{4}connection_balance_config\0\u{4}\u{2}access_log\0\u{4}\u{a}filter_chain_matcher\0")
+  public static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{1}name\0\u{1}address\0\u{3}filter_chains\0\u{4}\u{2}per_connection_buffer_limit_bytes\0\u{4}\u{4}listener_filters\0\u{4}\u{4}socket_options\0\u{4}\u{2}listener_filters_timeout\0\u{3}traffic_direction\0\u{3}continue_on_listener_filters_timeout\0\u{4}\u{3}connection_balance_config\0\u{4}\u{2}access_log\0\u{4}\u{a}filter_chain_matcher\0")
 
   public mutating func decodeMessage<D: SwiftProtobuf.Decoder>(decoder: inout D) throws {
     while let fieldNumber = try decoder.nextFieldNumber() {
@@ -435,7 +673,9 @@ nonisolated extension EnvoyListener: SwiftProtobuf.Message, SwiftProtobuf._Messa
       case 5: try { try decoder.decodeSingularMessageField(value: &self._perConnectionBufferLimitBytes) }()
       case 9: try { try decoder.decodeRepeatedMessageField(value: &self.listenerFilters) }()
       case 13: try { try decoder.decodeRepeatedMessageField(value: &self.socketOptions) }()
+      case 15: try { try decoder.decodeSingularMessageField(value: &self._listenerFiltersTimeout) }()
       case 16: try { try decoder.decodeSingularEnumField(value: &self.trafficDirection) }()
+      case 17: try { try decoder.decodeSingularBoolField(value: &self.continueOnListenerFiltersTimeout) }()
       case 20: try { try decoder.decodeSingularMessageField(value: &self._connectionBalanceConfig) }()
       case 22: try { try decoder.decodeRepeatedMessageField(value: &self.accessLog) }()
       case 32: try { try decoder.decodeSingularMessageField(value: &self._filterChainMatcher) }()
@@ -467,8 +707,14 @@ nonisolated extension EnvoyListener: SwiftProtobuf.Message, SwiftProtobuf._Messa
     if !self.socketOptions.isEmpty {
       try visitor.visitRepeatedMessageField(value: self.socketOptions, fieldNumber: 13)
     }
+    try { if let v = self._listenerFiltersTimeout {
+      try visitor.visitSingularMessageField(value: v, fieldNumber: 15)
+    } }()
     if self.trafficDirection != .unspecified {
       try visitor.visitSingularEnumField(value: self.trafficDirection, fieldNumber: 16)
+    }
+    if self.continueOnListenerFiltersTimeout != false {
+      try visitor.visitSingularBoolField(value: self.continueOnListenerFiltersTimeout, fieldNumber: 17)
     }
     try { if let v = self._connectionBalanceConfig {
       try visitor.visitSingularMessageField(value: v, fieldNumber: 20)
@@ -489,7 +735,9 @@ nonisolated extension EnvoyListener: SwiftProtobuf.Message, SwiftProtobuf._Messa
     if lhs._perConnectionBufferLimitBytes != rhs._perConnectionBufferLimitBytes {return false}
     if lhs.listenerFilters != rhs.listenerFilters {return false}
     if lhs.socketOptions != rhs.socketOptions {return false}
+    if lhs._listenerFiltersTimeout != rhs._listenerFiltersTimeout {return false}
     if lhs.trafficDirection != rhs.trafficDirection {return false}
+    if lhs.continueOnListenerFiltersTimeout != rhs.continueOnListenerFiltersTimeout {return false}
     if lhs._connectionBalanceConfig != rhs._connectionBalanceConfig {return false}
     if lhs.accessLog != rhs.accessLog {return false}
     if lhs._filterChainMatcher != rhs._filterChainMatcher {return false}

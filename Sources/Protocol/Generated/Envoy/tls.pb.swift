@@ -105,6 +105,15 @@ public nonisolated struct EnvoyTlsCertificate: Sendable {
   /// Clears the value of `privateKey`. Subsequent reads from it will return its default value.
   public mutating func clearPrivateKey() {self._privateKey = nil}
 
+  public var password: EnvoyDataSource {
+    get {_password ?? EnvoyDataSource()}
+    set {_password = newValue}
+  }
+  /// Returns true if `password` has been explicitly set.
+  public var hasPassword: Bool {self._password != nil}
+  /// Clears the value of `password`. Subsequent reads from it will return its default value.
+  public mutating func clearPassword() {self._password = nil}
+
   /// Only for secrets. Envoy reads the files again when a file is moved into the directory.
   public var watchedDirectory: EnvoyWatchedDirectory {
     get {_watchedDirectory ?? EnvoyWatchedDirectory()}
@@ -121,6 +130,7 @@ public nonisolated struct EnvoyTlsCertificate: Sendable {
 
   fileprivate var _certificateChain: EnvoyDataSource? = nil
   fileprivate var _privateKey: EnvoyDataSource? = nil
+  fileprivate var _password: EnvoyDataSource? = nil
   fileprivate var _watchedDirectory: EnvoyWatchedDirectory? = nil
 }
 
@@ -474,7 +484,7 @@ nonisolated extension EnvoyTlsParameters.TlsProtocol: SwiftProtobuf._ProtoNamePr
 
 nonisolated extension EnvoyTlsCertificate: SwiftProtobuf.Message, SwiftProtobuf._MessageImplementationBase, SwiftProtobuf._ProtoNameProviding {
   public static let protoMessageName: String = _protobuf_package + ".TlsCertificate"
-  public static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{3}certificate_chain\0\u{3}private_key\0\u{4}\u{5}watched_directory\0")
+  public static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{3}certificate_chain\0\u{3}private_key\0\u{1}password\0\u{4}\u{4}watched_directory\0")
 
   public mutating func decodeMessage<D: SwiftProtobuf.Decoder>(decoder: inout D) throws {
     while let fieldNumber = try decoder.nextFieldNumber() {
@@ -484,6 +494,7 @@ nonisolated extension EnvoyTlsCertificate: SwiftProtobuf.Message, SwiftProtobuf.
       switch fieldNumber {
       case 1: try { try decoder.decodeSingularMessageField(value: &self._certificateChain) }()
       case 2: try { try decoder.decodeSingularMessageField(value: &self._privateKey) }()
+      case 3: try { try decoder.decodeSingularMessageField(value: &self._password) }()
       case 7: try { try decoder.decodeSingularMessageField(value: &self._watchedDirectory) }()
       default: break
       }
@@ -501,6 +512,9 @@ nonisolated extension EnvoyTlsCertificate: SwiftProtobuf.Message, SwiftProtobuf.
     try { if let v = self._privateKey {
       try visitor.visitSingularMessageField(value: v, fieldNumber: 2)
     } }()
+    try { if let v = self._password {
+      try visitor.visitSingularMessageField(value: v, fieldNumber: 3)
+    } }()
     try { if let v = self._watchedDirectory {
       try visitor.visitSingularMessageField(value: v, fieldNumber: 7)
     } }()
@@ -510,6 +524,7 @@ nonisolated extension EnvoyTlsCertificate: SwiftProtobuf.Message, SwiftProtobuf.
   public static func ==(lhs: EnvoyTlsCertificate, rhs: EnvoyTlsCertificate) -> Bool {
     if lhs._certificateChain != rhs._certificateChain {return false}
     if lhs._privateKey != rhs._privateKey {return false}
+    if lhs._password != rhs._password {return false}
     if lhs._watchedDirectory != rhs._watchedDirectory {return false}
     if lhs.unknownFields != rhs.unknownFields {return false}
     return true
