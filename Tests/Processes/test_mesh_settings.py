@@ -127,6 +127,9 @@ def test_a_rewrite_at_an_ingress_gateway_does_not_leave_its_folder(cluster, mesh
         "/HELP../secret": "pages /HELP../secret",
     }
     answers(lambda path: request(f"http://{node.host}:{port}{path}"), expected)
+    for path, route in [("/docs/a", 1), ("/docs../secret", 3)]:
+        report = node.serai("connect", "explain", "-path", path, "edge", "pages", check=False).stdout
+        assert f"{route} of 3" in report, report
 
 
 def test_a_gateway_listens_where_its_config_says_and_names_what_it_ignores(cluster, mesh):

@@ -6,6 +6,19 @@ extension RouteMatch {
         public var replacement: String
     }
 
+    /// Leaves out requests that the rewrite would lead out of its folder. With `/docs` to `/public/`, the request
+    /// `/docs../secret` would become `/public/../secret`.
+    public func confined(to replacement: String) -> RouteMatch {
+        guard case .prefix(let prefix)? = self.path, !prefix.hasSuffix("/"), replacement.hasSuffix("/"),
+            replacement != "/"
+        else { return self }
+        var match: RouteMatch = self
+        let escape: Test.Value =
+            self.ignoresCase ? .regex("(?i)" + quotedExpression(prefix + "..") + ".*") : .prefix(prefix + "..")
+        match.headers.append(Test(name: ":path", value: escape, isInverted: true))
+        return match
+    }
+
     /// The routes that replace the matched beginning of a path, in order. Together they take the requests of this match.
     ///
     /// Exactly one slash stays between the new beginning and the next segment. With a single route, `/v1` to `/` would turn

@@ -28,20 +28,9 @@ extension UpstreamRouting {
 extension UpstreamRouting.Route {
     /// - Parameter crossing: the clusters with failover targets.
     func messages(_ crossing: Set<String>) throws -> [EnvoyRoute] {
-        try self.confinedMatch.rewrites(to: self.prefixRewrite).flatMap { try self.messages($0, crossing) }
-    }
-
-    /// Leaves out requests that the rewrite would lead out of its folder. With `/docs` to `/public/`, the request
-    /// `/docs../secret` would become `/public/../secret`.
-    private var confinedMatch: RouteMatch {
-        guard case .prefix(let prefix)? = self.match.path, !prefix.hasSuffix("/"), self.prefixRewrite.hasSuffix("/"),
-            self.prefixRewrite != "/"
-        else { return self.match }
-        var match = self.match
-        let escape: RouteMatch.Test.Value =
-            match.ignoresCase ? .regex("(?i)" + quotedExpression(prefix + "..") + ".*") : .prefix(prefix + "..")
-        match.headers.append(RouteMatch.Test(name: ":path", value: escape, isInverted: true))
-        return match
+        try self.match.confined(to: self.prefixRewrite).rewrites(to: self.prefixRewrite).flatMap {
+            try self.messages($0, crossing)
+        }
     }
 
     /// One for WebSockets and one for all other requests.

@@ -47,7 +47,7 @@ package struct ChainWalk: Sendable {
         } else if let routes = node.Routes, let request {
             for (place, route) in routes.enumerated() {
                 let match = route.Definition?.match ?? RouteMatch()
-                guard match.fits(request) else { continue }
+                guard match.confined(to: route.Definition?.action.prefixRewrite ?? "").fits(request) else { continue }
                 self.route = Route(place: place + 1, count: routes.count, match: match)
                 let changed = route.Definition?.action.apply(to: request, takenBy: match) ?? request
                 return self.go(route.NextNode, in: chain, share: share, changed, depth: depth + 1)
