@@ -211,16 +211,27 @@ def test_explain_says_that_a_denied_call_may_go_around_the_gateway(mesh):
     assert explain(web.node, "web", "bank").returncode == 1
 
 
-def test_explain_names_a_host_that_does_not_resolve(mesh):
+def test_explain_status_and_the_log_name_a_host_that_does_not_resolve(mesh):
     node = mesh.cluster.agent(2)
-    mesh.write(destination("bank", [OUTSIDE], 80, "http"))
-    link(mesh, "bank")
+    mesh.write(destination("bank", [OUTSIDE], 80, "http"), destination("mail", ["mail.invalid"], 25, "tcp"))
+    link(mesh, "bank", "mail")
     mesh.allow("web", "bank")
-    mesh.gateway("terminating", "exit", node, services=["bank"])
+    mesh.gateway("terminating", "exit", node, services=["bank", "mail"])
     eventually(lambda: explain(node, "web", "bank"), lambda done: done.returncode == 0)
+
+    def status():
+        return str(node.get("/v1/agent/connect/proxies?refused"))
+
+    eventually(status, lambda text: "Envoy finds no address for mail.invalid" in text, seconds=90)
     mesh.write(destination("bank", ["bank.invalid"], 80, "http"))
     report = explain(node, "web", "bank")
     assert (report.returncode, "the host name bank.invalid does not resolve" in report.stdout) == (2, True)
+    reason = "Envoy finds no address for bank.invalid"
+    eventually(status, lambda text: reason in text, seconds=90)
+    assert reason in node.serai("connect", "status").stdout
+    assert len(node.logged(reason)) == 1
+    mesh.write(destination("bank", [OUTSIDE], 80, "http"))
+    eventually(status, lambda text: reason not in text)
 
 
 def test_services_at_one_address_do_not_get_each_others_calls(mesh):

@@ -12,7 +12,7 @@ struct MetricsMessageTests {
 
     private func family(_ name: String, _ value: Double, type: UInt8 = 0) -> [UInt8] {
         let bits = withUnsafeBytes(of: value.bitPattern.littleEndian) { Array($0) }
-        let metric = self.field(3, [1 << 3 | 1] + bits)
+        let metric = self.field(type == 0 ? 3 : 2, [1 << 3 | 1] + bits)
         return self.field(2, self.field(1, Array(name.utf8)) + [3 << 3, type] + self.field(4, metric))
     }
 
@@ -29,6 +29,17 @@ struct MetricsMessageTests {
         var (api, db) = (TrafficCounts(), TrafficCounts())
         (api.requests, api.failures, db.connections) = (12, 3, 2)
         #expect(found.counts == ["api": api, "db": db])
+    }
+
+    @Test func theAddressesOfServicesOutsideAreRead() throws {
+        let families = [
+            self.family("cluster.outside~bank.update_attempt", 1), self.family("cluster.api.membership_change", 1),
+            self.family("cluster.outside~mail.membership_total", 2, type: 1),
+            self.family("cluster.outside~mail.membership_change", 1),
+        ]
+        let found = try #require(MetricsMessage(families.flatMap { $0 })).addresses
+        #expect(found.mapValues(\.count) == ["outside~bank": 0, "outside~mail": 2])
+        #expect(found.mapValues(\.haveChanged) == ["outside~bank": false, "outside~mail": true])
     }
 
     @Test func brokenBytesAreRefused() {

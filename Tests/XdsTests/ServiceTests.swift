@@ -52,12 +52,13 @@ import Xds
     /// Communicates with a server until `body` returns.
     private func converse<Result: Sendable>(
         as proxy: String, token: String = "", store: MemoryStore = MemoryStore(), isSettled: Bool = true,
+        with given: Xds? = nil,
         _ body:
             @escaping @Sendable (
                 (EnvoyDeltaDiscoveryRequest) async throws -> Void, () async throws -> EnvoyDeltaDiscoveryResponse
             ) async throws -> Result
     ) async throws -> Result {
-        let xds = try self.xds(store, isSettled: isSettled)
+        let xds = try given ?? self.xds(store, isSettled: isSettled)
         await xds.start()
         let port = try await xds.listen(XdsListener(address: "127.0.0.1", port: 0))
         var first = EnvoyDeltaDiscoveryRequest()
@@ -85,6 +86,26 @@ import Xds
         } catch {
             await xds.stop()
             throw error
+        }
+    }
+
+    @Test func anEntryThatCannotBeReadIsReportedUntilItIsDeleted() async throws {
+        self.agent.set([self.sidecar("web-1", of: "web")])
+        var command = LogCommand()
+        command.documentPut.kind = "service-defaults"
+        command.documentPut.name = "api"
+        command.documentPut.body = .init(Array(#"{"Name":"#.utf8))
+        try self.cluster.carryOut(command)
+        let (xds, cluster) = (try self.xds(MemoryStore(), isSettled: true), self.cluster)
+        try await self.converse(as: "web-1", with: xds) { _, next in
+            _ = try await next()
+            let found = await xds.status().flatMap(\.problems).map(\.text)
+            #expect(found.count == 1 && found.allSatisfy { $0.hasSuffix("delete the service-defaults entry api") })
+            var command = LogCommand()
+            command.documentDelete.kind = "service-defaults"
+            command.documentDelete.name = "api"
+            try cluster.carryOut(command)
+            while await !xds.status().flatMap(\.problems).isEmpty { try await Task.sleep(for: .milliseconds(10)) }
         }
     }
 

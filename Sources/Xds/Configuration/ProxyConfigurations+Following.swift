@@ -153,6 +153,7 @@ extension ProxyConfigurations {
                     summary: "the new configuration of the mesh can't be read: proxies keep the old one",
                     reason: "\(error)"))
         }
+        self.reportUnreadableEntries(in: registry)
         self.callable = nil
         self.reader = nil
         self.isUnsaved = true

@@ -19,6 +19,7 @@ extension ProxyConfigurations {
         case leaf(String)
         case roots
         case policy
+        case entry(ConfigEntry.Kind)
         case certificate(CertificateReference)
         case tokenKeys(TokenProvider.Keys)
         /// The filters or the endpoints of a cluster.
@@ -50,6 +51,7 @@ extension ProxyConfigurations {
             var all = Set(proxy.snapshot?.problems ?? []).union(proxy.grants.values.flatMap(\.problems))
             all.formUnion(proxy.reaches.values.flatMap(\.problems))
             all.formUnion(self.problems.filter { self.concerns($0.key, id, proxy) }.values)
+            all.formUnion(proxy.lookups.problems)
             all.formUnion(self.refusedViews(of: proxy) + self.waits(of: proxy))
             found[id] = all.map { ProxyStream.Problem(service: $0.service, node: $0.node, text: $0.text) }.sorted {
                 $0.text < $1.text
@@ -64,12 +66,49 @@ extension ProxyConfigurations {
         case .callable(let service): proxy.registration.service == service && proxy.snapshot?.redirected != nil
         case .leaf(let service):
             proxy.registration.service == service || proxy.snapshot?.represented.contains(service) == true
-        case .roots, .policy: true
+        case .roots, .policy, .entry: true
         case .certificate(let reference): proxy.snapshot?.gatewayCertificates.contains(reference) == true
         case .tokenKeys(let source): proxy.snapshot?.followedKeys.contains(source) == true
         case .filter(let cluster), .endpoints(let cluster): proxy.clusters[cluster] != nil
         case .instances(let name): self.catalog[name]?.users.contains { proxy.clusters[$0] != nil } == true
         }
+    }
+
+    // MARK: - Entries
+
+    /// An earlier version may have stored an entry that can't be read. This decodes only the entries that have changed.
+    func reportUnreadableEntries(in registry: Registry) {
+        for kind in ConfigEntry.Kind.allCases {
+            let known: [String: UInt64] = self.checkedEntries[kind] ?? [:]
+            var (readable, unreadable): ([String: UInt64], [String]) = ([:], [])
+            for document in registry.documents(kind.rawValue).value {
+                if known[document.name] == document.modifyIndex || ConfigEntry(document) != nil {
+                    readable[document.name] = document.modifyIndex
+                } else {
+                    unreadable.append(document.name)
+                }
+            }
+            self.checkedEntries[kind] = readable
+            guard !unreadable.isEmpty else {
+                self.clear(.entry(kind))
+                continue
+            }
+            let effect: String =
+                kind == .serviceIntentions ? "all calls to its service are denied" : "proxies ignore it"
+            self.raise(
+                .entry(kind),
+                Problem(
+                    summary: "a stored config entry can't be read: \(effect)",
+                    reason:
+                        "write or delete the \(kind.rawValue) entry \(unreadable.prefix(10).joined(separator: ", "))"))
+        }
+    }
+
+    // MARK: - Host names
+
+    func reportUnresolvedNames(of id: String, in report: MetricsMessage) {
+        guard case .terminating(let services)? = self.proxies[id]?.snapshot?.role else { return }
+        for problem in self.proxies[id]?.lookups.take(report, services) ?? [] { self.log(problem, ["proxy": "\(id)"]) }
     }
 
     // MARK: - Waiting

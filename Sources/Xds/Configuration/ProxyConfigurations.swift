@@ -35,6 +35,8 @@ actor ProxyConfigurations {
     /// Both are made from `policy` when a proxy needs them.
     var callable: CallableServices?
     var reader: PolicyReader?
+    /// The modify indexes of the config entries that are known to be readable, by name.
+    var checkedEntries: [ConfigEntry.Kind: [String: UInt64]] = [:]
     /// From `policy`, too.
     var terminatingGateways: [TerminatingGateway] = []
     /// The services whose addresses are in their config entries, in lower case. Empty without a terminating gateway.
@@ -105,6 +107,8 @@ actor ProxyConfigurations {
         var grantChecks = 0
         /// What the proxy was waiting for at the last look. True if the log contains it.
         var waits: [ProxySnapshot.Problem: Bool] = [:]
+        /// For a terminating gateway.
+        var lookups = HostLookups()
     }
 
     /// The certificate of a service, with its key.

@@ -5,15 +5,27 @@ import Units
 ///
 /// An Envoy with 40 upstreams reports 2,000 metrics every 5 s, and the agent needs a tenth of them. So this reads the wire
 /// format in place, and skips each other metric as soon as it has seen its name.
-package struct MetricsMessage {
+package struct MetricsMessage: Sendable {
     /// Nil if the message does not say whose metrics these are. Only the first one of a stream must.
     package private(set) var proxy: String?
     /// By the names of clusters.
     package private(set) var counts: [String: TrafficCounts] = [:]
 
+    /// By the names of a terminating gateway's clusters.
+    package private(set) var addresses: [String: Addresses] = [:]
+
+    package struct Addresses: Sendable, Equatable {
+        /// Envoy sets it only when addresses come or go. Until then, a changed cluster has the count of the old one.
+        package var count: Int = 0
+        /// Since the last report.
+        package var haveChanged: Bool = false
+    }
+
     private typealias Bytes = UnsafeRawBufferPointer
 
     private static let prefix: StaticString = "cluster."
+    /// Begins the metrics of the clusters that `MeshName.outside` names.
+    private static let outsidePrefix: StaticString = "cluster.outside~"
 
     /// Nil for bytes that are no such message.
     package init?(_ bytes: [UInt8]) {
@@ -65,29 +77,58 @@ package struct MetricsMessage {
         return text.withUTF8Buffer { wanted in wanted.indices.allSatisfy { wanted[$0] == name[place + $0] } }
     }
 
-    /// A family contains a name, a type (0 for a counter) and metrics.
+    private static func has(suffix: StaticString, _ name: Bytes) -> Bool {
+        Self.has(suffix, at: name.count - suffix.utf8CodeUnitCount, in: name)
+    }
+
+    private static func cluster(in name: Bytes, before suffix: StaticString) -> String {
+        String(
+            decoding: name.dropFirst(Self.prefix.utf8CodeUnitCount).dropLast(suffix.utf8CodeUnitCount), as: UTF8.self)
+    }
+
     private mutating func take(_ family: Bytes) {
-        guard let name = WireFields.bytes(1, in: family), Self.has(Self.prefix, at: 0, in: name),
-            let counter = Counter.allCases.first(where: {
-                Self.has($0.suffix, at: name.count - $0.suffix.utf8CodeUnitCount, in: name)
-            })
-        else { return }
-        var value = 0.0
+        guard let name = WireFields.bytes(1, in: family), Self.has(Self.prefix, at: 0, in: name) else { return }
+        if let counter = Counter.allCases.first(where: { Self.has(suffix: $0.suffix, name) }) {
+            guard let value = Self.value(of: family, .counter), value > 0 else { return }
+            self.counts[Self.cluster(in: name, before: counter.suffix), default: TrafficCounts()][
+                keyPath: counter.path] &+= value
+        } else if Self.has(Self.outsidePrefix, at: 0, in: name) {
+            self.takeAddresses(family, name)
+        }
+    }
+
+    private mutating func takeAddresses(_ family: Bytes, _ name: Bytes) {
+        func change(_ suffix: StaticString, _ type: MetricType, _ act: (inout Addresses, UInt64) -> Void) {
+            guard Self.has(suffix: suffix, name), let value = Self.value(of: family, type) else { return }
+            act(&self.addresses[Self.cluster(in: name, before: suffix), default: Addresses()], value)
+        }
+        change(".membership_total", .gauge) { $0.count = Int($1) }
+        change(".membership_change", .counter) { $0.haveChanged = $1 > 0 }
+        // A cluster that never had an address reports neither of those.
+        change(".update_attempt", .counter) { _, _ in }
+    }
+
+    /// The raw values are those of Prometheus's `MetricType`.
+    private enum MetricType: UInt64 {
+        case counter, gauge
+
+        /// In a `Metric`.
+        var field: UInt64 { self == .counter ? 3 : 2 }
+    }
+
+    /// The sum of a family's metrics. Nil if it has another type, or if the sum is no count.
+    private static func value(of family: Bytes, _ wanted: MetricType) -> UInt64? {
+        var value: Double = 0
         var fields = WireFields(family)
         while let field = fields.next() {
             switch field {
-            case (3, .number(let type)): if type != 0 { return }
+            case (3, .number(let type)): if type != wanted.rawValue { return nil }
             case (4, .bytes(let metric)):
-                // Metric.counter.value
-                if let counter = WireFields.bytes(3, in: metric) { value += WireFields.double(1, in: counter) }
+                if let one = WireFields.bytes(wanted.field, in: metric) { value += WireFields.double(1, in: one) }
             default: break
             }
         }
-        guard value >= 1, value < 1e15 else { return }
-        let cluster = String(
-            decoding: name.dropFirst(Self.prefix.utf8CodeUnitCount).dropLast(counter.suffix.utf8CodeUnitCount),
-            as: UTF8.self)
-        self.counts[cluster, default: TrafficCounts()][keyPath: counter.path] &+= UInt64(value)
+        return value >= 0 && value < 1e15 ? UInt64(value) : nil
     }
 }
 

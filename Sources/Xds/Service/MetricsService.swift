@@ -22,7 +22,7 @@ struct MetricsService: Sendable {
                 throw .status(.invalidArgument, "this is no report of metrics")
             }
             // Most reports of most proxies count no call.
-            if proxy != nil, message.proxy == nil, message.counts.isEmpty { continue }
+            if proxy != nil, message.proxy == nil, message.counts.isEmpty, message.addresses.isEmpty { continue }
             proxy = message.proxy ?? proxy
             guard let proxy else {
                 throw .status(.invalidArgument, "the first message does not contain the proxy's id")
@@ -31,6 +31,7 @@ struct MetricsService: Sendable {
                 throw .status(.permissionDenied, "this token can't report for the proxy \"\(proxy)\"")
             }
             await self.configurations.count(message.counts, of: proxy, in: self.tally)
+            await self.configurations.reportUnresolvedNames(of: proxy, in: message)
         }
     }
 }
