@@ -31,6 +31,7 @@ struct RegisteredProxy: Decodable, Sendable {
         var LocalBindAddress: String?
         var LocalBindPort: Int?
         var LocalBindSocketPath: String?
+        var Config: [String: JSONValue]?
     }
 
     var ID: String
@@ -65,6 +66,21 @@ struct RegisteredProxy: Decodable, Sendable {
     /// The names of the upstreams that `definition` leaves out.
     var unusableUpstreams: [String] {
         (self.Proxy?.Upstreams ?? []).filter { $0.definition == nil }.map { $0.DestinationName ?? "" }
+    }
+
+    /// A sentence for each setting in a `Config` block that this proxy does not obey.
+    var settingsWithoutEffect: [String] {
+        func sentences(_ written: [String: JSONValue]?, of owner: ProxyConfig.Owner, at path: String) -> [String] {
+            let config = ProxyConfig(written ?? [:], of: owner, at: path)
+            let others: [String] = config.values.filter { key, value in
+                !["bind_address", "bind_port"].contains(key) && !value.isBlank && value.text != "tcp"
+            }.keys.sorted()
+            return config.withoutEffect + others.map { "\(path)\($0) has no effect: only Envoy obeys it" }
+        }
+        return sentences(self.Proxy?.Config, of: .sidecar, at: "Config.")
+            + (self.Proxy?.Upstreams ?? []).flatMap {
+                sentences($0.Config, of: .upstream, at: "Upstreams[\($0.DestinationName ?? "")].Config.")
+            }
     }
 
     private static func text(_ text: String?) -> String? { text.flatMap { $0.isEmpty ? nil : $0 } }

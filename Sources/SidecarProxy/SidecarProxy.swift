@@ -11,6 +11,8 @@ public actor SidecarProxy {
     private var run: ProxyRun?
     /// The upstreams that the log names as unusable.
     private var unusable: [String] = []
+    /// The settings that the log names as ignored.
+    private var ignored: Set<String> = []
 
     public init(api: any AgentAPI, group: any EventLoopGroup, logger: Logger) {
         self.api = api
@@ -25,6 +27,7 @@ public actor SidecarProxy {
         await follower.run(RegisteredProxy.self) { proxy in
             if let definition = proxy.definition {
                 await self.report(unusable: proxy.unusableUpstreams)
+                await self.report(ignored: proxy.settingsWithoutEffect)
                 await self.take(definition)
             } else {
                 logger.error("this service is not a proxy: it is ignored", metadata: ["id": "\(proxyID)"])
@@ -48,6 +51,13 @@ public actor SidecarProxy {
                 metadata: ["upstream": "\(name)"])
         }
         self.unusable = unusable
+    }
+
+    private func report(ignored: [String]) {
+        for sentence in ignored where !self.ignored.contains(sentence) {
+            self.logger.warning("a setting of this proxy is ignored", metadata: ["reason": "\(sentence)"])
+        }
+        self.ignored = Set(ignored)
     }
 
     /// If only the upstreams differ, they are opened and closed one by one. After any other change, the proxy restarts.

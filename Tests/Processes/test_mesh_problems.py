@@ -66,6 +66,16 @@ def test_upstreams_that_cannot_work_are_named(mesh):
     stays(lambda: warnings(web.node, "an upstream of a proxy can't be used"), lambda lines: len(lines) == 2, seconds=1)
 
 
+def test_the_built_in_proxy_names_the_settings_that_it_ignores(mesh):
+    config = {"bind_adress": "127.0.0.1", "local_request_timeout_ms": 5, "protocol": "tcp"}
+    upstream = {"DestinationName": "api", "Config": {"connect_timeout_ms": 5}}
+    plain = mesh.service("plain", upstreams=[upstream], proxy={"Config": config}, envoy=False)
+    log = eventually(lambda: plain.proxy.process.tail(20), lambda text: text.count("has no effect") == 3)
+    assert "Config.bind_adress has no effect: Serai does not know this key" in log
+    assert "Config.local_request_timeout_ms has no effect: only Envoy obeys it" in log
+    assert "Upstreams[api].Config.connect_timeout_ms has no effect" in log
+
+
 def test_a_gateway_without_an_entry_says_what_it_waits_for(mesh):
     gateway = mesh.gateway("terminating", "forgotten")
     reason = "there is no terminating-gateway entry"
