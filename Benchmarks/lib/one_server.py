@@ -3,6 +3,8 @@
 The kernel's work is not counted, so the counts are nearly the same on every machine. BASEPORT moves the ports (19500).
 """
 
+import contextlib
+import fcntl
 import http.client
 import json
 import os
@@ -13,7 +15,7 @@ import sys
 import threading
 import time
 import types
-from collections.abc import Callable
+from collections.abc import Callable, Iterator
 from typing import Any, Self
 
 ROOT = pathlib.Path(__file__).resolve().parent.parent.parent
@@ -46,8 +48,8 @@ class Server:
         file.write_text(json.dumps(settings))
         command, environment = [SERAI, "agent", "-dev", "-config-file", str(file)], dict(os.environ)
         if self.is_counted:
-            shim = self.folder / "sigsuspend.so"
-            source = ROOT / "Benchmarks/sigsuspend.c"
+            shim = self.folder / "counted.so"
+            source = ROOT / "Benchmarks/counted.c"
             subprocess.run(["cc", "-shared", "-fPIC", "-o", shim, source, "-ldl"], check=True)
             environment |= {"LD_PRELOAD": str(shim), "SWIFT_DETERMINISTIC_HASHING": "1"}
             output = f"--callgrind-out-file={self.folder}/callgrind"
@@ -86,6 +88,15 @@ class Server:
     def control(self, command: str) -> None:
         words = ["callgrind_control", command, str(self.process.pid)]
         subprocess.run(words, check=True, capture_output=True, timeout=120)
+
+    @contextlib.contextmanager
+    def journal_in_one_batch(self) -> Iterator[None]:
+        """The journal writes the first change of the block at once, and all others at its end."""
+        with open(self.folder / "pause", "wb") as file:
+            fcntl.flock(file, fcntl.LOCK_EX)
+            yield
+        # The answer waits for all changes before it.
+        self.ask("GET", "/v1/operator/journal?limit=1")
 
     def instructions(self, act: Callable[[], object]) -> int:
         """Counts what the server does during `act`."""
