@@ -8,6 +8,7 @@
 #define _GNU_SOURCE
 #include <dlfcn.h>
 #include <fcntl.h>
+#include <pthread.h>
 #include <stdint.h>
 #include <stdlib.h>
 #include <sys/mman.h>
@@ -42,6 +43,15 @@ int gettimeofday(struct timeval *restrict now, void *restrict zone) {
     now->tv_sec = precise.tv_sec;
     now->tv_usec = precise.tv_nsec / 1000;
     return result;
+}
+
+// The kernel compares a deadline with the true clock. One that lies in its past would make the waiting thread spin.
+int pthread_cond_timedwait(pthread_cond_t *restrict condition, pthread_mutex_t *restrict mutex,
+                           const struct timespec *restrict deadline) {
+    // A condition does not tell its clock. The monotonic one counts from the start of the machine, so it is far smaller.
+    if (deadline->tv_sec < 1000000000) return pthread_cond_clockwait(condition, mutex, CLOCK_MONOTONIC, deadline);
+    struct timespec moved = {deadline->tv_sec - (offset ? *offset : 0), deadline->tv_nsec};
+    return pthread_cond_clockwait(condition, mutex, CLOCK_REALTIME, &moved);
 }
 
 time_t time(time_t *now) {
