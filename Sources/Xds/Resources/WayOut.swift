@@ -70,6 +70,8 @@ extension ProxySnapshot {
             cluster.clearEdsClusterConfig()
             // By default, Envoy prefers IPv6 addresses, even on machines that can't reach them.
             cluster.dnsLookupFamily = .v4Preferred
+            // Otherwise a name server that does not answer would hold up all services, and changes of their intentions.
+            cluster.waitForWarmOnInit = Google_Protobuf_BoolValue(false)
             cluster.loadAssignment = EnvoyClusterLoadAssignment(cluster.name, [service.hosts])
         }
         if service.tls.caFile.isEmpty { return try EncodedResource(cluster.name, cluster) }
