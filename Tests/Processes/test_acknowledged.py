@@ -1,4 +1,4 @@
-# takes: 40 s
+# takes: 60 s
 """Services are registered, changed and deregistered at each node in turn. After each answer, all nodes are asked."""
 
 from harness import Cluster

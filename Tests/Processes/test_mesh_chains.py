@@ -1,4 +1,4 @@
-# takes: 40 s
+# takes: 85 s
 # needs: envoy 1.40.2
 """A real Envoy and `connect explain` judge alike: random routes, splits, subsets, failover and intentions, and for each
 of them random requests.

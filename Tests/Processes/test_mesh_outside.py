@@ -1,4 +1,4 @@
-# takes: 55 s
+# takes: 70 s
 # needs: envoy
 # root: the agent, Envoy and the service are different users
 """Calls reach services outside of the mesh through a terminating gateway, and never a service that was not meant.

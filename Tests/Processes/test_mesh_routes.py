@@ -1,4 +1,4 @@
-# takes: 40 s
+# takes: 90 s
 # needs: envoy
 """Real Envoys follow routes, splits and failover: as sidecars and as ingress gateways, beside an agent and a server.
 

@@ -1,4 +1,4 @@
-# takes: 35 s
+# takes: 65 s
 # needs: envoy
 """Intentions with permissions in a real Envoy. Several services send requests to its port exactly as they are written.
 

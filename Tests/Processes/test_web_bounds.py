@@ -1,4 +1,4 @@
-# takes: 50 s
+# takes: 180 s
 # needs: chromium
 """What holds for all pages of the web interface: old addresses, the keyboard, size, contrast, and lists that rest."""
 

@@ -1,4 +1,4 @@
-# takes: 60 s
+# takes: 100 s
 # needs: chromium, axe-core-python 0.1.0
 """The pages Now and Services follow a service without a reload, and go on after all servers were lost."""
 

@@ -1,4 +1,4 @@
-# takes: 30 s
+# takes: 90 s
 # needs: chromium, axe-core-python 0.1.0
 """People log in to the web interface with a token, a JWT, or an identity provider. Each refusal says what to do."""
 

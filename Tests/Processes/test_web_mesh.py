@@ -1,4 +1,4 @@
-# takes: 35 s
+# takes: 110 s
 # needs: chromium, axe-core-python 0.1.0
 """The pages Mesh and Access say which rule decides, and change it. Pages from elsewhere can change nothing."""
 

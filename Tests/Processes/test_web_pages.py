@@ -1,4 +1,4 @@
-# takes: 45 s
+# takes: 130 s
 # needs: chromium, axe-core-python 0.1.0
 """The pages Keys, Nodes and Cluster. Nobody overwrites what another has saved, and nothing that was typed is lost."""
 

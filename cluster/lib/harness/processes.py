@@ -63,7 +63,8 @@ class Process:
                 stdin=subprocess.DEVNULL,
                 stdout=output,
                 stderr=output,
-                start_new_session=True,
+                # Linux shares the CPU among sessions. With one for each node, a test with a browser would starve.
+                process_group=0,
             )
 
     @property
