@@ -69,6 +69,7 @@ extension RunningAgent {
         settings.replica.raft.heartbeatInterval = configuration.raft.heartbeatInterval
         settings.replica.raft.electionTimeoutMin = configuration.raft.electionTimeoutMin
         settings.replica.raft.electionTimeoutMax = configuration.raft.electionTimeoutMax
+        settings.replica.raft.storageStallMax = configuration.raft.storageStallMax
         settings.autopilot = configuration.autopilot
         settings.transport.handshakeTimeout = configuration.limits.rpcHandshakeTimeout
         // Checkpoints delay a disk for some milliseconds. The offset makes it unlikely that a quorum does them at the

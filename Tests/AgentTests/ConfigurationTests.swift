@@ -252,6 +252,7 @@ struct FileTests {
             try load("-server", "-bootstrap", "-data-dir", "/d", "-config-dir", $0)
         }
         #expect(made.raft.heartbeatInterval == .milliseconds(300))
+        #expect(made.raft.storageStallMax == .milliseconds(4500))
         #expect(made.autopilot.lastContactThreshold == .milliseconds(600))
         #expect(made.raft.electionTimeoutMin == .seconds(3) && made.raft.electionTimeoutMax == .seconds(9))
     }

@@ -254,6 +254,7 @@ extension AgentConfiguration {
             self.raft.heartbeatInterval = .milliseconds(100 * factor)
             self.raft.electionTimeoutMin = .milliseconds(1000 * factor)
             self.raft.electionTimeoutMax = .milliseconds(2000 * factor)
+            self.raft.storageStallMax = .milliseconds(1500 * factor)
         }
         try reader.take("raft.heartbeat_interval", into: &self.raft.heartbeatInterval)
         try reader.take("raft.election_timeout_min", into: &self.raft.electionTimeoutMin)

@@ -162,6 +162,8 @@ public struct AgentConfiguration: Sendable, Equatable {
         public var heartbeatInterval: Nanoseconds = .milliseconds(100)
         public var electionTimeoutMin: Nanoseconds = .milliseconds(1000)
         public var electionTimeoutMax: Nanoseconds = .milliseconds(2000)
+        /// A leader whose disk does not answer for this time steps down.
+        public var storageStallMax: Nanoseconds = .milliseconds(1500)
         /// A snapshot is created when this many entries were applied since the last one.
         public var snapshotThreshold = 65_536
         /// The number of entries that are kept before a snapshot, for followers that are slightly behind.
