@@ -43,7 +43,7 @@ class Server:
         access = {"enabled": self.has_access, "default_policy": "deny"}
         settings: dict[str, Any] = {"ports": ports, "log_level": "INFO", "acl": access}
         if self.is_counted:  # valgrind makes the server fifty times slower
-            settings["performance"] = {"raft_multiplier": 3, "event_loops": 1}
+            settings["performance"] = {"raft_multiplier": 10, "event_loops": 1}
         file = self.folder / "config.json"
         file.write_text(json.dumps(settings))
         command, environment = [SERAI, "agent", "-dev", "-config-file", str(file)], dict(os.environ)
