@@ -30,10 +30,6 @@ IN_SWIFT = {
     "services and checks of an agent": (
         "LocalAgentTests/RegistrationTests.swift boundsRefuseWhatIsNewAndTakeWhatIsKnown"
     ),
-    "answer of an identity provider": "IdentityProvidersTests/RealRepliesTests.swift gzipIsReadWithinTheLimit",
-    "logins that need an identity provider": (
-        "IdentityProvidersTests/LoginQueueTests.swift loginsWaitInOrderUpToTheBound"
-    ),
     "tokens of an auth method": "HTTPAPITests/LoginTests.swift bound",
     "logins that wait for an identity provider": (
         "IdentityProvidersTests/LoginQueueTests.swift oneLoginTooManyIsRefusedByName"
@@ -451,6 +447,7 @@ def _(server, _):
 
 def test_each_row_has_one_trial():
     assert sorted([*TRIALS, *IN_SWIFT]) == sorted(ROWS)
+    assert len(ROWS) == len(LINES[2:])
     for file, name in map(str.split, IN_SWIFT.values()):
         assert f"func {name}(" in (ROOT / "Tests" / file).read_text()
 
