@@ -93,7 +93,7 @@ extension PreparedQuery.Service {
 
     private func admits(tags: [String]) -> Bool {
         guard let wanted = self.tags, !wanted.isEmpty else { return true }
-        let tags = tags.map { $0.lowercased() }
+        let tags = Set(tags.map { $0.lowercased() })
         return wanted.allSatisfy { tag in
             tag.hasPrefix("!") ? !tags.contains(tag.dropFirst().lowercased()) : tags.contains(tag.lowercased())
         }

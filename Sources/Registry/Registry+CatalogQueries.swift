@@ -158,9 +158,10 @@ extension Registry {
     }
 
     private func forEachInstance(of name: String, tags: [String], _ body: (Node, ServiceInstance) -> Void) {
+        let wanted = Set(tags.map(foldedKey))
         self.servicesByName.forEach(in: foldedKey(name)) { key in
             if let service = self.services.get(key), let node = self.nodes.get(foldedKey(service.node)),
-                tags.allSatisfy({ tag in service.tags.contains { sameFolded($0, tag) } })
+                tags.isEmpty || wanted.count <= service.tags.count && wanted.isSubset(of: service.tags.map(foldedKey))
             {
                 body(node, service)
             }
