@@ -2,170 +2,79 @@ import Protocol
 import Registry
 import Units
 
-// The rights that commands need. They are derived from the command itself, so that no way to write can miss them.
+// Checks a caller against the rights that commands need (`CommandNeeds`). These are derived from the command itself, so that no way
+// to write can miss them.
 
 extension Caller {
     /// Throws if the caller may not do everything that the command does.
-    /// - Parameter registry: the state that the command will change.
+    /// - Parameter registry: the state that the command will change. See `needsNewestState`.
     public func requireRights(for command: LogCommand, in registry: Registry) throws(AccessRefusal) {
         if self.isUnlimited { return }
         switch command.kind {
-        case .kvPut(let put): try self.require(.init(.write, .key, .named(ByteKey(put.key.array))))
-        case .kvDelete(let delete):
-            let key = ByteKey(delete.key.array)
-            try self.require(.init(.write, .key, delete.mode == .deleteTree ? .beneath(key) : .named(key)))
-        case .txn(let txn): for operation in txn.ops { try self.requireRights(for: operation, in: registry) }
-        case .sessionCreate(let create): try self.require(.write(.session, create.node))
-        case .sessionDestroy(let destroy):
-            for id in destroy.ids {
-                guard let session = registry.session(id).value else { continue }
-                try self.require(.write(.session, session.node))
-            }
-        case .register(let register): try self.requireRights(for: register, in: registry)
-        case .deregister(let deregister): try self.requireRights(for: deregister, in: registry)
-        case .batch(let batch): for command in batch.commands { try self.requireRights(for: command, in: registry) }
-        // These are written by the cluster itself, or by routes that have checked the rights of their kind.
-        case .documentPut, .documentDelete, .stateHash, .restoreBegin, .restoreChunk, .restoreCommit,
-            .setFeatureLevel, .revokeNode, nil:
-            try self.require(.write(.operator))
+        // The frequent ones, without a detour.
+        case .kvPut(let put): try self.require(put.need)
+        case .kvDelete(let delete): try self.require(delete.need)
+        default: if let refusal = self.refusal(of: CommandNeeds.of(command, in: registry)) { throw refusal }
         }
     }
 
-    /// The rights that a client agent's own registrations need. Its certificate allows it to write its own node and the
-    /// node's checks, to report the results of all checks there, and to remove everything there. Services and the definitions of
-    /// their checks need the right for the service's name.
-    public func requireServiceRights(for command: LogCommand, in registry: Registry) throws(AccessRefusal) {
+    /// For each operation, why the caller may not do it; nil if they may.
+    public func refusals(of txn: LogTxn, in registry: Registry) -> [AccessRefusal?] {
+        CommandNeeds.of(txn, in: registry).map { self.refusal(of: $0) }
+    }
+
+    /// The rights that a node's own registrations need besides its certificate (`CommandNeeds.Standing`).
+    public func requireServiceRights(
+        for command: LogCommand, in registry: Registry, ofServer: Bool = false
+    ) throws(AccessRefusal) {
         if self.isUnlimited { return }
-        switch command.kind {
-        case .register(let register):
-            let node = register.node.name
-            if register.hasService { try self.requireRights(for: register.service, onNode: node, in: registry) }
-            for check in register.checks where !check.serviceID.isEmpty {
-                let isNew = register.hasService && register.service.id == check.serviceID
-                if isNew || registry.check(check.id, onNode: node)?.message.hasSameDefinition(as: check) == true {
-                    continue
-                }
-                try self.requireRights(for: check, onNode: node, in: registry)
-            }
-        case .batch(let batch):
-            for command in batch.commands { try self.requireServiceRights(for: command, in: registry) }
-        default: break
-        }
+        let needs = CommandNeeds.of(command, in: registry, from: ofServer ? .server : .agent)
+        if let refusal = self.refusal(of: needs) { throw refusal }
     }
 
-    private func requireRights(for register: LogRegister, in registry: Registry) throws(AccessRefusal) {
-        let name = register.node.name
-        if !register.skipNodeUpdate || registry.node(named: name).value == nil {
-            try self.requireRights(for: register.node, in: registry)
-        }
-        if register.hasService { try self.requireRights(for: register.service, onNode: name, in: registry) }
-        for check in register.checks { try self.requireRights(for: check, onNode: name, in: registry) }
+    /// True if stored rows decide whether the caller may send the command. The state must then contain every write that was
+    /// confirmed before. A follower's own state may lack a row, or show it with an earlier owner.
+    public func needsNewestState(for command: LogCommand) -> Bool {
+        !self.isUnlimited && command.replacesOwnedRows
+            && ![AccessResource.node, .service, .session].allSatisfy { self.permits(.init(.write, $0, .all)) }
     }
 
-    /// A registration that leaves the node as it is needs no right for the node.
-    private func requireRights(for node: LogNode, in registry: Registry) throws(AccessRefusal) {
-        if let existing = registry.node(named: node.name).value {
-            var same = Node(node)
-            (same.createIndex, same.modifyIndex) = (existing.createIndex, existing.modifyIndex)
-            if same.id.isEmpty { same.id = existing.id }
-            if same.datacenter.isEmpty { same.datacenter = existing.datacenter }
-            if same == existing { return }
+    /// The command to propose once the rights are checked. A registration needs no right for a node that it leaves as it is.
+    /// This one does so even if another write changes or removes the node first.
+    public func confined(_ command: LogCommand) -> LogCommand {
+        guard case .register(let register)? = command.kind, !self.permits(.write(.node, register.node.name)) else {
+            return command
         }
-        try self.require(.write(.node, node.name))
+        var command = command
+        command.register.skipNodeUpdate = true
+        command.register.node.address = ""
+        return command
     }
 
-    /// Besides the service's own name, this needs the right for the service that it replaces, and for the one that it
-    /// is a proxy of.
-    private func requireRights(
-        for service: LogService, onNode node: String, in registry: Registry
-    ) throws(AccessRefusal) {
-        try self.require(.write(.service, service.name))
-        if let replaced = registry.instance(service.id, onNode: node), replaced.name != service.name {
-            try self.require(.write(.service, replaced.name))
+    private func refusal(of needs: [CommandNeeds.Need]) -> AccessRefusal? {
+        let lacking = needs.first { need in
+            !self.permits(need.question) && !(need.otherwise.map { self.permits($0) } ?? false)
         }
-        if let destination = ServiceInstance(service, node: node).proxiedService {
-            try self.require(.write(.service, destination))
-        }
-    }
-
-    private func requireRights(
-        for check: LogCheck, onNode node: String, in registry: Registry
-    ) throws(AccessRefusal) {
-        let node = check.node.isEmpty ? node : check.node
-        let known = registry.instance(check.serviceID, onNode: node)?.name
-        // The registry ignores the name in the request. It counts only if the same write brings the service.
-        let service = known ?? (check.serviceName.isEmpty ? check.serviceID : check.serviceName)
-        try self.require(check.serviceID.isEmpty ? .write(.node, node) : .write(.service, service))
-    }
-
-    /// The right for the node is enough for everything on it.
-    private func requireRights(for deregister: LogDeregister, in registry: Registry) throws(AccessRefusal) {
-        let node = AccessQuestion.write(.node, deregister.node)
-        if self.permits(node) { return }
-        let services = registry.nodeServices(deregister.node).value?.services ?? []
-        var id = deregister.serviceID
-        if id.isEmpty, !deregister.checkID.isEmpty {
-            id = registry.check(deregister.checkID, onNode: deregister.node)?.serviceID ?? ""
-        }
-        guard !id.isEmpty, let service = services.first(where: { $0.id == id }) else { throw self.refusal(of: node) }
-        try self.require(.write(.service, service.name))
-    }
-
-    /// Reads within a transaction need no right: what the caller may not see is left out of the results. Conditions need
-    /// the right to read, because the outcome tells whether they hold.
-    public func requireRights(for operation: LogTxnOp, in registry: Registry) throws(AccessRefusal) {
-        switch operation.kind {
-        case .kv(let kv): if let need = Self.need(of: kv) { try self.require(need) }
-        case .node(let node):
-            let exists = registry.node(named: node.node.name).value != nil
-            // Creates a node only if there is none.
-            let changesNothing = node.verb == .rowGet || node.verb == .rowCas && node.index == 0 && exists
-            if !changesNothing { try self.require(.write(.node, node.node.name)) }
-        case .service(let service):
-            if service.verb == .rowGet { return }
-            var named = service.service
-            let known = registry.instance(named.id, onNode: service.node)
-            if named.name.isEmpty { named.name = known?.name ?? named.id }
-            try self.requireRights(for: named, onNode: service.node, in: registry)
-        case .check(let check):
-            if check.verb == .rowGet { return }
-            try self.requireRights(for: check.check, onNode: check.check.node, in: registry)
-        case .session(let session):
-            if let found = registry.session(session.deleteID).value { try self.require(.write(.session, found.node)) }
-        case nil: break
-        }
-    }
-
-    /// Nil for a read, which needs no right.
-    static func need(of kv: LogTxnKV) -> AccessQuestion? {
-        let key = ByteKey(kv.key.array)
-        return switch kv.verb {
-        case .kvGet, .kvGetOrEmpty, .kvGetTree: nil
-        case .kvCheckIndex, .kvCheckSession, .kvCheckNotExists, .UNRECOGNIZED: .init(.read, .key, .named(key))
-        case .kvSet, .kvCas, .kvLock, .kvUnlock, .kvDelete, .kvDeleteCas: .init(.write, .key, .named(key))
-        case .kvDeleteTree: .init(.write, .key, .beneath(key))
-        }
-    }
-}
-
-extension Registry {
-    /// The instance that a write with this id concerns. The catalog ignores the ASCII case of ids.
-    func instance(_ id: String, onNode node: String) -> ServiceInstance? {
-        let wanted = id.asciiLowercased
-        return self.nodeServices(node).value?.services.first {
-            $0.id.utf8.count == wanted.utf8.count && $0.id.asciiLowercased.utf8.elementsEqual(wanted.utf8)
-        }
+        guard let lacking else { return nil }
+        guard let id = lacking.missingService else { return self.refusal(of: lacking.question) }
+        return AccessRefusal("Permission denied: Unknown service ID '\(id)': register the service before its checks")
     }
 }
 
 extension LogCommand {
-    /// True if a client agent's certificate is enough for this command of its own node, so that its token does not matter.
-    public func needsNoToken(in registry: Registry) -> Bool {
-        do throws(AccessRefusal) {
-            try Caller.nobody.requireServiceRights(for: self, in: registry)
-            return true
-        } catch {
-            return false
+    /// True if a node's certificate is enough for this command of its own node, so that its token does not matter.
+    public func needsNoToken(in registry: Registry, ofServer: Bool = false) -> Bool {
+        CommandNeeds.of(self, in: registry, from: ofServer ? .server : .agent).isEmpty
+    }
+
+    /// False if the command itself names everything that it needs a right for.
+    fileprivate var replacesOwnedRows: Bool {
+        switch self.kind {
+        case .register, .deregister, .sessionDestroy, .batch: true
+        case .txn(let txn): txn.ops.contains { if case .kv? = $0.kind { false } else { true } }
+        case .kvPut, .kvDelete, .sessionCreate, .documentPut, .documentDelete, .stateHash, .restoreBegin, .restoreChunk,
+            .restoreCommit, .setFeatureLevel, .revokeNode, nil:
+            false
         }
     }
 }

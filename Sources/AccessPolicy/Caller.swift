@@ -25,8 +25,6 @@ public final class Caller: Sendable {
     public let rights: AccessRights
     /// True when nothing is ever refused to this caller.
     public let isUnlimited: Bool
-    /// Decides instead of the rights, to find out what something needs. See `AccessNeeds`.
-    private let decide: (@Sendable (AccessQuestion) -> Bool)?
 
     public init(
         _ kind: Kind, accessor: String = "", label: String = "", method: String = "", expiration: UInt64? = nil,
@@ -39,15 +37,6 @@ public final class Caller: Sendable {
         self.expiration = expiration
         self.rights = rights
         self.isUnlimited = kind == .everybody
-        self.decide = nil
-    }
-
-    /// Somebody about whom a function decides.
-    init(deciding decide: @escaping @Sendable (AccessQuestion) -> Bool) {
-        (self.kind, self.accessor, self.label, self.method, self.expiration) = (.token, "", "", "", nil)
-        self.rights = AccessRights([], defaultPolicy: .deny)
-        self.isUnlimited = false
-        self.decide = decide
     }
 
     /// The caller of every request while access control is off.
@@ -60,9 +49,7 @@ public final class Caller: Sendable {
     public func isExpired(at now: UInt64) -> Bool { self.expiration.map { $0 <= now } ?? false }
 
     public func permits(_ question: AccessQuestion) -> Bool {
-        if self.isUnlimited { return true }
-        if let decide = self.decide { return decide(question) }
-        return self.rights.permits(question)
+        self.isUnlimited || self.rights.permits(question)
     }
 
     /// True if the caller may see every node and every service.

@@ -365,7 +365,7 @@ package final class RunningAgent: Sendable {
     /// The local agent's error as a text that makes sense without an HTTP request.
     static func text(_ error: LocalAgentError) -> String {
         switch error {
-        case .invalid(let text), .overloaded(let text), .failed(let text): text
+        case .invalid(let text), .denied(let text), .overloaded(let text), .failed(let text): text
         case .serviceOfCheckMissing(let id): "a check has the service_id \(id), but there is no such service"
         case .unknownService(let id), .unknownCheck(let id), .notTTL(let id), .unknownMember(let id): id
         }

@@ -79,6 +79,7 @@ extension APIError {
     init(_ error: LocalAgentError) {
         switch error {
         case .invalid(let text): self.init(400, text)
+        case .denied(let text): self.init(403, text)
         case .unknownService(let id):
             self.init(404, "Unknown service ID \"\(id)\". Ensure that the service ID is passed, not the service name.")
         case .unknownCheck(let id):

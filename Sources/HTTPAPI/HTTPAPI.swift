@@ -296,6 +296,7 @@ public final class HTTPAPI: Sendable {
     /// clients expect.
     func propose(_ command: LogCommand, _ request: APIRequest) async throws(APIError) -> LogResult {
         try await self.checkWhenReady(command, request)
+        let command = request.caller.confined(command)
         let result: Result<LogResult, APIError> = await withCheckedContinuation { continuation in
             do throws(APIError) {
                 try self.submit(command, request, nil) { continuation.resume(returning: $0) }

@@ -219,42 +219,15 @@ public actor LocalAgent: LocalAgentAccess {
 
     private func abandon(_ token: UInt64) { self.tell { $0.abandoned(token, at: $1) } }
 
-    private func request(_ request: AgentRequest) async throws(LocalAgentError) {
-        try await self.call { $0.request(request, token: $1, at: $2) }
+    public func request(_ request: AgentRequest, by writer: LocalWriter? = nil) async throws(LocalAgentError) {
+        try await self.call { $0.request(request, by: writer, token: $1, at: $2) }
     }
-
-    public func registerService(
-        _ definition: ServiceDefinition, replaceExistingChecks: Bool
-    ) async throws(LocalAgentError) {
-        try await self.request(
-            .putService(definition, replacesChecks: replaceExistingChecks, configured: false))
-    }
-
-    public func deregisterService(_ id: String) async throws(LocalAgentError) {
-        try await self.request(.removeService(id))
-    }
-
-    public func registerCheck(_ definition: CheckDefinition) async throws(LocalAgentError) {
-        try await self.request(.putCheck(definition, configured: false))
-    }
-
-    public func deregisterCheck(_ id: String) async throws(LocalAgentError) { try await self.request(.removeCheck(id)) }
 
     public func updateCheck(_ id: String, status: String, output: String) async throws(LocalAgentError) {
         let wallTime = self.settings.wallClock()
         try await self.call {
             $0.updateCheck(id, status: status, output: output, token: $1, wallTime: wallTime, at: $2)
         }
-    }
-
-    public func setServiceMaintenance(_ id: String, enabled: Bool, reason: String, token: String = "")
-        async throws(LocalAgentError)
-    {
-        try await self.request(.maintainService(id, enabled: enabled, reason: reason, token: token))
-    }
-
-    public func setNodeMaintenance(enabled: Bool, reason: String) async throws(LocalAgentError) {
-        try await self.request(.maintainNode(enabled: enabled, reason: reason))
     }
 
     /// Registers the services and checks of the configuration, and removes those of earlier configurations. Registrations over the

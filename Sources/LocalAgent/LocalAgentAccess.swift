@@ -6,6 +6,8 @@ import Units
 public enum LocalAgentError: Error, Sendable, Equatable {
     /// 400 with this text.
     case invalid(String)
+    /// 403. The writer lacks the right for a row that the request would change.
+    case denied(String)
     /// 404 `Unknown service ID "x". Ensure that the service ID is passed, not the service name.`
     case unknownService(String)
     /// 404 `Unknown check ID "x". Ensure that the check ID is passed, not the check name.`
@@ -124,22 +126,11 @@ public protocol LocalAgentAccess: Sendable {
     /// differs. Cancelling the task ends the wait.
     func waitForChange(after generation: UInt64, timeout: Nanoseconds) async
 
-    /// The definition must have passed `validate()`. If `replaceExistingChecks` is set, checks of the service that are
-    /// not in the definition are removed.
-    func registerService(_ definition: ServiceDefinition, replaceExistingChecks: Bool) async throws(LocalAgentError)
-    /// Also removes the service's checks and its sidecar.
-    func deregisterService(_ id: String) async throws(LocalAgentError)
-    /// The definition must have passed `validate()` and must have a name.
-    func registerCheck(_ definition: CheckDefinition) async throws(LocalAgentError)
-    func deregisterCheck(_ id: String) async throws(LocalAgentError)
+    /// Definitions must have passed `validate()`.
+    /// - Parameter writer: must have the right for every row that changes. Nil if nobody asks for rights.
+    func request(_ request: AgentRequest, by writer: LocalWriter?) async throws(LocalAgentError)
     /// A report for a TTL check. `status` is `passing`, `warning` or `critical`. Restarts the TTL.
     func updateCheck(_ id: String, status: String, output: String) async throws(LocalAgentError)
-
-    /// Sets or removes the check `_service_maintenance:<id>`. An empty `reason` means the default text.
-    /// - Parameter token: writes the check to the catalog. "" to use the service's own, which may have ended.
-    func setServiceMaintenance(_ id: String, enabled: Bool, reason: String, token: String) async throws(LocalAgentError)
-    /// Sets or removes the check `_node_maintenance`.
-    func setNodeMaintenance(enabled: Bool, reason: String) async throws(LocalAgentError)
 
     /// `wide`: members of the WAN pool (`?wan`), which are this datacenter's servers.
     func members(wide: Bool) async -> [Member]

@@ -46,7 +46,7 @@ extension Registry {
     }
 
     /// Nil for requests that contain checks only: they do not change the lease of the node or of a service.
-    private static func leaseName(of register: LogRegister) -> String? {
+    static func leaseName(of register: LogRegister) -> String? {
         let node = String(decoding: foldedKey(register.node.name).bytes, as: UTF8.self)
         if register.hasService {
             let id = register.service.id.isEmpty ? register.service.name : register.service.id
@@ -64,12 +64,14 @@ extension Registry {
 
     /// Removes the registration together with its lease.
     mutating func leaseEnded(_ lease: Document, _ context: inout ApplyContext) {
+        let (node, service) = Self.subject(of: lease)
+        if let service { self.removeService(service, on: node, &context) } else { self.removeNode(node, &context) }
+    }
+
+    /// The service's id is nil for the lease of a node.
+    static func subject(of lease: Document) -> (node: String, service: String?) {
         let parts = lease.name.split(separator: "/", maxSplits: 1, omittingEmptySubsequences: false)
-        if parts.count == 2 {
-            self.removeService(String(parts[1]), on: String(parts[0]), &context)
-        } else {
-            self.removeNode(lease.name, &context)
-        }
+        return parts.count == 2 ? (String(parts[0]), String(parts[1])) : (lease.name, nil)
     }
 
     /// A deregistered service needs no lease.

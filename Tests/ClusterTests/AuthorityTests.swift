@@ -82,6 +82,11 @@ import Units
         for command in [node, service, check, batch] {
             #expect(!Server.mayWrite(command, self.agent, in: registry))
         }
+        // Without its id, or without an update of the node, a registration would write into the other machine's rows.
+        var (nameless, skipping) = (own.command, own.command)
+        nameless.register.node.id = ""
+        skipping.register.skipNodeUpdate = true
+        for command in [nameless, skipping] { #expect(!Server.mayWrite(command, self.agent, in: registry)) }
         // The agent may still request the name.
         #expect(Server.mayWrite(own.command, self.agent, in: registry))
         // The agent gets the name when the other machine's agent is gone. Before that, such a batch would only remove.
@@ -96,7 +101,7 @@ import Units
             #expect(Server.mayWrite(mixed, self.agent, in: registry) == isAllowed)
         }
         _ = try registry.apply(own, at: registry.appliedIndex.next, term: Term(1))
-        for command in [node, service, check, batch] {
+        for command in [node, service, check, batch, nameless, skipping] {
             #expect(Server.mayWrite(command, self.agent, in: registry))
         }
     }

@@ -42,6 +42,21 @@ final class FakeAgent: LocalAgentAccess {
         }
     }
 
+    /// Asks for no rights. `RowRightsTests` does that with a real agent.
+    func request(_ request: AgentRequest, by writer: LocalWriter?) async throws(LocalAgentError) {
+        switch request {
+        case .putService(let service, let replaces, _):
+            try await self.registerService(service, replaceExistingChecks: replaces)
+        case .putCheck(let check, _): try await self.registerCheck(check)
+        case .removeService(let id): try await self.deregisterService(id)
+        case .removeCheck(let id): try await self.deregisterCheck(id)
+        case .maintainService(let id, let enabled, let reason, let token):
+            try await self.setServiceMaintenance(id, enabled: enabled, reason: reason, token: token)
+        case .maintainNode(let enabled, let reason): try await self.setNodeMaintenance(enabled: enabled, reason: reason)
+        case .removeConfiguredServices, .removeConfiguredChecks, .removeOverdueService: throw .failed("not for the API")
+        }
+    }
+
     func registerService(_ definition: ServiceDefinition, replaceExistingChecks: Bool) async throws(LocalAgentError) {
         self.change("register \(definition.effectiveID) replace=\(replaceExistingChecks)") { state in
             state.definitions.append(definition)

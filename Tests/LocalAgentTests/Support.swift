@@ -266,6 +266,31 @@ struct Bench {
     }
 }
 
+/// The requests of the API, without a writer.
+extension LocalAgent {
+    func registerService(_ definition: ServiceDefinition, replaceExistingChecks: Bool) async throws(LocalAgentError) {
+        try await self.request(.putService(definition, replacesChecks: replaceExistingChecks, configured: false))
+    }
+
+    func deregisterService(_ id: String) async throws(LocalAgentError) { try await self.request(.removeService(id)) }
+
+    func registerCheck(_ definition: CheckDefinition) async throws(LocalAgentError) {
+        try await self.request(.putCheck(definition, configured: false))
+    }
+
+    func deregisterCheck(_ id: String) async throws(LocalAgentError) { try await self.request(.removeCheck(id)) }
+
+    func setServiceMaintenance(_ id: String, enabled: Bool, reason: String, token: String = "")
+        async throws(LocalAgentError)
+    {
+        try await self.request(.maintainService(id, enabled: enabled, reason: reason, token: token))
+    }
+
+    func setNodeMaintenance(enabled: Bool, reason: String) async throws(LocalAgentError) {
+        try await self.request(.maintainNode(enabled: enabled, reason: reason))
+    }
+}
+
 let testNodeUUID = "11111111-2222-3333-4444-555555555555"
 
 /// Waits until the condition is true. The test fails after ten seconds.

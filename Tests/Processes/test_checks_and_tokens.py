@@ -99,3 +99,15 @@ def test_who_waits_gets_the_next_certificate_unless_the_token_has_ended(cluster)
         cluster.any_server().put("/v1/connect/ca/configuration", change)
         assert renewed.result().json()["SerialNumber"] != first.json()["SerialNumber"]
         assert refused.result().status == 403
+
+
+@pytest.mark.parametrize("role", ["agents", "servers"])
+def test_an_agent_neither_replaces_nor_removes_the_catalog_row_of_another_service(cluster, role):
+    cluster.expect("the catalog refused")
+    node, server, token = getattr(cluster, role)[-1], cluster.any_server(), cluster.service_token("mine")
+    service = {"ID": "till-1", "Service": "till"}
+    server.put("/v1/catalog/register", {"Node": node.name, "SkipNodeUpdate": True, "Service": service})
+    taken = node.ask("/v1/agent/service/register", "PUT", {"ID": "TILL-1", "Name": "mine"}, token=token)
+    assert "lacks permission 'service:write' on \"till\"" in taken.text
+    node.put("/v1/agent/service/deregister/TILL-1", token=token)
+    assert node.name in [row["Node"] for row in server.get("/v1/catalog/service/till")]

@@ -110,14 +110,8 @@ final class MemoryAgent: LocalAgentAccess {
         }
     }
 
-    func registerService(_ definition: ServiceDefinition, replaceExistingChecks: Bool) async throws(LocalAgentError) {}
-    func deregisterService(_ id: String) async throws(LocalAgentError) {}
-    func registerCheck(_ definition: CheckDefinition) async throws(LocalAgentError) {}
-    func deregisterCheck(_ id: String) async throws(LocalAgentError) {}
+    func request(_ request: AgentRequest, by writer: LocalWriter?) async throws(LocalAgentError) {}
     func updateCheck(_ id: String, status: String, output: String) async throws(LocalAgentError) {}
-    func setServiceMaintenance(_ id: String, enabled: Bool, reason: String, token: String) async throws(LocalAgentError)
-    {}
-    func setNodeMaintenance(enabled: Bool, reason: String) async throws(LocalAgentError) {}
     func registrations() async -> [LocalRegistration] { [] }
     func members(wide: Bool) async -> [Member] { [] }
     func description() async -> AgentDescription { AgentDescription(version: "1", revision: "", buildDate: "") }

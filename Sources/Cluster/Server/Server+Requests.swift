@@ -103,26 +103,33 @@ extension Server {
         Self.mayWrite(command, peer, in: self.loop.published.withLock { $0.registry })
     }
 
-    /// While an agent's name belongs to another machine, the agent can't remove that machine's node, services or
-    /// checks. If that machine's agent is gone, a batch that also registers something is allowed, because the
+    /// While an agent's name belongs to another machine, the agent can't change or remove that machine's node, services
+    /// or checks. If that machine's agent is gone, a batch that also registers something is allowed, because the
     /// registration takes over the name.
     package static func mayWrite(
         _ command: LogCommand, _ peer: NodeIdentity, in registry: @autoclosure () -> Registry
     ) -> Bool {
         guard Self.concernsOwnNode(command, of: peer) else { return false }
         let parts = Self.parts(of: command)
-        guard parts.contains(where: { Self.isRemoval($0) }) else { return true }
+        // The registry itself refuses a registration that claims the name of a living node for another id.
+        if parts.allSatisfy({ Self.claimsName($0) }) { return true }
         let registry = registry()
         let owner = registry.node(named: peer.name).value?.id ?? ""
         if owner.isEmpty || owner == peer.nodeID.uuid { return true }
         let ownerCheck = registry.check(Registry.agentCheckID, onNode: peer.name)
         return (ownerCheck?.status ?? .critical) == .critical && !parts.allSatisfy { Self.isRemoval($0) }
+            && parts.allSatisfy { Self.isRemoval($0) || Self.claimsName($0) }
     }
 
     /// The commands of a batch, or the command itself.
     private static func parts(of command: LogCommand) -> [LogCommand] {
         guard case .batch(let batch)? = command.kind else { return [command] }
         return batch.commands.flatMap { Self.parts(of: $0) }
+    }
+
+    private static func claimsName(_ command: LogCommand) -> Bool {
+        guard case .register(let register)? = command.kind else { return false }
+        return !register.node.id.isEmpty && !register.skipNodeUpdate
     }
 
     private static func isRemoval(_ command: LogCommand) -> Bool {
@@ -278,7 +285,13 @@ extension Server {
         var envelope = envelope
         if peer.role == .agent {
             guard self.mayWrite(envelope.command, peer) else { return Self.onlyOwnNode }
-            if let refusal = await self.refusal(of: envelope.command, token) { return refusal }
+            do throws(CallerFailure) {
+                try await self.faces.withLock { $0.callers }?.admit(envelope.command, token: token, to: self)
+            } catch .refused(let refusal) {
+                return .failure(403, refusal.text, notProposed: true)
+            } catch {
+                return .failure(503, "this server has no leader", notProposed: true)
+            }
             Self.sign(&envelope, as: peer)
         }
         do throws(ClusterError) {
@@ -289,29 +302,6 @@ extension Server {
             return response
         } catch {
             return RefusalWire.response(to: error)
-        }
-    }
-
-    /// Nil if the token allows the services in the command.
-    private func refusal(of command: LogCommand, _ token: String) async -> PeerResponse? {
-        guard let callers = self.faces.withLock({ $0.callers }) else { return nil }
-        // The token that has registered a service may have ended. A dead instance must still leave DNS.
-        if command.needsNoToken(in: self.loop.published.withLock { $0.registry }) { return nil }
-        do throws(CallerFailure) {
-            let caller = try await callers.find(callers.forwarded(token))
-            let registry = self.loop.published.withLock { $0.registry }
-            do throws(AccessRefusal) {
-                try caller.requireServiceRights(for: command, in: registry)
-                callers.uses?.note(registrations: command, by: caller)
-                return nil
-            } catch {
-                throw .refused(error)
-            }
-        } catch {
-            switch error {
-            case .refused(let refusal): return .failure(403, refusal.text, notProposed: true)
-            case .unreachable: return .failure(503, "this server has no leader", notProposed: true)
-            }
         }
     }
 

@@ -43,30 +43,16 @@ enum AgentCheckHandlers {
         if definition.name.isEmpty { throw APIError(400, "Missing check name") }
         if !definition.hasValidStatus { throw APIError(400, "Bad check status") }
         if let problem = definition.validate() { throw APIError(400, "Invalid check: \(problem)") }
-        if !request.isUnasked {
-            let (state, node) = (await api.agent.state(), api.cluster.identity.nodeName)
-            try state.requireChange(ofCheck: definition.effectiveID, on: node, by: request)
-            try state.requireCheck(ofService: definition.serviceID, on: node, by: request)
-            if definition.token.isEmpty { definition.token = request.token }
-        }
-        return try await request.changing { [agent = api.agent, definition] () async throws(LocalAgentError) in
-            try await agent.registerCheck(definition)
+        if !request.isUnasked, definition.token.isEmpty { definition.token = request.token }
+        return try await api.change(.putCheck(definition, configured: false), request) {
+            $0.needs(ofChecksOf: definition.serviceID, on: api.cluster.identity.nodeName)
+                + $0.needs(ofCheck: definition.effectiveID)
         }
     }
 
     static func deregister(_ api: HTTPAPI, _ request: APIRequest) async throws(APIError) -> APIResponse {
         let id = try self.id(request)
-        try await self.requireChange(of: id, api, request)
-        return try await request.changing { [agent = api.agent] () async throws(LocalAgentError) in
-            try await agent.deregisterCheck(id)
-        }
-    }
-
-    private static func requireChange(
-        of id: String, _ api: HTTPAPI, _ request: APIRequest
-    ) async throws(APIError) {
-        if request.isUnasked { return }
-        try await api.agent.state().requireChange(ofCheck: id, on: api.cluster.identity.nodeName, by: request)
+        return try await api.change(.removeCheck(id), request) { $0.needs(ofCheck: id) }
     }
 
     private static func id(_ request: APIRequest) throws(APIError) -> String {
@@ -108,7 +94,13 @@ enum AgentCheckHandlers {
     private static func update(
         _ api: HTTPAPI, _ request: APIRequest, _ id: String, _ status: String, _ output: String
     ) async throws(APIError) -> APIResponse {
-        try await self.requireChange(of: id, api, request)
+        if !request.isUnasked {
+            // A check that is registered only now must not get this result.
+            guard let need = await api.agent.state().needs(ofCheck: id).first else {
+                throw APIError(LocalAgentError.unknownCheck(id))
+            }
+            try request.require(need)
+        }
         return try await request.changing { [agent = api.agent] () async throws(LocalAgentError) in
             try await agent.updateCheck(id, status: status, output: output)
         }

@@ -30,7 +30,9 @@ enum AgentConnectHandlers {
             return (leaf, leaf.index)
         }
         // The keeper takes two encodings of "é" for the same name, and rules don't.
-        if ByteKey(leaf.service) != ByteKey(service.asciiLowercased) { try request.require(.write(.service, leaf.service)) }
+        if ByteKey(leaf.service) != ByteKey(service.asciiLowercased) {
+            try request.require(.write(.service, leaf.service))
+        }
         // A token that has lost its right during the wait must not get the next key.
         if !api.hasSameRights(request) {
             var again = request

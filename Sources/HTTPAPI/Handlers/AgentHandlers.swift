@@ -220,7 +220,7 @@ enum AgentHandlers {
         let enabled = try request.enable()
         let reason = request.query["reason"]
         return try await request.changing { [agent = api.agent] () async throws(LocalAgentError) in
-            try await agent.setNodeMaintenance(enabled: enabled, reason: reason)
+            try await agent.request(.maintainNode(enabled: enabled, reason: reason), by: nil)
         }
     }
 }

@@ -69,23 +69,17 @@ enum AgentServiceHandlers {
     static func register(_ api: HTTPAPI, _ request: APIRequest) async throws(APIError) -> APIResponse {
         var definition = try request.decode { json throws(JSONError) in try DefinitionDecoder.service(json) }
         if let problem = definition.validate() { throw APIError(400, problem) }
-        if !request.isUnasked {
-            try await api.agent.state().requireRegistration(of: definition, by: request)
-            if definition.token.isEmpty { definition.token = request.token }
-        }
+        if !request.isUnasked, definition.token.isEmpty { definition.token = request.token }
         let replace = ["", "true"].contains(request.query.first("replace-existing-checks") ?? "no")
-        return try await request.changing { [agent = api.agent, definition] () async throws(LocalAgentError) in
-            try await agent.registerService(definition, replaceExistingChecks: replace)
+        return try await api.change(.putService(definition, replacesChecks: replace, configured: false), request) {
+            [.write(.service, definition.name)] + $0.needs(ofService: definition.effectiveID)
         }
     }
 
     static func deregister(_ api: HTTPAPI, _ request: APIRequest) async throws(APIError) -> APIResponse {
         let id = request.restText
         if id.isEmpty { throw APIError(400, "Missing service ID") }
-        if !request.isUnasked { try await api.agent.state().requireChange(ofService: id, by: request) }
-        return try await request.changing { [agent = api.agent] () async throws(LocalAgentError) in
-            try await agent.deregisterService(id)
-        }
+        return try await api.change(.removeService(id), request) { $0.needs(ofService: id) }
     }
 
     static func maintenance(_ api: HTTPAPI, _ request: APIRequest) async throws(APIError) -> APIResponse {
@@ -93,9 +87,8 @@ enum AgentServiceHandlers {
         if id.isEmpty { throw APIError(400, "Missing service ID") }
         let enabled = try request.enable()
         let (reason, token) = (request.query["reason"], request.isUnasked ? "" : request.token)
-        if !request.isUnasked { try await api.agent.state().requireChange(ofService: id, by: request) }
-        return try await request.changing { [agent = api.agent] () async throws(LocalAgentError) in
-            try await agent.setServiceMaintenance(id, enabled: enabled, reason: reason, token: token)
+        return try await api.change(.maintainService(id, enabled: enabled, reason: reason, token: token), request) {
+            $0.needs(ofService: id)
         }
     }
 

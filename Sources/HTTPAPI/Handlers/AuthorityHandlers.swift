@@ -104,6 +104,10 @@ enum AuthorityHandlers {
         guard let wanted = MeshWire.decode(MeshSignRequest.self, request.body.readableBytesView) else {
             throw APIError(400, "Request decode failed: not a request for a certificate")
         }
+        // Whoever parses the certificate's URI would read "vault?" or "vaul%74" as the name "vault".
+        if api.callers.isEnabled, wanted.service.utf8.contains(where: { $0 < 0x20 || "/?#%".utf8.contains($0) }) {
+            throw APIError(400, "\"\(wanted.service.prefix(256))\" can't be the name of a service in the mesh")
+        }
         let registry = try await api.view(.default).registry
         let unknown = APIError(403, "no service \"\(wanted.service)\" is registered on node \"\(node)\"")
         guard let found = registry.nodeServices(node).value, found.node.id == request.originID else { throw unknown }
@@ -134,7 +138,7 @@ enum AuthorityHandlers {
         }
         var request = request
         request.caller = try await api.identify(request)
-        try request.require(.write(.service, service.asciiLowercased))
+        try request.require(.write(.service, service))
     }
 
     /// For an ingress gateway, returns the external host names from its config entry.
@@ -161,7 +165,8 @@ enum AuthorityHandlers {
             let leading = registry.terminatingGateways(to: name, isInMesh: isInMesh).value.map(\.asciiLowercased)
             if gateways.contains(where: { leading.contains($0.name.asciiLowercased) }) { return true }
         }
-        return services.contains { $0.kind != "connect-proxy" && $0.name.asciiLowercased == name }
-            || services.contains { $0.kind == "connect-proxy" && $0.message.meshName.asciiLowercased == name }
+        // These are the names, byte for byte, that the registrations have needed the right for.
+        return services.contains { $0.kind != "connect-proxy" && ByteKey($0.name.asciiLowercased) == ByteKey(name) }
+            || services.contains { $0.proxiedService.map { ByteKey($0.asciiLowercased) } == ByteKey(name) }
     }
 }

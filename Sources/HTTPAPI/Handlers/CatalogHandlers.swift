@@ -33,7 +33,9 @@ enum CatalogHandlers {
         command.register = register
         // The leader refuses this too, but only after the rights of each check were looked at.
         if register.checks.count > 16, let reason = Registry().refusal(of: command) { throw APIError(400, reason) }
-        guard register.skipNodeUpdate, register.node.address.isEmpty else {
+        guard register.skipNodeUpdate, register.node.address.isEmpty,
+            request.caller.permits(.write(.node, register.node.name))
+        else {
             return try await api.propose(command, request)
         }
         // A new node may be registered without an address. The state machine accepts the registration below only for

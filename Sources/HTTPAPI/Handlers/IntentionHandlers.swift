@@ -169,6 +169,9 @@ enum IntentionHandlers {
             throw APIError(500, "Cannot modify non-existent intention: '\(id)'")
         }
         let wanted = try self.read(body.draft, request, hasID: true)
+        // A move is two writes. The first must not happen without the right for the second.
+        let leaving = AccessQuestion.write(.intention, existing.destination)
+        if !request.caller.permits(leaving) { throw APIError(request.caller.refusal(of: leaving)) }
         try await self.make(.replace(existing, by: wanted), api, request)
         if !existing.leads(to: wanted.destination) {
             try await self.make(.removeID(id, destination: existing.destination), api, request.unnumbered)

@@ -1,43 +1,95 @@
 import AccessPolicy
+import Cluster
 import LocalAgent
 import Protocol
 import Registry
 import Units
 
 // The rights for this agent's own services and checks. A service is protected by its name, however its id reads.
+//
+// The handlers check the row that a request names, also if the request changes nothing. The agent then checks every row that it
+// does change (`ChangeRights`).
 
 extension LocalState {
-    /// Throws if the caller may not change the service. An unknown id needs no right, because nothing is changed.
-    func requireChange(ofService id: String, by request: APIRequest) throws(APIError) {
-        if let service = self.service(id) { try request.require(.write(.service, service.name)) }
+    /// Nothing for an unknown id.
+    func needs(ofService id: String) -> [AccessQuestion] { self.service(id).map { [.write(.service, $0.name)] } ?? [] }
+
+    /// Nothing for an unknown id.
+    func needs(ofCheck id: String) -> [AccessQuestion] {
+        guard let check = self.check(id) else { return [] }
+        return self.needs(ofChecksOf: check.serviceID, on: check.node)
     }
 
-    /// Throws if the caller may not change the check.
-    /// - Parameter node: this node's name, for checks of the node itself.
-    func requireChange(ofCheck id: String, on node: String, by request: APIRequest) throws(APIError) {
-        guard let check = self.checks.first(where: { $0.id == id }) else { return }
-        try self.requireCheck(ofService: check.serviceID, on: node, by: request)
-    }
-
-    func requireCheck(ofService id: String, on node: String, by request: APIRequest) throws(APIError) {
-        if id.isEmpty { return try request.require(.write(.node, node)) }
-        if let service = self.service(id) { try request.require(.write(.service, service.name)) }
+    /// - Parameter service: an id; "" for the node itself.
+    func needs(ofChecksOf service: String, on node: String) -> [AccessQuestion] {
+        service.isEmpty ? [.write(.node, node)] : self.needs(ofService: service)
     }
 }
 
-extension LocalState {
-    /// A registration needs the right for the service's name, for the service that it replaces, and for the one that it is
-    /// a proxy of.
-    func requireRegistration(of service: ServiceDefinition, by request: APIRequest) throws(APIError) {
-        try request.require(.write(.service, service.name))
-        try self.requireChange(ofService: service.effectiveID, by: request)
-        for proxy in [service] + service.sidecar {
-            let block = (try? JSONValue.parse(proxy.proxyJSON))?.fields ?? [:]
-            guard let destination = block["DestinationServiceName"]?.text, !destination.isEmpty else { continue }
-            try request.require(.write(.service, destination))
+extension HTTPAPI {
+    /// Changes what is registered at this agent, and waits for the catalog until the client disconnects.
+    /// - Parameter needs: the rights for the row that the request names.
+    func change(
+        _ change: AgentRequest, _ request: APIRequest, needs: (LocalState) -> [AccessQuestion]
+    ) async throws(APIError) -> APIResponse {
+        let writer =
+            request.isUnasked ? nil : try await self.writer(of: change, request, needs(await self.agent.state()))
+        return try await request.changing { [agent = self.agent] () async throws(LocalAgentError) in
+            try await agent.request(change, by: writer)
         }
-        for sidecar in service.sidecar where !sidecar.name.isEmpty {
-            try request.require(.write(.service, sidecar.name))
+    }
+
+    private func writer(
+        of change: AgentRequest, _ request: APIRequest, _ needs: [AccessQuestion]
+    ) async throws(APIError) -> LocalWriter {
+        var checked: Set<AccessQuestion> = []
+        for need in needs where checked.insert(need).inserted { try request.require(need) }
+        try await self.requireTargets(of: change.checks, request)
+        // A sidecar may bring its own token.
+        var sidecar: Caller?
+        if case .putService(let service, _, _) = change, let token = service.sidecar.first?.token, !token.isEmpty,
+            !request.caller.isUnlimited
+        {
+            sidecar = try await self.identify(token, from: request.tokenSender)
+        }
+        return LocalWriter(isLimited: !request.caller.isUnlimited) { [checked, sidecar] question in
+            if checked.contains(question) { return nil }
+            guard request.caller.permits(question) else {
+                return sidecar?.permits(question) == true ? nil : request.caller.refusal(of: question)
+            }
+            request.note(question)
+            return nil
+        }
+    }
+
+    /// An alias check shows the status and the output of its target on another node. Any service may get an id that is still free.
+    private func requireTargets(of checks: [CheckDefinition], _ request: APIRequest) async throws(APIError) {
+        let everyService = AccessQuestion(.read, .service, .all)
+        for check in checks where !check.aliasNode.isEmpty {
+            try request.require(.read(.node, check.aliasNode))
+            if check.aliasService.isEmpty { continue }
+            var need = everyService
+            if !request.caller.permits(everyService),
+                let found = try? await self.cluster.view(
+                    of: .node(named: check.aliasNode), timeout: self.settings.readTimeout),
+                let service = found.view.registry.instance(check.aliasService, onNode: check.aliasNode)
+            {
+                need = .read(.service, service.name)
+            }
+            try request.require(need)
+        }
+    }
+}
+
+extension AgentRequest {
+    /// The checks that the request defines.
+    fileprivate var checks: [CheckDefinition] {
+        switch self {
+        case .putService(let service, _, _): service.checks + service.sidecar.flatMap(\.checks)
+        case .putCheck(let check, _): [check]
+        case .removeService, .removeCheck, .maintainService, .maintainNode, .removeConfiguredServices,
+            .removeConfiguredChecks, .removeOverdueService:
+            []
         }
     }
 }

@@ -22,13 +22,15 @@ enum TxnHandlers {
                 errors.isEmpty ? view.registry.query(txn) { $0.isVisible(to: request.caller) } : self.refusal(errors)
             return self.reply(api, request, result, view.registry, mark)
         }
-        if !request.caller.isUnlimited, let registry = try api.server.currentView?.registry {
-            decoder.errors += self.forbidden(txn, registry, request)
+        var command = LogCommand()
+        command.kind = .txn(txn)
+        if !request.caller.isUnlimited {
+            let known = request.caller.needsNewestState(for: command) ? nil : try api.server.currentView
+            let view = if let known { known } else { try await api.view(.default) }
+            decoder.errors += self.forbidden(txn, view.registry, request)
         }
         if !decoder.errors.isEmpty { return self.reply(api, request, self.refusal(decoder.errors), nil, nil) }
         try await self.demandSmallResults(of: txn, api, request)
-        var command = LogCommand()
-        command.kind = .txn(txn)
         guard case .txn(let result)? = try await api.propose(command, request).kind else {
             throw APIError(500, "the servers returned an unexpected result for the transaction")
         }
@@ -49,16 +51,13 @@ enum TxnHandlers {
     /// The operations that the caller may not do.
     private static func forbidden(_ txn: LogTxn, _ registry: Registry, _ request: APIRequest) -> [LogTxnError] {
         if request.caller.isUnlimited { return [] }
-        let errors = txn.ops.enumerated().compactMap { position, operation -> LogTxnError? in
-            do throws(AccessRefusal) {
-                try request.caller.requireRights(for: operation, in: registry)
-                return nil
-            } catch {
-                var refused = LogTxnError()
-                refused.opIndex = UInt32(position)
-                refused.what = error.text
-                return refused
-            }
+        let errors = request.caller.refusals(of: txn, in: registry).enumerated().compactMap {
+            position, refusal -> LogTxnError? in
+            guard let refusal else { return nil }
+            var refused = LogTxnError()
+            refused.opIndex = UInt32(position)
+            refused.what = refusal.text
+            return refused
         }
         if !errors.isEmpty { request.auditNote?.refuse() }
         return errors

@@ -72,7 +72,7 @@ extension HTTPAPI {
         try await self.identify(request.token, from: request.tokenSender)
     }
 
-    private func identify(_ token: String, from sender: TokenSender) async throws(APIError) -> Caller {
+    func identify(_ token: String, from sender: TokenSender) async throws(APIError) -> Caller {
         do throws(CallerFailure) {
             return try await self.callers.find(token, from: sender)
         } catch {
@@ -101,9 +101,10 @@ extension HTTPAPI {
     }
 
     /// Checks whether the caller may do what the command does. All writes of handlers pass here.
-    /// - Returns: false if this server has no state yet that could decide it.
+    /// - Returns: false if this server has no state yet that could decide it, or if only the newest state can.
     func check(_ command: LogCommand, _ request: APIRequest) throws(APIError) -> Bool {
         if request.isUnasked { return true }
+        if request.caller.needsNewestState(for: command) { return false }
         guard let view = try self.server.currentView else { return request.caller.isUnlimited }
         try self.check(command, request, in: view)
         return true

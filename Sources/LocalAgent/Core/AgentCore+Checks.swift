@@ -156,6 +156,7 @@ extension AgentCore {
         self.rows.checks[key] = check
         if definition.isLocalAlias { self.localAliases.insert(key) } else { self.localAliases.remove(key) }
         self.forgetRemoval(.check(definition.effectiveID))
+        self.rows.spellings.insert(.check(definition.effectiveID))
     }
 
     /// Replaces the check's runner. Maintenance checks have none.

@@ -193,6 +193,7 @@ extension AgentCore {
                 definition: definition, parent: parent, configured: configured, row: row, mark: self.newMark())
         }
         self.forgetRemoval(.service(definition.effectiveID))
+        self.rows.spellings.insert(.service(definition.effectiveID))
         for check in self.rows.checks(of: row.id) where check.row.serviceName != row.name {
             let checkKey = ByteKey(check.row.id)
             self.rows.checks[checkKey]?.row.serviceName = row.name

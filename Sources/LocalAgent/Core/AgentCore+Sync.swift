@@ -26,6 +26,8 @@ extension AgentCore {
         var nameTaken: NameTaken?
         /// How many times in a row the catalog did not have this node.
         var lossesSeen = 0
+        /// True once a writer with limited rights has asked for a change, or a server has denied a write.
+        var hasMetAccessControl = false
     }
 
     enum Exchange: Sendable {
@@ -127,6 +129,7 @@ extension AgentCore {
                 self.sync.lateWritesEnd = nil
                 self.rows.repeatedRemovals = []
             }
+            self.rows.settleDoubts(with: isAnother ? nil : found)
             self.compare(with: isAnother ? nil : found, at: now)
             self.sync.fullSyncs += 1
             self.sync.wasRefused = false
@@ -197,6 +200,7 @@ extension AgentCore {
             refusals = self.take(result, of: write.batch)
         case .failure(.refused(let status, let text)):
             self.confirmations.answered()
+            if status == 403 { self.sync.hasMetAccessControl = true }
             refusals = write.batch.map { Refusal(command: $0, reason: "\(status): \(text)", isDenied: status == 403) }
         case .failure(let error):
             self.writeFailed("\(error)", at: now)
@@ -237,6 +241,7 @@ extension AgentCore {
         } else if self.sync.wasRefused {
             self.sync.nextFullSync = min(self.sync.nextFullSync, now + self.waitAfterRefusal)
         }
+        if succeeded, !self.rows.doubtedRemovals.isEmpty { self.sync.nextFullSync = now }
     }
 
     var waitAfterRefusal: Nanoseconds { min(self.settings.failedSyncInterval, self.settings.syncInterval) }

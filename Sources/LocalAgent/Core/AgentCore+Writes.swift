@@ -26,6 +26,8 @@ extension AgentCore {
         var token: UInt64?
         /// True if the caller gets an answer only when the catalog has the change.
         var waitsForCatalog = true
+        /// Nil if nobody asks for rights.
+        var writer: LocalWriter?
     }
 
     struct Transaction: Sendable {
@@ -38,14 +40,17 @@ extension AgentCore {
     }
 
     /// Takes a request. The caller gets an answer when the disk and the catalog have the change (see `Confirmations`).
-    package mutating func request(_ what: AgentRequest, token: UInt64, at now: Instant) -> [AgentDirective] {
+    package mutating func request(
+        _ what: AgentRequest, by writer: LocalWriter? = nil, token: UInt64, at now: Instant
+    ) -> [AgentDirective] {
+        if writer?.isLimited == true { self.sync.hasMetAccessControl = true }
         if self.hasStopped, !self.hasStarted {
             self.answer(token, AgentCore.ended)
         } else if self.writes.pending.count >= self.settings.maximumPendingWrites {
             self.answer(token, .overloaded("too many registrations are waiting for the agent's disk: try again"))
         } else {
             self.writes.pending.append(
-                Request(what: what, token: token, waitsForCatalog: what.waitsForCatalog))
+                Request(what: what, token: token, waitsForCatalog: what.waitsForCatalog, writer: writer))
         }
         return self.settle(at: now)
     }
@@ -134,7 +139,7 @@ extension AgentCore {
         var seen: Set<RowKey> = []
         var taken = 0
         for request in self.writes.pending {
-            let subjects = self.subjects(of: request.what)
+            let subjects = self.subjects(of: request.what).map { Set($0.map(\.folded)) }
             if taken > 0 {
                 guard changes.count < Writes.changesMax, let subjects, seen.isDisjoint(with: subjects) else { break }
             }
@@ -144,6 +149,10 @@ extension AgentCore {
             }
             do throws(LocalAgentError) {
                 let decided = try self.changes(for: request.what, at: now)
+                if let writer = request.writer {
+                    var rights = ChangeRights(of: writer, for: request.what, self.rows)
+                    try rights.require(decided)
+                }
                 try self.rows.makeRoom(for: changes + decided, self.settings)
                 transaction.stored += try AgentCore.stored(decided)
                 transaction.requests.append((request, decided))
@@ -172,7 +181,7 @@ extension AgentCore {
         if let failure { return self.refuse(transaction, failure) }
         let changes = transaction.requests.flatMap(\.changes)
         if !changes.isEmpty {
-            for change in changes { self.apply(change) }
+            for change in changes { self.apply(change, at: now) }
             self.stateChanged(at: now)
             self.sync.isWoken = true
         }
@@ -198,21 +207,24 @@ extension AgentCore {
         }
     }
 
-    private mutating func apply(_ change: RowChange) {
+    private mutating func apply(_ change: RowChange, at now: Instant) {
         switch change {
         case .putService(let definition, let parent, let configured):
             self.putService(definition, parent: parent, configured: configured)
         case .putCheck(let definition, let configured):
             self.putCheck(definition, configured: configured)
         case .removeService(let id):
-            self.rows.services[ByteKey(id)] = nil
+            let old = self.rows.services.removeValue(forKey: ByteKey(id))
+            self.rows.spellings.remove(.service(id))
             self.noteRemoval(.service(id))
+            if let old { self.doubtRemoval(.service(id), of: old.row.name, old.mark, at: now) }
         case .removeCheck(let id):
-            if self.rows.checks.removeValue(forKey: ByteKey(id))?.hasRunner == true {
-                self.directives.append(.stopCheck(id: id))
-            }
+            let old = self.rows.checks.removeValue(forKey: ByteKey(id))
+            if old?.hasRunner == true { self.directives.append(.stopCheck(id: id)) }
             self.localAliases.remove(ByteKey(id))
+            self.rows.spellings.remove(.check(id))
             self.noteRemoval(.check(id))
+            if let old { self.doubtRemoval(.check(id), of: old.row.serviceName, old.mark, at: now) }
         }
     }
 }

@@ -147,6 +147,7 @@ package struct AgentCore: Sendable {
         self.rows.finishedRemovals.remove(key)
         self.rows.repeatedRemovals.remove(key)
         self.rows.refusedRemovals.remove(key)
+        self.rows.doubtedRemovals[key] = nil
     }
 
     mutating func answer(_ token: UInt64?, _ error: LocalAgentError? = nil) {

@@ -31,13 +31,17 @@ package enum CheckTask: Sendable {
 }
 
 /// A requested change. It is checked when its turn comes, because earlier requests may affect it.
-package enum AgentRequest: Sendable {
+public enum AgentRequest: Sendable {
     /// `replacesChecks`: also removes checks of the service that are not in the definition.
     case putService(ServiceDefinition, replacesChecks: Bool, configured: Bool)
     case putCheck(CheckDefinition, configured: Bool)
+    /// Also removes the service's checks and its sidecar.
     case removeService(String)
     case removeCheck(String)
+    /// Sets or removes the check `_service_maintenance:<id>`. An empty `reason` means the default text. `token` writes the check
+    /// to the catalog; "" to use the service's own, which may have ended.
     case maintainService(String, enabled: Bool, reason: String, token: String = "")
+    /// Sets or removes the check `_node_maintenance`.
     case maintainNode(enabled: Bool, reason: String)
     /// Removes services that were in an earlier configuration but not in the current one.
     case removeConfiguredServices(except: Set<ByteKey>)

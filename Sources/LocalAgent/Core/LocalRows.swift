@@ -96,6 +96,9 @@ struct LocalRows: Sendable {
     var repeatedRemovals: Set<RowKey> = []
     /// Removals that the catalog has refused since the last full sync. They are repeated after the next one.
     var refusedRemovals: Set<RowKey> = []
+    /// Removals of rows that the catalog has not confirmed, with the names of their services. They wait like refused ones.
+    var doubtedRemovals: [RowKey: String] = [:]
+    var spellings = IDSpellings()
 
     /// Ordered by id.
     func checks(of service: String) -> [LocalCheck] {

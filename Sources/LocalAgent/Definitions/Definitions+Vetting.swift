@@ -1,10 +1,14 @@
+import Units
+
 // Checks that don't depend on the other registrations: an agent with these settings never accepts such definitions.
 
 extension CheckDefinition {
     /// - Throws: `invalid` if the id is reserved, the target is malformed, or the check has several types.
     public func vet(_ settings: LocalAgentSettings) throws(LocalAgentError) {
         let id = self.effectiveID
-        if id == ReservedID.check || Maintenance.isMaintenance(checkID: id) {
+        // The catalog ignores the case of ids.
+        let folded = id.asciiLowercased
+        if folded == ReservedID.check.asciiLowercased || Maintenance.isMaintenance(checkID: folded) {
             throw .invalid("Invalid check: the check ID \"\(id)\" is reserved")
         }
         _ = try self.polledPlan(settings)

@@ -63,7 +63,7 @@ extension ServiceGraph {
 
 extension ConfigEntry {
     /// The other services to which a router, splitter or resolver leads.
-    fileprivate var chainedServices: Set<String> {
+    public var chainedServices: Set<String> {
         let places =
             self.fields.list("Routes").map { $0.object("Destination") } + self.fields.list("Splits")
             + [self.fields.object("Redirect")]

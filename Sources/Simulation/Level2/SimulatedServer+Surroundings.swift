@@ -29,18 +29,8 @@ struct NoLocalAgent: LocalAgentAccess {
 
     func state() async -> LocalState { LocalState(generation: 0, services: [], checks: []) }
     func waitForChange(after generation: UInt64, timeout: Nanoseconds) async {}
-    func registerService(_ definition: ServiceDefinition, replaceExistingChecks: Bool) async throws(LocalAgentError) {
-        throw Self.absent
-    }
-    func deregisterService(_ id: String) async throws(LocalAgentError) { throw Self.absent }
-    func registerCheck(_ definition: CheckDefinition) async throws(LocalAgentError) { throw Self.absent }
-    func deregisterCheck(_ id: String) async throws(LocalAgentError) { throw Self.absent }
+    func request(_ request: AgentRequest, by writer: LocalWriter?) async throws(LocalAgentError) { throw Self.absent }
     func updateCheck(_ id: String, status: String, output: String) async throws(LocalAgentError) { throw Self.absent }
-    func setServiceMaintenance(_ id: String, enabled: Bool, reason: String, token: String) async throws(LocalAgentError)
-    {
-        throw Self.absent
-    }
-    func setNodeMaintenance(enabled: Bool, reason: String) async throws(LocalAgentError) { throw Self.absent }
     func registrations() async -> [LocalRegistration] { [] }
     func members(wide: Bool) async -> [Member] { [] }
     func description() async -> AgentDescription { AgentDescription(version: "", revision: "", buildDate: "") }

@@ -247,7 +247,7 @@ struct AgentWorld {
             self.histories[id]?.remove(at: position)
         // A registration that the catalog refuses remains at the agent.
         case nil, .failed: self.histories[id]?.removeFirst(position)
-        case .invalid, .unknownCheck, .notTTL, .serviceOfCheckMissing, .unknownMember:
+        case .invalid, .denied, .unknownCheck, .notTTL, .serviceOfCheckMissing, .unknownMember:
             self.problems.append("request \(token) was refused: \(error.map { "\($0)" } ?? "")")
         }
         if error == nil { self.acknowledged(id, asked: asked, isRepeat: isRepeat) }

@@ -131,7 +131,8 @@ extension LocalAgentError {
     fileprivate var words: String {
         switch self {
         case .invalid(let text), .unknownService(let text), .unknownCheck(let text), .notTTL(let text),
-            .serviceOfCheckMissing(let text), .unknownMember(let text), .overloaded(let text), .failed(let text):
+            .serviceOfCheckMissing(let text), .unknownMember(let text), .overloaded(let text), .failed(let text),
+            .denied(let text):
             text
         }
     }

@@ -1,0 +1,159 @@
+import AccessPolicy
+import Protocol
+import Registry
+import Units
+
+/// Whoever asks for a change of this machine's registrations over the API.
+public struct LocalWriter: Sendable {
+    /// False while access control is off. The rights are then asked only so that their use is recorded.
+    let isLimited: Bool
+    /// Nil if the writer has the right.
+    let refusal: @Sendable (AccessQuestion) -> AccessRefusal?
+
+    public init(isLimited: Bool, refusal: @escaping @Sendable (AccessQuestion) -> AccessRefusal?) {
+        self.isLimited = isLimited
+        self.refusal = refusal
+    }
+}
+
+/// Checks a writer against every row that a request has turned out to change: as it is written, and as it is stored. This happens
+/// when the request is decided, so no other request comes between the check and the change.
+struct ChangeRights {
+    private let rows: LocalRows
+    private let writer: LocalWriter
+    /// The service that the request is about. Its right is enough to remove its own sidecar.
+    private let subject: ByteKey?
+    /// The names of the services that the request writes, by their ids.
+    private var brought: [ByteKey: String] = [:]
+    private var granted: Set<AccessQuestion> = []
+
+    init(of writer: LocalWriter, for request: AgentRequest, _ rows: LocalRows) {
+        (self.rows, self.writer) = (rows, writer)
+        switch request {
+        case .putService(let definition, _, _): self.subject = ByteKey(definition.effectiveID)
+        case .removeService(let id): self.subject = ByteKey(id)
+        case .putCheck, .removeCheck, .maintainService, .maintainNode, .removeConfiguredServices,
+            .removeConfiguredChecks, .removeOverdueService:
+            self.subject = nil
+        }
+    }
+
+    mutating func require(_ changes: [RowChange]) throws(LocalAgentError) {
+        for case .putService(let definition, _, _) in changes {
+            for need in definition.catalogForm().needsToWrite { try self.require(need) }
+            self.brought[ByteKey(definition.effectiveID)] = definition.name
+        }
+        for change in changes {
+            switch change {
+            case .putService: try self.requireStored(change.key)
+            case .putCheck(let definition, _):
+                try self.requireOwner(ofChecksOf: definition.serviceID)
+                try self.requireTarget(of: definition)
+                try self.requireStored(change.key)
+            case .removeService, .removeCheck: try self.requireStored(change.key, toRemove: true)
+            }
+        }
+    }
+
+    private mutating func requireStored(_ key: RowKey, toRemove: Bool = false) throws(LocalAgentError) {
+        for id in self.rows.spellings.of(key) {
+            if key.isService {
+                if let service = self.rows.services[id] { try self.require(service, toRemove: toRemove) }
+            } else if let check = self.rows.checks[id] {
+                try self.requireOwner(ofChecksOf: check.row.serviceID, toRemove: toRemove)
+            }
+        }
+    }
+
+    /// - Parameter id: "" for the node itself.
+    private mutating func requireOwner(ofChecksOf id: String, toRemove: Bool = false) throws(LocalAgentError) {
+        if id.isEmpty { return try self.require(.write(.node, self.rows.node.row.name)) }
+        try self.requireStored(.service(id), toRemove: toRemove)
+    }
+
+    private mutating func require(_ service: LocalService, toRemove: Bool) throws(LocalAgentError) {
+        if toRemove, ByteKey(service.parent) == self.subject,
+            let destination = ServiceInstance(service.row, node: "").proxiedService,
+            (try? self.require(.write(.service, destination))) != nil
+        {
+            return
+        }
+        try self.require(.write(.service, service.row.name))
+    }
+
+    /// An alias check shows the status and the output of its target. Any service may get an id that is still free.
+    private mutating func requireTarget(of check: CheckDefinition) throws(LocalAgentError) {
+        guard check.isLocalAlias else { return }
+        let id = ByteKey(check.aliasService)
+        let name = self.brought[id] ?? self.rows.services[id]?.row.name
+        try self.require(name.map { .read(.service, $0) } ?? .init(.read, .service, .all))
+    }
+
+    private mutating func require(_ question: AccessQuestion) throws(LocalAgentError) {
+        if self.granted.contains(question) { return }
+        if let refusal = self.writer.refusal(question) { throw .denied(refusal.text) }
+        self.granted.insert(question)
+    }
+}
+
+/// The registered ids that have capitals. The catalog has one row for all spellings of an id, so each of them counts for rights.
+struct IDSpellings: Sendable {
+    private var ids: [RowKey: Set<ByteKey>] = [:]
+
+    mutating func insert(_ key: RowKey) { if key.id.hasCapitals { self.ids[key.folded, default: []].insert(key.id) } }
+
+    mutating func remove(_ key: RowKey) {
+        let folded = key.folded
+        self.ids[folded]?.remove(key.id)
+        if self.ids[folded]?.isEmpty == true { self.ids[folded] = nil }
+    }
+
+    /// The spellings of this id that may be registered, in order.
+    func of(_ key: RowKey) -> [ByteKey] {
+        let folded = key.folded
+        return (self.ids[folded] ?? []).sorted() + [folded.id]
+    }
+}
+
+extension RowKey {
+    /// The same for all ids that the catalog takes for one.
+    var folded: RowKey {
+        self.id.hasCapitals ? RowKey(isService: self.isService, id: ByteKey(self.id.description.asciiLowercased)) : self
+    }
+}
+
+extension ByteKey {
+    fileprivate var hasCapitals: Bool { self.bytes.contains { $0 &- 0x41 < 26 } }
+}
+
+// MARK: - Ids that belong to others in the catalog
+
+// The catalog may have rows on this node that were not registered here. A server refuses to replace them without their right. But
+// a removal needs no token. So whoever registers such an id here and removes it again must not remove the catalog's row.
+
+extension AgentCore {
+    /// Call this after `noteRemoval`. Holds the removal back until the catalog is read, unless the catalog has confirmed the row.
+    /// - Parameter owner: the name of the row's service; "" for a check of the node.
+    mutating func doubtRemoval(_ key: RowKey, of owner: String, _ mark: SyncMark, at now: Instant) {
+        guard self.sync.hasMetAccessControl, mark.synced == 0 else { return }
+        self.rows.doubtedRemovals[key] = owner
+        self.rows.refusedRemovals.insert(key)
+        self.sync.nextFullSync = min(self.sync.nextFullSync, now)
+    }
+}
+
+extension LocalRows {
+    /// Drops the removals that would remove the row of another owner. The full sync then sends the others.
+    mutating func settleDoubts(with catalog: CatalogNode?) {
+        if self.doubtedRemovals.isEmpty { return }
+        var owners: [RowKey: String] = [:]
+        for row in catalog?.services ?? [] { owners[RowKey.service(row.id).folded] = row.name }
+        for row in catalog?.checks ?? [] { owners[RowKey.check(row.id).folded] = row.serviceName }
+        for (key, owner) in self.doubtedRemovals {
+            guard let stored = owners[key.folded], ByteKey(stored.asciiLowercased) != ByteKey(owner.asciiLowercased)
+            else { continue }
+            self.finishedRemovals.insert(key)
+        }
+        self.doubtedRemovals = [:]
+    }
+}
