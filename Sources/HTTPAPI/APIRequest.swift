@@ -63,6 +63,8 @@ struct APIRequest: Sendable {
     var onlyParks = false
     /// Not nil after the request has waited. Then something has changed or the time is over.
     var pause: Pause?
+    /// A state that satisfies the request's options, if the fast way has got one before it left the answer to the handler.
+    var foundView: ReadView?
     /// The number that the client, or the agent that forwarded this write, has given it.
     var number: RequestNumber?
     /// Collects what the audit file says about this request. Nil if it says nothing.

@@ -134,6 +134,7 @@ extension HTTPAPI {
     }
 
     func firstView(_ request: APIRequest, _ options: ReadOptions) async throws(APIError) -> ReadView {
+        if let view = request.foundView { return view }
         guard let pause = request.pause else { return try await self.view(request, options) }
         if request.connection?.ending == .closed { throw .clientGone }
         return try await self.next(after: pause, request, options)

@@ -96,6 +96,8 @@ extension HTTPAPI {
                 }
                 // The list has changed. Writing it may take longer.
                 Task(executorPreference: self.elsewhere) {
+                    var request = request
+                    request.foundView = view
                     let response: APIResponse
                     do throws(APIError) {
                         response = try await handler(self, request)
