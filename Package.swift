@@ -278,6 +278,14 @@ if Context.environment["SERAI_FUZZ"] != nil {
         ("HCL", nil, []),
         ("Pattern", nil, []),
         ("Filter", nil, ["Pattern"]),
+        ("Cryptography", nil, ["COpenSSL", "Units"]),
+        ("Certificates", nil, ["Cryptography", "Units", "Protocol"]),
+        ("AccessPolicy", ["Login/AuthMethodSettings.swift"], []),
+        (
+            "IdentityProviders",
+            ["SignedToken", "KeySet", "ClaimChecks", "ClaimMapping", "IdentityError"].map { "\($0).swift" },
+            ["Cryptography", "Units", "AccessPolicy", "Certificates"]
+        ),
         (
             "Transport", ["Framing.swift", "RaftWire.swift", "RaftWire+Decoding.swift"],
             ["Units", "Protocol", "Raft", nioCore, protobuf]
@@ -306,6 +314,7 @@ if Context.environment["SERAI_FUZZ"] != nil {
                     ? ["DiscoveryChainJSON", "ModelJSON", "RFC3339"].map { "JSON/\($0).swift" } : [],
             sources: part.files, swiftSettings: instrumented)
     }
+    targets.append(.systemLibrary(name: "COpenSSL", path: "Sources/COpenSSL"))
     targets.append(.target(name: "FuzzDriver", path: "Tests/Fuzzers/driver", swiftSettings: settings))
     let fuzzers: [(name: String, needs: [Target.Dependency])] = [
         ("rpc", ["Units", "Protocol", "Raft", "Transport", nioCore, protobuf]),
@@ -314,6 +323,10 @@ if Context.environment["SERAI_FUZZ"] != nil {
         ("dns", ["Units", "DNSCodec"]),
         ("hcl", ["Units", "HCL"]),
         ("filter", ["Units", "Filter"]),
+        ("der", ["Units", "Cryptography"]),
+        ("x509", ["Units", "Cryptography", "Certificates"]),
+        ("jwt", ["Units", "Cryptography", "Certificates", "AccessPolicy", "IdentityProviders"]),
+        ("keyset", ["Units", "Cryptography", "Certificates", "IdentityProviders"]),
     ]
     for fuzzer in fuzzers {
         targets.append(

@@ -3,22 +3,22 @@ import Cryptography
 import Units
 
 /// The public keys of an identity provider.
-struct KeySet: Sendable, Equatable {
-    struct Key: Sendable, Equatable {
+package struct KeySet: Sendable, Equatable {
+    package struct Key: Sendable, Equatable {
         var id: String?
         /// The only algorithm that the provider uses it with; nil for any that fits.
         var algorithm: TokenSignature?
-        var key: PublicKey
+        package var key: PublicKey
     }
 
     /// A token without a key id is tried with each of them, so there must not be too many.
     static let most = 100
 
-    private(set) var keys: [Key]
+    package private(set) var keys: [Key]
 
     /// A text that can't be read is left out, because earlier versions have stored such ones.
     /// - Parameter texts: public keys and certificates in PEM. They have no ids: a token may name any.
-    init(pem texts: [String]) throws(IdentityError) {
+    package init(pem texts: [String]) throws(IdentityError) {
         self.keys = texts.flatMap { (try? Self.keys(pem: $0)) ?? [] }
         guard (1...Self.most).contains(self.keys.count) else {
             throw .settings("an auth method needs 1 to \(Self.most) readable public keys, and has \(self.keys.count)")
@@ -36,7 +36,7 @@ struct KeySet: Sendable, Equatable {
     }
 
     /// A JSON Web Key Set (RFC 7517 §5). Keys of unknown kinds or for other purposes are left out.
-    init(json bytes: [UInt8]) throws(IdentityError) {
+    package init(json bytes: [UInt8]) throws(IdentityError) {
         guard case .array(let all)? = JSONValue.strictObject(bytes)?["keys"] else {
             throw .provider("its keys are not a JSON Web Key Set")
         }
