@@ -51,6 +51,7 @@ public final class AgentStorage {
     public init(directory: String, fileSystem: any FileSystem = PosixFileSystem()) throws(StorageError) {
         try fileSystem.createDirectory(directory)
         self.lock = try fileSystem.lock("\(directory)/local.lock")
+        PrivateFiles.restrict(in: directory, prefix: "local.db", fileSystem)
         let path = "\(directory)/local.db"
         do {
             let isNew = try fileSystem.size(path) == nil

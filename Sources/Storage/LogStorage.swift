@@ -55,6 +55,7 @@ public final class LogStorage {
         self.fileSystem = fileSystem
         try fileSystem.createDirectory(directory)
         self.lock = try fileSystem.lock("\(directory)/lock")
+        PrivateFiles.restrict(in: directory, fileSystem)
         self.promiseFile = PromiseFile(path: "\(directory)/promise", fileSystem: fileSystem)
 
         var opening = LogOpening(

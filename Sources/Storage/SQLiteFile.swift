@@ -32,7 +32,7 @@ package final class SQLiteFile {
 
     private final class WALPages { var pages = 0 }
 
-    /// Opens a file, and creates it unless `readOnly` is set. Throws when the file is not a database.
+    /// Opens a file, and creates it with mode 600 unless `readOnly` is set. Throws when the file is not a database.
     /// - Parameters:
     ///   - vfs: the name of the SQLite VFS; nil for the system's own file system.
     ///   - firstStatements: statements that run before anything reads the file (locking mode, page size).
@@ -41,6 +41,7 @@ package final class SQLiteFile {
     ) throws(SQLiteFailure) {
         self.path = path
         let access = readOnly ? SQLITE_OPEN_READONLY : SQLITE_OPEN_READWRITE | SQLITE_OPEN_CREATE
+        if vfs == nil, !readOnly { PrivateFiles.prepare(database: path) }
         var handle: OpaquePointer?
         let code = sqlite3_open_v2(path, &handle, access | SQLITE_OPEN_NOMUTEX | SQLITE_OPEN_EXRESCODE, vfs)
         guard code == SQLITE_OK, let handle else {
