@@ -2,23 +2,56 @@ import Certificates
 import Cluster
 import Foundation
 
-/// The tokens that were set over the API, in the data directory. Only the agent's user can read the file.
-struct AccessTokenFile: Sendable {
-    private let path: String
+/// The tokens that were set over the API, in the data directory. Only the agent's user can read the file. All calls block.
+package struct AccessTokenFile: Sendable {
+    /// Earlier versions have only the tokens, at the top of the file. They can read a file with the list, too.
+    private struct Content: Codable {
+        var tokens: AccessTokens
+        /// The slots that count. Nil in a file of an earlier version.
+        var slots: [AccessTokens.Slot]?
 
-    init(in directory: String) { self.path = "\(directory)/acl-tokens.json" }
+        private enum CodingKeys: String, CodingKey { case slots }
 
-    /// Nil if no token was ever set. This call blocks.
-    func read() throws -> AccessTokens? {
-        guard FileManager.default.fileExists(atPath: self.path) else { return nil }
-        let bytes = try SecretFile.read(self.path, secret: true)
-        return try JSONDecoder().decode(AccessTokens.self, from: Data(bytes))
+        init(_ chosen: AccessTokenSlots.Chosen) {
+            self.tokens = AccessTokens()
+            for (slot, token) in chosen { self.tokens[slot] = token }
+            self.slots = AccessTokens.Slot.allCases.filter { chosen[$0] != nil }
+        }
+
+        init(from decoder: any Decoder) throws {
+            self.tokens = try AccessTokens(from: decoder)
+            self.slots = try decoder.container(keyedBy: CodingKeys.self)
+                .decodeIfPresent([AccessTokens.Slot].self, forKey: .slots)
+        }
+
+        func encode(to encoder: any Encoder) throws {
+            try self.tokens.encode(to: encoder)
+            var fields = encoder.container(keyedBy: CodingKeys.self)
+            try fields.encode(self.slots, forKey: .slots)
+        }
     }
 
-    /// This call blocks.
-    func write(_ tokens: AccessTokens) throws {
+    private let path: String
+
+    package init(in directory: String) { self.path = "\(directory)/acl-tokens.json" }
+
+    /// Earlier versions stored all slots, with copies of the configuration's tokens. Such a file is written again without
+    /// these copies and without empty slots, so that later changes of the configuration count.
+    package func read(configured: AccessTokens) throws -> AccessTokenSlots.Chosen {
+        guard FileManager.default.fileExists(atPath: self.path) else { return [:] }
+        let content = try JSONDecoder().decode(Content.self, from: Data(try SecretFile.read(self.path, secret: true)))
+        let slots =
+            content.slots
+            ?? AccessTokens.Slot.allCases.filter { !["", configured[$0]].contains(content.tokens[$0]) }
+        let chosen = Dictionary(slots.map { ($0, content.tokens[$0]) }) { $1 }
+        // With a full disk, the next start tries again.
+        if content.slots == nil { try? self.write(chosen) }
+        return chosen
+    }
+
+    package func write(_ chosen: AccessTokenSlots.Chosen) throws {
         let encoder = JSONEncoder()
         encoder.outputFormatting = [.sortedKeys, .prettyPrinted]
-        try SecretFile.write([UInt8](try encoder.encode(tokens)), to: self.path)
+        try SecretFile.write([UInt8](try encoder.encode(Content(chosen))), to: self.path)
     }
 }

@@ -71,19 +71,26 @@ final class AgentAccess: Sendable {
     private static func slots(
         _ configuration: AgentConfiguration, _ logger: Logger
     ) throws(AgentFailure) -> AccessTokenSlots {
-        guard configuration.access.isEnabled, configuration.keepsTokens else {
+        guard configuration.keepsTokens else {
             return AccessTokenSlots(configuration.accessTokens)
         }
         let file = AccessTokenFile(in: configuration.dataDirectory)
         do {
-            let stored = try file.read()
-            if let stored, stored != configuration.accessTokens {
-                logger.warning("tokens that were set over the API replace those in the configuration")
-            }
-            return AccessTokenSlots(stored ?? configuration.accessTokens, save: { try file.write($0) })
+            let stored = try file.read(configured: configuration.accessTokens)
+            let slots = AccessTokenSlots(configuration.accessTokens, stored: stored, save: { try file.write($0) })
+            Self.warn(of: slots, logger)
+            return slots
         } catch {
             throw AgentFailure("acl.enable_token_persistence: the stored tokens can't be read: \(error)")
         }
+    }
+
+    /// Names the tokens of the configuration that have no effect.
+    static func warn(of slots: AccessTokenSlots, _ logger: Logger) {
+        let names = slots.overridden.map(\.rawValue).joined(separator: ",")
+        if names.isEmpty { return }
+        logger.warning(
+            "tokens that were set over the API replace those in the configuration", metadata: ["slots": "\(names)"])
     }
 
     /// DNS questions can't carry a token.

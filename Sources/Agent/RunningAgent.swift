@@ -337,11 +337,15 @@ package final class RunningAgent: Sendable {
         } catch {
             throw .failed("\(error)")
         }
+        // The services of the new configuration may need its tokens.
+        let undo = self.access.slots.configure(new.accessTokens)
         do {
             try await self.register(new)
         } catch {
+            undo()
             throw .failed(Self.text(error))
         }
+        AgentAccess.warn(of: self.access.slots, self.logger)
         AgentLog.level = new.logLevel.level
         for server in self.faces.withLock({ $0.names }) { server.take(names) }
         if let tls { self.faces.withLock({ $0.tls })?.take(tls) }

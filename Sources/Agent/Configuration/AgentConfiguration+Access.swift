@@ -71,13 +71,13 @@ extension ConfigurationKeys {
             "acl.tokens.initial_management", .text,
             "a UUID: the leader creates this token with all rights; `serai acl bootstrap` is then refused"),
         .used("acl.tokens.master", .text, "the same as `initial_management`"),
-        .used("acl.tokens.default", .text, "token for all requests without one"),
-        .used("acl.tokens.agent", .text, "accepted; the node's certificate allows its own entries in the catalog"),
-        .used(
+        .live("acl.tokens.default", .text, "token for all requests without one"),
+        .live("acl.tokens.agent", .text, "accepted; the node's certificate allows its own entries in the catalog"),
+        .live(
             "acl.tokens.agent_recovery", .text, "opens this agent's own routes even while no server can be reached"),
-        .used("acl.tokens.agent_master", .text, "the same as `agent_recovery`"),
-        .used("acl.tokens.replication", .text, "accepted; there is only one datacenter"),
-        .used("acl.tokens.config_file_service_registration", .text, "token for services from configuration files"),
-        .used("acl.tokens.dns", .text, "token for DNS; otherwise `default` counts"),
+        .live("acl.tokens.agent_master", .text, "the same as `agent_recovery`"),
+        .live("acl.tokens.replication", .text, "accepted; there is only one datacenter"),
+        .live("acl.tokens.config_file_service_registration", .text, "token for services from configuration files"),
+        .live("acl.tokens.dns", .text, "token for DNS; otherwise `default` counts"),
     ]
 }

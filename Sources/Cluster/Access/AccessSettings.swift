@@ -1,5 +1,4 @@
 import AccessPolicy
-import Synchronization
 import Units
 
 /// The settings of access control (`acl { … }`), the same on every node of a cluster.
@@ -28,72 +27,4 @@ public struct AccessSettings: Sendable, Equatable {
     public var recordsUses = true
 
     public init() {}
-}
-
-/// The tokens that this node uses by itself, and for callers without one (`acl.tokens`).
-public struct AccessTokens: Sendable, Equatable, Codable {
-    /// For every request without a token.
-    public var standard = ""
-    /// For the node's own entries in the catalog.
-    public var agent = ""
-    /// Opens this agent's own routes even while no server can be reached.
-    public var recovery = ""
-    public var replication = ""
-    /// For services that are defined in configuration files.
-    public var configuredServices = ""
-    public var dns = ""
-
-    public init() {}
-
-    /// - Parameter slot: the name in `PUT /v1/agent/token/:slot`, in one of its spellings.
-    /// - Returns: false if there is no such slot.
-    public mutating func set(_ slot: String, to token: String) -> Bool {
-        switch slot {
-        case "default", "acl_token": self.standard = token
-        case "agent", "acl_agent_token": self.agent = token
-        case "agent_recovery", "agent_master", "acl_agent_master_token": self.recovery = token
-        case "replication", "acl_replication_token": self.replication = token
-        case "config_file_service_registration": self.configuredServices = token
-        case "dns", "dns_token": self.dns = token
-        default: return false
-        }
-        return true
-    }
-}
-
-/// The tokens in use. They can change while the agent runs.
-public final class AccessTokenSlots: Sendable {
-    /// Stores the tokens. It may block, and throws if they would be lost at the next start.
-    public typealias Save = @Sendable (AccessTokens) throws -> Void
-
-    private struct State {
-        var tokens: AccessTokens
-        /// Nil without a recovery token.
-        var recovery: TokenMark?
-
-        init(_ tokens: AccessTokens) {
-            self.tokens = tokens
-            self.recovery = tokens.recovery.isEmpty ? nil : TokenMark(tokens.recovery)
-        }
-    }
-
-    private let state: Mutex<State>
-    private let save: Save
-
-    public init(_ tokens: AccessTokens = AccessTokens(), save: @escaping Save = { _ in }) {
-        self.state = Mutex(State(tokens))
-        self.save = save
-    }
-
-    public var current: AccessTokens { self.state.withLock { $0.tokens } }
-
-    func isRecovery(_ token: TokenMark) -> Bool { self.state.withLock { $0.recovery == token } }
-
-    /// The tokens are stored before they take effect.
-    public func replace(with changed: AccessTokens) throws {
-        try self.state.withLock { state in
-            try self.save(changed)
-            state = State(changed)
-        }
-    }
 }

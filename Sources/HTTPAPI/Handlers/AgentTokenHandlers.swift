@@ -12,12 +12,10 @@ enum AgentTokenHandlers {
         let token = try request.decode("Request decode failed: ") { json throws(JSONError) in
             try JSONFields(json, type: "api.AgentToken").string("Token")
         }
-        let slots = api.callers.slots
-        var tokens = slots.current
-        guard tokens.set(name, to: token) else { throw APIError(404, "Token \"\(name)\" is unknown") }
+        guard let slot = AccessTokens.Slot(named: name) else { throw APIError(404, "Token \"\(name)\" is unknown") }
         do {
             // Storing the tokens may block.
-            try await NIOThreadPool.singleton.runIfActive { [tokens] in try slots.replace(with: tokens) }
+            try await NIOThreadPool.singleton.runIfActive { try api.callers.slots.set(slot, to: token) }
         } catch {
             throw APIError(500, "the token was not set, because it can't be stored: \(error)")
         }
