@@ -74,8 +74,8 @@ struct Cursor {
         case UInt8(ascii: "\n"), UInt8(ascii: "\r"): return "the end of the line"
         case 0x21...0x7E where !isWordByte(byte): return "'\(String(UnicodeScalar(byte)))'"
         case _ where isWordByte(byte):
-            let word = self.bytes[self.offset...].prefix(24).prefix { isWordByte($0) }
-            return "'\(String(decoding: word, as: UTF8.self))'"
+            let word = self.bytes[self.offset...].prefix(32).prefix { isWordByte($0) }
+            return "'\(HCLError.excerpt(String(decoding: word, as: UTF8.self)))'"
         default:
             let scalar = String(decoding: self.bytes[self.offset...].prefix(4), as: UTF8.self).unicodeScalars.first
             let value = String(scalar?.value ?? 0, radix: 16, uppercase: true)

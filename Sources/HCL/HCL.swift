@@ -83,3 +83,8 @@ public struct HCLError: Error, Sendable, Equatable, CustomStringConvertible {
         "\(self.file):\(self.position): \(self.problem)" + (self.expected.isEmpty ? "" : ", expected \(self.expected)")
     }
 }
+
+extension HCLError {
+    /// A word from the input, for an error. A long one may be a token without quotes, so only its beginning is shown.
+    public static func excerpt(_ word: String) -> String { word.utf8.count < 32 ? word : word.prefix(8) + "…" }
+}

@@ -160,9 +160,9 @@ extension HCLParser {
         guard let content = Self.number(text) else {
             let isDuration = text.utf8.count > 1 && text.utf8.last.map { !isDigit($0) } ?? false
             throw self.cursor.error(
-                "'\(text.prefix(40))' is not a number",
+                "'\(HCLError.excerpt(text))' is not a number",
                 expected: isDuration
-                    ? "a number, or text in double quotes (\"\(text.prefix(40))\")"
+                    ? "a number, or text in double quotes (\"\(HCLError.excerpt(text))\")"
                     : "a number such as 8 or 1.5, of at most 64 bits",
                 at: position)
         }

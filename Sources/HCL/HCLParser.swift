@@ -70,7 +70,7 @@ struct HCLParser {
                 names.append(try self.name())
             default:
                 throw self.cursor.error(
-                    "\(self.cursor.here) after the key \(names[0].name)",
+                    "\(self.cursor.here) after the key \(HCLError.excerpt(names[0].name))",
                     expected: names.count == 1 ? "'=' and a value, or '{'" : "'{'")
             }
         }
@@ -118,7 +118,7 @@ struct HCLParser {
             case "false": return HCLValue(.bool(false), at: position)
             case let word:
                 throw self.cursor.error(
-                    "'\(word)' is not a value",
+                    "'\(HCLError.excerpt(word))' is not a value",
                     expected: "a number, true, false, a list, an object or text in double quotes",
                     at: position)
             }

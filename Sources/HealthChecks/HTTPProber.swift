@@ -2,13 +2,18 @@ import NIOCore
 import Units
 import WebClient
 
+extension HTTPProbe {
+    /// A URL without its password and tokens. It works for invalid URLs, too.
+    public static func shown(_ url: String) -> String { Redaction.of(url) }
+}
+
 /// Requests one URL repeatedly, each time over a new connection. A service that only serves existing connections is down.
 struct HTTPProber: Prober {
     private let target: HTTPProbe
     private let plan: CheckPlan
     private let client: WebClient
     private let request: Result<WebRequest, WebError>
-    /// The URL without a password, because everybody can read the check's output.
+    /// The URL without its secrets, because everybody can read the check's output.
     private let shown: String
 
     static let userAgent = "Consul Health Check"
@@ -17,7 +22,7 @@ struct HTTPProber: Prober {
     init(probe: HTTPProbe, plan: CheckPlan, group: any EventLoopGroup) {
         self.target = probe
         self.plan = plan
-        self.shown = WebURL.withoutUser(probe.url)
+        self.shown = HTTPProbe.shown(probe.url)
         var settings = WebClient.Settings()
         settings.tls = probe.tls.configuration
         settings.serverName = probe.tls.serverName

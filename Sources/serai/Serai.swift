@@ -1,6 +1,7 @@
 import ArgumentParser
 import Foundation
 import Replica
+import WebClient
 
 /// The command line. It also works when the file is called `consul`. Called `consul-cni`, the program is `NetworkPlugin`.
 @main
@@ -140,7 +141,7 @@ package struct CommandFailure: Error {
     var code: Int32
 
     init(_ text: String, code: Int32 = 1) {
-        self.text = text
+        self.text = Redaction.of(text)
         self.code = code
     }
 }

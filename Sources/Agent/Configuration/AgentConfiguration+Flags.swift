@@ -135,7 +135,8 @@ public enum AgentFlags {
         var rest = arguments[...]
         while let argument = rest.popFirst() {
             guard argument.hasPrefix("-"), argument != "-", argument != "--" else {
-                throw .badFlag(flag: argument, why: "unexpected argument; the agent accepts only flags")
+                throw .badFlag(
+                    flag: HCLError.excerpt(argument), why: "unexpected argument; the agent accepts only flags")
             }
             let body = argument.drop { $0 == "-" }
             let parts = body.split(separator: "=", maxSplits: 1, omittingEmptySubsequences: false)

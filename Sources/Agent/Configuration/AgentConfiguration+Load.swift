@@ -233,7 +233,7 @@ extension AgentConfiguration {
     ) throws(AgentConfigurationError) {
         for key in ["retry_join", "start_join"] {
             for text in reader.texts(key) {
-                if SocketTemplates.isTemplate(text) {
+                if SocketTemplates.isTemplate(text), !text.prefix(while: { $0 != "{" }).contains("=") {
                     self.retryJoin += try Self.expanded(text, key, machine).split(separator: " ").map(String.init)
                 } else {
                     self.retryJoin.append(text)

@@ -102,9 +102,9 @@ extension AgentConfiguration {
 
     private var joinComplaint: AgentConfigurationError? {
         for address in self.retryJoin {
-            if address.contains("provider=") {
-                return self.no(
-                    "retry_join", "Serai can't search servers at a cloud provider (\(address)); set their addresses")
+            // Such a text may contain the credentials for the provider, under any name.
+            if address.contains("=") {
+                return self.no("retry_join", "Serai can't search servers at a cloud provider; set their addresses")
             }
             if HostAndPort.parse(address, defaultPort: self.ports.server) == nil {
                 return self.no("retry_join", "\"\(address)\" is not a host, host:port or [address]:port")

@@ -1,4 +1,5 @@
 import HCL
+import WebClient
 
 /// An error in a configuration. `description` is the complete message for the user.
 public enum AgentConfigurationError: Error, Sendable, Equatable, CustomStringConvertible {
@@ -15,7 +16,10 @@ public enum AgentConfigurationError: Error, Sendable, Equatable, CustomStringCon
     case unknownFlag(flag: String, nearest: String?)
     case badFlag(flag: String, why: String)
 
-    public var description: String {
+    public var description: String { Redaction.of(self.text) }
+
+    /// It may repeat a value with a secret.
+    private var text: String {
         switch self {
         case .unknownKey(let key, let nearest, let place):
             "\(place): invalid config key \(key)" + (nearest.map { " (did you mean \($0)?)" } ?? "")

@@ -1,6 +1,7 @@
 import Glibc
 import Logging
 import Synchronization
+import WebClient
 
 /// Writes log lines to standard output, and to a file if one is set. The format is the same as Consul's:
 /// `2026-11-24T07:16:52.123Z [INFO]  agent: leads: term=3`, or one JSON object per line.
@@ -42,11 +43,10 @@ struct AgentLog: LogHandler {
         var all = self.metadata
         if let own = event.metadata { all.merge(own) { $1 } }
         // Sorted, so that equal events have equal lines.
-        let fields = all.sorted { $0.key < $1.key }.map { ($0.key, "\($0.value)") }
+        let fields = all.sorted { $0.key < $1.key }.map { ($0.key, Redaction.of("\($0.value)")) }
+        let message = Redaction.of("\(event.message)")
         let line: (Bool) -> String = { asJSON in
-            asJSON
-                ? self.json(event.level, "\(event.message)", fields)
-                : self.text(event.level, "\(event.message)", fields)
+            asJSON ? self.json(event.level, message, fields) : self.text(event.level, message, fields)
         }
         if event.level >= self.writtenLevel { self.write(line(self.isJSON)) }
         if LogFollowers.shared.level != nil { LogFollowers.shared.tell(event.level, line) }

@@ -178,6 +178,10 @@ enum AgentHandlers {
     static func join(_ api: HTTPAPI, _ request: APIRequest) async throws(APIError) -> APIResponse {
         let address = request.restText
         if address.isEmpty { throw APIError(400, "Missing address to join") }
+        // Other errors repeat the address, and this text may contain credentials.
+        if address.contains("=") {
+            throw APIError(400, "Serai can't search servers at a cloud provider; name an address")
+        }
         do throws(LocalAgentError) {
             try await api.agent.join(address)
         } catch {

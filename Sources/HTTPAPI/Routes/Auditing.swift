@@ -92,9 +92,10 @@ extension HTTPAPI {
         let matched = min(found?.matched ?? path.count, path.count)
         let action = "\(request.method.name) \(String(decoding: path[..<matched], as: UTF8.self))"
         var event = AuditEvent(.http, outcome, action: action)
-        // A client may have written a token's secret where its public name belongs. If the request changes the token, the
-        // server says the name.
-        if !path.hasPrefix("/v1/acl/token/") { event.resource = String(decoding: path[matched...], as: UTF8.self) }
+        // If the request changes a token, the server says its public name.
+        if RequestNote.secretStart(in: path) == nil {
+            event.resource = String(decoding: path[matched...], as: UTF8.self)
+        }
         if event.resource.isEmpty { event.resource = AuditedNames.of(request) }
         event.address = request.client.address
         event.agent = request.isFromAgent ? request.origin ?? "" : ""

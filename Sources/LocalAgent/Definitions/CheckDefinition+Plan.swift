@@ -64,7 +64,8 @@ extension CheckDefinition {
     private func httpProbe(_ settings: LocalAgentSettings) throws(LocalAgentError) -> HTTPProbe {
         let lowered = self.http.lowercased()
         guard lowered.hasPrefix("http://") || lowered.hasPrefix("https://") else {
-            throw .invalid("Invalid check: HTTP must be an http:// or https:// URL, not \"\(self.http)\"")
+            throw .invalid(
+                "Invalid check: HTTP must be an http:// or https:// URL, not \"\(HTTPProbe.shown(self.http))\"")
         }
         let method = self.method.isEmpty ? "GET" : self.method.uppercased()
         guard method.utf8.allSatisfy({ $0 >= UInt8(ascii: "A") && $0 <= UInt8(ascii: "Z") }) else {
