@@ -14,6 +14,8 @@ public struct PreparedQuery: Sendable, Equatable, Codable {
     /// The query is deleted with this session; "" for none.
     public var session = ""
     public var token = ""
+    /// True if `token` is encrypted with the cluster's key. Otherwise nil.
+    public var isTokenSealed: Bool?
     public var template = Template()
     public var service = Service()
     /// The TTL of its DNS answers, as a Go duration; "" for the service's TTL.
@@ -23,7 +25,7 @@ public struct PreparedQuery: Sendable, Equatable, Codable {
 
     // The document itself contains the other fields.
     private enum CodingKeys: String, CodingKey {
-        case name, token, template, service
+        case name, token, isTokenSealed, template, service
         case timeToLiveText = "timeToLive"
     }
 
@@ -77,6 +79,9 @@ public struct PreparedQuery: Sendable, Equatable, Codable {
     }
 
     public init() {}
+
+    /// Stands for a token that is not shown.
+    public static let hiddenToken = "<hidden>"
 
     public var isTemplate: Bool { !self.template.type.isEmpty }
 

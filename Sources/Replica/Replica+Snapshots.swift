@@ -41,7 +41,8 @@ extension Replica {
         self.snapshotIndex = meta.index
         self.snapshotBytes = meta.totalBytes
         let trailing = UInt64(self.settings.trailingLogs)
-        let through = LogIndex(meta.index.rawValue > trailing ? meta.index.rawValue - trailing : 0)
+        let usual = LogIndex(meta.index.rawValue > trailing ? meta.index.rawValue - trailing : 0)
+        let through = max(usual, min(self.droppedThrough, meta.index))
         self.raftStep(.snapshotTaken(meta: meta, compactedTo: through), at: now, into: &directives)
         if through > .zero { directives.append(.compact(through: through)) }
     }

@@ -22,6 +22,8 @@ public struct Replica: Sendable {
     package var proposing: LogEnvelope?
     package var reads = Deque<PendingRead>()
     package var snapshotInProgress = false
+    /// A snapshot removes the entries up to here, whatever `trailingLogs` is.
+    package var droppedThrough = LogIndex.zero
     /// After a failed snapshot: the index from which the next attempt is allowed.
     package var snapshotRetryAt = LogIndex.zero
     /// The size of all payloads that were applied since the last snapshot began, and the size of that snapshot, in bytes.
@@ -139,6 +141,9 @@ public struct Replica: Sendable {
             self.raftStep(.changeMembership(token: token, change), at: now, into: &directives)
         case .transferLeadership(let token, let to):
             self.raftStep(.transferLeadership(token: token, to: to), at: now, into: &directives)
+        case .dropLog(let through):
+            self.droppedThrough = through
+            self.takeSnapshot(into: &directives)
         case .snapshotNow:
             self.takeSnapshot(into: &directives)
         }

@@ -39,6 +39,8 @@ public enum ReplicaInput: Sendable {
     case transferLeadership(token: UInt64, to: NodeID?)
     /// Write a snapshot now, regardless of the thresholds.
     case snapshotNow
+    /// Like `snapshotNow`, and the entries up to this index are not kept for slow followers.
+    case dropLog(through: LogIndex)
 }
 
 /// An instruction to the shell, which must follow the directives in the given order. Large, rare cases are indirect, so that

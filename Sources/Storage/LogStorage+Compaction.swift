@@ -27,6 +27,16 @@ extension LogStorage {
         return cut < end
     }
 
+    /// Removed entries stay readable in the free parts of the file. This writes the file anew without them.
+    /// - Returns: false if the entries up to `through` are not removed yet. Nothing is done then.
+    public func erase(through: LogIndex) throws(StorageError) -> Bool {
+        try self.ensureUsable()
+        guard self.position.first > through else { return false }
+        do { try self.file.execute("VACUUM") } catch { throw self.fail(error, "erasing old entries") }
+        try self.checkpoint()
+        return true
+    }
+
     /// Call it after a snapshot from the leader was installed and is durable. If the log contains the snapshot's last
     /// entry, the log stays. Otherwise it is emptied and continues after the snapshot (dissertation §5.1, figure 5.3).
     /// The change is durable when this returns.

@@ -159,8 +159,15 @@ public struct SnapshotStore: Sendable {
     }
 
     /// Removes all but the newest snapshots. The descriptions are removed first, because a file without one is not valid.
-    func removeOld() throws(StorageError) {
-        let old = try self.described().dropFirst(Self.kept)
+    func removeOld() throws(StorageError) { try self.remove(try self.described().dropFirst(Self.kept)) }
+
+    /// Removes the snapshots of states before this index. The newest one always stays.
+    public func remove(before index: LogIndex) throws(StorageError) {
+        try self.remove(
+            try self.described().dropFirst().drop { UInt64($0.split(separator: "-")[1]) ?? 0 >= index.rawValue })
+    }
+
+    private func remove(_ old: ArraySlice<String>) throws(StorageError) {
         if old.isEmpty { return }
         for name in old { try self.fileSystem.remove(self.path(name, "meta")) }
         try self.fileSystem.syncDirectory(self.directory)

@@ -102,6 +102,14 @@ public struct DocumentStore: Sendable {
         return command
     }
 
+    /// The command that replaces a document, unless it has changed since it was read.
+    static func replacing(_ old: Document, by new: Document) -> LogCommand {
+        var command = Self.putting(new)
+        command.documentPut.onlyIfUnchanged = true
+        command.documentPut.casIndex = old.modifyIndex
+        return command
+    }
+
     /// The command that deletes a document in any case.
     package static func deleting(_ kind: String, _ name: String) -> LogCommand {
         var command = LogCommand()

@@ -105,6 +105,7 @@ extension Server {
         self.keep(Task { await self.renewCertificate() })
         self.keep(Task { await self.removeOverdueServices() })
         self.keep(Task { await self.removeExpiredTokens() })
+        self.keep(Task { await self.sealStoredSecrets() })
         self.keep(Task { await self.lookAfterServers() })
         self.keep(Task { await PeerSearch(self).run() })
         self.keep(Task { await self.survey() })

@@ -132,7 +132,7 @@ extension Server {
     }
 
     /// Asks a thread that may stop before it answers. Nil when the thread did not accept the request or did not answer in time.
-    private static func answer<Value: Sendable>(
+    static func answer<Value: Sendable>(
         within time: Nanoseconds, _ ask: (@escaping @Sendable (Value) -> Void) -> Bool
     ) async -> Value? {
         await withCheckedContinuation { continuation in

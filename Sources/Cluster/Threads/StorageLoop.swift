@@ -11,6 +11,8 @@ enum StorageItem: Sendable {
     case persist([PersistBatch])
     case fetch(peer: NodeID, from: LogIndex, to: LogIndex, maxBytes: Int)
     case compact(through: LogIndex)
+    /// Erases what is left in the file of entries up to this index. The reply is false while the log contains some of them.
+    case erase(through: LogIndex, reply: @Sendable (Bool) -> Void)
     /// The hash chain at an index, for a snapshot at that index.
     case chain(at: LogIndex, reply: @Sendable ([UInt8]?) -> Void)
     /// Replaces the log by a received snapshot.
@@ -126,6 +128,12 @@ final class StorageLoop: @unchecked Sendable {
                 self.report(.entriesFetched(peer: peer, from: from, entries: entries))
             case .compact(let through):
                 self.compactThrough = max(self.compactThrough, through)
+            case .erase(let through, let reply):
+                do throws(StorageError) {
+                    reply(self.isFull ? false : try storage.erase(through: through))
+                } catch .diskFull {
+                    reply(false)
+                }
             case .chain(let index, let reply):
                 reply(try storage.chain(at: index))
             case .replaceLog(let meta, let reply):

@@ -1,4 +1,5 @@
 import AccessPolicy
+import Cluster
 import LocalAgent
 import PreparedQueries
 import Registry
@@ -36,7 +37,7 @@ extension PreparedQuery {
     /// The reason why the query is invalid in any state of the cluster, or nil. The texts are Consul's.
     var problem: String? {
         if self.name.isEmpty && !self.isTemplate && self.session.isEmpty { return "Must be bound to a session" }
-        if self.token == "<hidden>" {
+        if self.token == Self.hiddenToken {
             return "Bad Token '<hidden>', it looks like a query definition with a redacted token was submitted"
         }
         if self.service.name.isEmpty { return "Must provide a Service name to query" }
@@ -117,12 +118,13 @@ extension JSONFields {
 
 extension JSONWriter {
     /// - Parameter caller: sees the query's token only with the right to write access lists.
-    mutating func preparedQuery(_ query: PreparedQuery, for caller: Caller) {
+    mutating func preparedQuery(_ query: PreparedQuery, for caller: Caller, _ secrets: TokenSecrets) {
         self.object { writer in
             writer.field("ID", query.id)
             writer.field("Name", query.name)
             writer.field("Session", query.session)
-            writer.field("Token", query.token.isEmpty || caller.permits(.write(.acl)) ? query.token : "<hidden>")
+            let isShown = query.token.isEmpty || caller.permits(.write(.acl))
+            writer.field("Token", isShown ? query.opened(secrets).token : PreparedQuery.hiddenToken)
             writer.key("Template")
             writer.object { writer in
                 writer.field("Type", query.template.type)

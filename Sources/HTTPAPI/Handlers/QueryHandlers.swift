@@ -7,9 +7,10 @@ import Units
 /// `/v1/query…` (see Consul's API documentation, "Prepared Queries").
 enum QueryHandlers {
     static func list(_ api: HTTPAPI, _ request: APIRequest) async throws(APIError) -> APIResponse {
-        try await api.read(request, isCatalog: true, { $0.preparedQueries() }) { queries, mark in
+        let secrets = try api.server.tokenSecrets
+        return try await api.read(request, isCatalog: true, { $0.preparedQueries() }) { queries, mark in
             .json(request, mark: mark, capacity: queries.count * 512) { writer in
-                writer.array(queries) { $0.preparedQuery($1, for: request.caller) }
+                writer.array(queries) { $0.preparedQuery($1, for: request.caller, secrets) }
             }
         }
     }
@@ -34,9 +35,10 @@ enum QueryHandlers {
                 if let need = found.need(.read) { try request.require(need) }
                 return answer.map { _ in Shown([found]) }
             }
+            let secrets = try api.server.tokenSecrets
             return try await api.read(request, isCatalog: true, query) { queries, mark in
                 .json(request, mark: mark) { writer in
-                    writer.array(queries.value) { $0.preparedQuery($1, for: request.caller) }
+                    writer.array(queries.value) { $0.preparedQuery($1, for: request.caller, secrets) }
                 }
             }
         case .execution(let name): return try await QueryExecution(api, request).run(name)
@@ -129,9 +131,17 @@ enum QueryHandlers {
         if let need = query.need(.write) { try request.require(need) }
         if let problem = query.problem { throw APIError(500, "Invalid prepared query: \(problem)") }
         try self.check(query, try await api.view(.default).registry)
+        let secrets = try api.server.tokenSecrets
         do throws(APIError) {
             _ = try await api.write(request, needs: nil) { documents throws(ClusterError) in
-                try await documents.put(query.document)
+                var stored = query
+                do throws(ClusterError) {
+                    if query.hasReadableToken { try await documents.prepareServers(for: Registry.boundedLevel) }
+                    stored = try query.sealed(secrets)
+                } catch .refused(status: 503, _) {
+                    // Older servers must be able to execute it. The leader seals the token after their upgrade.
+                }
+                return try await documents.put(stored.document)
             }
         } catch {
             // If another write was faster, the new state gives a better reason for the error.
@@ -235,9 +245,10 @@ private struct QueryExecution {
         let view = try await self.api.view(self.options.consistency)
         let query = try self.query(name, view.registry)
         if let need = query.need(.read) { try self.request.require(need) }
+        let secrets = try self.api.server.tokenSecrets
         return self.reply(view) { writer in
             writer.key("Query")
-            writer.preparedQuery(query, for: self.request.caller)
+            writer.preparedQuery(query, for: self.request.caller, secrets)
         }
     }
 

@@ -87,7 +87,8 @@ extension HTTPAPI {
     func caller(of query: PreparedQuery, _ request: APIRequest) async throws(APIError) -> Caller {
         if query.token.isEmpty || !self.callers.isEnabled { return request.caller }
         // The client has not sent this token.
-        return try await self.identify(query.token, from: TokenSender(address: "", agent: request.tokenSender.agent))
+        let token = query.opened(try self.server.tokenSecrets).token
+        return try await self.identify(token, from: TokenSender(address: "", agent: request.tokenSender.agent))
     }
 
     /// What changes when the caller's rights may change. A request that waits ends with a right that it needs.
