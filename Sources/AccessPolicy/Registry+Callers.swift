@@ -15,16 +15,11 @@ extension Registry {
     /// `accessIndex`, for those who wait for the next change.
     public var accessChanges: Answer<Shown<UInt64>> {
         let index = self.accessIndex
-        return Answer(
-            value: Shown(index), index: index, watch: ViewTopic.documents(kinds: Self.accessKinds).watch)
+        return Answer(value: Shown(index), index: index, watch: Self.accessWatch)
     }
 
-    /// The keys to watch for changes of the caller's rights: its token, and all policies, roles and auth methods.
-    public func accessWatch(of caller: Caller) -> [WatchKey] {
-        let shared = ViewTopic.documents(kinds: Self.sharedKinds).watch
-        let accessor = caller.kind == .anonymous ? ReservedID.anonymous : caller.accessor
-        return accessor.isEmpty ? shared : shared + self.document(AccessToken.kind, namedExactly: accessor).watch
-    }
+    /// The keys to watch for changes of `accessIndex`.
+    public static let accessWatch = ViewTopic.documents(kinds: Registry.accessKinds).watch
 }
 
 extension Caller {

@@ -32,7 +32,11 @@ struct ProxyRightsFile: Sendable {
         for await _ in self.callers.changes {
             do {
                 try await NIOThreadPool.singleton.runIfActive {
-                    try SecretFile.write(try self.callers.bytes(), to: self.path)
+                    do { try SecretFile.write(try self.callers.bytes(), to: self.path) } catch {
+                        // The old file may contain a token that has ended.
+                        unlink(self.path)
+                        throw error
+                    }
                 }
             } catch {
                 self.logger.warning(

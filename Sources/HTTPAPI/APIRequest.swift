@@ -83,16 +83,16 @@ struct APIRequest: Sendable {
         self.connection = connection
     }
 
-    /// The same caller's GET of another target. Its answer is used here and never compressed.
+    /// The same caller's request for another target. Its answer is used here and never compressed.
     /// - Parameter asAgent: true to treat it like the request of a client agent.
-    func asking(for target: String, asAgent: Bool = false) throws(APIError) -> APIRequest {
+    func asking(for target: String, method: APIMethod = .get, asAgent: Bool = false) throws(APIError) -> APIRequest {
         guard let parts = try? RequestTarget(target) else { throw APIError(400, "400 Bad Request") }
         var (headers, agent) = (self.received.headers, self.received.agent)
         headers.acceptsGzip = false
         if asAgent { agent.isAgent = true }
         var request = self
         request.received = ReceivedRequest(
-            .get, target, parts, headers, token: self.token, client: self.client, agent: agent, began: self.began,
+            method, target, parts, headers, token: self.token, client: self.client, agent: agent, began: self.began,
             isAlwaysPretty: self.received.isAlwaysPretty)
         return request
     }

@@ -23,6 +23,8 @@ public final class HTTPAPI: Sendable {
     let process: any ProcessAccess
     public let settings: HTTPAPISettings
     let callers: any CallerDirectory
+    /// The tokens of the requests that wait or stream.
+    let watches: CallerWatches
     /// Checks the credentials of logins. Only a server's is used.
     let identities: any IdentityProviders
     /// Nil without an audit file.
@@ -75,6 +77,7 @@ public final class HTTPAPI: Sendable {
         self.process = process
         self.settings = settings
         self.callers = callers
+        self.watches = CallerWatches(callers)
         self.identities = identities
         self.audit = audit
         self.uses = callers.uses
@@ -183,8 +186,8 @@ public final class HTTPAPI: Sendable {
                 return try await self.forward(admitted, by: forwarder)
             }
             (admitted.topic, admitted.topicWasThere) = (found.topic, found.view.wasThere)
-            return try await route.handler(self, admitted)
-        case .handle(let route): return try await route.handler(self, admitted)
+            return try await self.handle(admitted, by: route)
+        case .handle(let route): return try await self.handle(admitted, by: route)
         }
     }
 

@@ -54,6 +54,7 @@ extension AccessRow {
         .init("GET /v1/internal/acl/unused", "acl:read"),
         .init("GET /v1/internal/acl/uses", "acl:read"),
         .open("PUT /v1/internal/acl/uses", answer: "403 "),
+        .open("PUT /v1/internal/acl/outdated", answer: "403 "),
     ]
 
     private static let agent: [AccessRow] = [

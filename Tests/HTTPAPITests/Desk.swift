@@ -23,6 +23,8 @@ struct Desk {
     let server: HTTPAPI
     /// The callers that the server knows.
     let callers: any CallerDirectory
+    /// The callers that the node under test knows.
+    let ownCallers: any CallerDirectory
     /// The rights that were used at the server, and at the client agent if there is one.
     let uses: [AccessUses]
 
@@ -56,6 +58,7 @@ struct Desk {
         self.callers = callers
         guard isBehind else {
             self.api = server
+            self.ownCallers = callers
             self.uses = [uses]
             return
         }
@@ -71,6 +74,7 @@ struct Desk {
                 forwarder: link, node: "s1", settings: access, slots: slots, uses: usesHere, clock: wallTime)
             : OpenDoors(uses: usesHere)
         self.uses = [uses, usesHere]
+        self.ownCallers = own
         self.api = HTTPAPI(
             cluster: link, agent: self.agent, snapshot: NoSnapshots(), debug: NoDebugAccess(), process: self.process,
             settings: settings, callers: own, audit: audit, logger: logger)

@@ -18,6 +18,9 @@ public final class AgentCallers: CallerDirectory {
     /// Nil unless the down policy extends the rights that are known.
     private let stored: StoredCallers?
 
+    /// The sleep of `nextChange`.
+    private let sleep = Mutex<Task<Void, Never>?>(nil)
+
     private static let askingTime = Nanoseconds.seconds(3)
     private static let followingTime = Nanoseconds.seconds(60)
 
@@ -72,9 +75,12 @@ public final class AgentCallers: CallerDirectory {
 
     public func store(_ token: String) {
         let (secret, moment) = (self.used(token), self.moment)
-        guard let stored, let last = self.state.withLock({ $0.last(TokenMark(secret)) }) else { return }
-        let age = min(moment.now.since(last.asked).rawValue, moment.wallTime)
-        stored.add(last.caller, of: secret, confirmed: moment.wallTime - age)
+        // Under the lock, so that rights are not stored after they were forgotten.
+        self.state.withLock { state in
+            guard let stored, let last = state.last(TokenMark(secret)) else { return }
+            let age = min(moment.now.since(last.asked).rawValue, moment.wallTime)
+            stored.add(last.caller, of: secret, confirmed: moment.wallTime - age)
+        }
     }
 
     private func ask(about secret: String, client: String) async throws(CallerFailure) -> Caller {
@@ -85,27 +91,44 @@ public final class AgentCallers: CallerDirectory {
         case .ask(let asked): question = asked
         }
         let answer: Result<Caller, ClusterError>
+        var proof: TokenProof?
         do throws(ClusterError) {
             let request = CallerQuestions.rights(of: secret, since: question.since, client: client)
             let reply = try await self.forwarder.forward(request, timeout: Self.askingTime)
             let caller = try CallerQuestions.caller(in: reply)
-            self.stored?.update(caller, of: secret, confirmed: began.wallTime)
+            proof = TokenProof(caller, secretHash: TokenProof.hash(ofSecret: secret))
             answer = .success(caller)
         } catch {
+            // A client that goes away says nothing about the servers.
+            if Task.isCancelled { throw .unreachable(error) }
             answer = .failure(error)
         }
         let moment = self.moment
         return try self.state.withLock { state throws(CallerFailure) in
-            try state.answered(question, answer, asked: began.now, at: moment)
+            if case .success(let caller) = answer {
+                self.stored?.update(
+                    caller, of: secret, confirmed: began.wallTime, isNewest: question.epoch == state.epoch)
+            }
+            return try state.answered(question, answer, proof: proof, asked: began.now, at: moment)
         }
     }
 
     /// The token in the request, or the one for callers without a token.
     private func used(_ token: String) -> String { token.isEmpty ? self.slots.current.standard : token }
 
+    public func nextChange(after version: UInt64, timeout: Nanoseconds) async -> UInt64 {
+        let sleep = Task { _ = try? await Task.sleep(nanoseconds: timeout.rawValue) }
+        self.sleep.withLock { $0 = sleep }
+        if self.state.withLock({ $0.epoch }) != version { sleep.cancel() }
+        await sleep.value
+        return self.state.withLock { $0.epoch }
+    }
+
     /// Follows the changes of tokens, policies and roles, so that a revoked token ends here as soon as on the servers.
     /// Runs until its task is cancelled.
     public func follow() async {
+        let changes = AsyncStream.makeStream(of: UInt64.self, bufferingPolicy: .bufferingNewest(1))
+        async let _ = self.forgetOutdated(after: changes.stream)
         var index: UInt64 = 0
         while !Task.isCancelled {
             let request = CallerQuestions.change(after: index, wait: Self.followingTime)
@@ -117,8 +140,48 @@ public final class AgentCallers: CallerDirectory {
                 do { try await Task.sleep(nanoseconds: 1_000_000_000) } catch { return }
                 continue
             }
-            if next != index { self.state.withLock { $0.changed(to: next) } }
+            if next != index {
+                self.state.withLock { $0.changed(to: next) }
+                self.sleep.withLock { $0 }?.cancel()
+                changes.continuation.yield(next)
+            }
             index = next
         }
+    }
+
+    /// A token may end while no client uses it here. Its old rights would count again when the servers are lost. So after
+    /// each change, a server is asked about all tokens in memory and on the disk.
+    private func forgetOutdated(after changes: AsyncStream<UInt64>) async {
+        var checked: UInt64 = 0
+        for await index in changes {
+            // A lower index may belong to another history of the cluster.
+            while await !self.forgetOutdated(since: index, rightAt: index > checked ? checked : 0, &checked) {
+                do { try await Task.sleep(nanoseconds: 1_000_000_000) } catch { return }
+            }
+            // Many logins lead to one question.
+            do { try await Task.sleep(nanoseconds: 100_000_000) } catch { return }
+        }
+    }
+
+    /// - Parameter checked: set to `index` when a server has checked all tokens.
+    /// - Returns: false if it must be tried again.
+    private func forgetOutdated(since index: UInt64, rightAt: UInt64, _ checked: inout UInt64) async -> Bool {
+        var rest = Array(Set(self.state.withLock { $0.proofs } + (self.stored?.proofs ?? [])))[...]
+        while !rest.isEmpty {
+            let some = Array(rest.prefix(TokenProof.mostInQuestion))
+            rest = rest.dropFirst(some.count)
+            let question = CallerQuestions.outdated(some, since: index, rightAt: rightAt)
+            guard let answer = try? await self.forwarder.forward(question, timeout: Self.askingTime) else {
+                return false
+            }
+            // The server has no access control, or an older version without this question.
+            if [401, 404].contains(answer.status) { return true }
+            guard answer.status == 200, let outdated = TokenProof.list([UInt8](answer.body)) else { return false }
+            if outdated.isEmpty { continue }
+            self.state.withLock { $0.forget(Set(outdated)) }
+            self.stored?.forget(Set(outdated))
+        }
+        checked = index
+        return true
     }
 }

@@ -30,6 +30,10 @@ public protocol CallerDirectory: AnyObject, Sendable {
 
     /// Stores the rights that `find` has just returned for a token, for a start of this node while no server answers.
     func store(_ token: String)
+
+    /// Returns when tokens, policies or roles may have changed, or when the time is over.
+    /// - Parameter version: the last result, or 0.
+    func nextChange(after version: UInt64, timeout: Nanoseconds) async -> UInt64
 }
 
 extension CallerDirectory {
@@ -38,6 +42,11 @@ extension CallerDirectory {
     public var uses: AccessUses? { nil }
 
     public func store(_ token: String) {}
+
+    public func nextChange(after version: UInt64, timeout: Nanoseconds) async -> UInt64 {
+        try? await Task.sleep(nanoseconds: timeout.rawValue)
+        return version
+    }
 
     /// The caller with a token that no client has just sent.
     public func find(_ token: String) async throws(CallerFailure) -> Caller {

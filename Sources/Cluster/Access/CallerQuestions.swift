@@ -28,6 +28,18 @@ public enum CallerQuestions {
         return caller
     }
 
+    /// The parameter with the index of a change after which all proofs of the question were right.
+    public static let rightAt = "right-at"
+
+    /// Asks which of these beliefs about tokens are wrong now. The answer lists them.
+    package static func outdated(_ proofs: [TokenProof], since index: UInt64, rightAt: UInt64) -> PeerHTTPRequest {
+        var request = PeerHTTPRequest()
+        request.method = "PUT"
+        request.target = "/v1/internal/acl/outdated?\(Self.since)=\(index)&\(Self.rightAt)=\(rightAt)"
+        request.body = .init(TokenProof.bytes(proofs))
+        return request
+    }
+
     /// Waits for a change of tokens, policies or roles.
     /// - Parameter index: of the last known change.
     package static func change(after index: UInt64, wait: Nanoseconds) -> PeerHTTPRequest {

@@ -21,7 +21,7 @@ package struct KnownCallers: Sendable {
         package let token: TokenMark
         /// The server's answer must include the change of access lists with this index.
         package let since: UInt64
-        fileprivate let epoch: UInt64
+        let epoch: UInt64
     }
 
     package enum Finding: Sendable {
@@ -38,12 +38,14 @@ package struct KnownCallers: Sendable {
         var goodUntil: Instant
         /// The state of the access lists that the answer includes.
         var epoch: UInt64
+        /// Nil for rights that no server has told.
+        var proof: TokenProof?
     }
 
     private let settings: AccessSettings
     private var entries = RecentTable<TokenMark, Entry>(limit: 8_192)
     /// Increases with every change that the servers report.
-    private var epoch: UInt64 = 0
+    private(set) var epoch: UInt64 = 0
     /// The index of the newest change that the servers have reported.
     private var newest: UInt64 = 0
     /// When no server could be reached for the last time.
@@ -60,6 +62,14 @@ package struct KnownCallers: Sendable {
     package mutating func changed(to index: UInt64) {
         self.epoch += 1
         self.newest = max(self.newest, index)
+    }
+
+    /// All that this agent would go on with if the servers were lost now.
+    var proofs: [TokenProof] { self.entries.values.compactMap(\.proof) }
+
+    /// A server has said that these tokens have ended or have other rights.
+    mutating func forget(_ proofs: Set<TokenProof>) {
+        self.entries.removeAll { $0.proof.map(proofs.contains) ?? false }
     }
 
     /// The token's caller, if no server needs to be asked.
@@ -86,17 +96,18 @@ package struct KnownCallers: Sendable {
     /// A server has answered, or none could be reached.
     /// - Parameter asked: when the question was sent.
     package mutating func answered(
-        _ question: Question, _ answer: Result<Caller, ClusterError>, asked: Instant, at moment: Moment
+        _ question: Question, _ answer: Result<Caller, ClusterError>, proof: TokenProof? = nil, asked: Instant,
+        at moment: Moment
     ) throws(CallerFailure) -> Caller {
         switch answer {
         case .success(let caller):
             self.lost = nil
-            self.keep(caller, for: question, asked)
+            self.keep(caller, proof, for: question, asked)
             return caller
         // The servers don't use access control yet. This agent asks again after the token's time.
         case .failure(.refused(status: 401, _)):
             self.lost = nil
-            self.keep(.everybody, for: question, asked)
+            self.keep(.everybody, TokenProof(.everybody, secretHash: ""), for: question, asked)
             return .everybody
         case .failure(.refused(let status, let text))
         where status == 403 || text == AccessRefusal.tooManyUnknownTokens.text:
@@ -110,10 +121,15 @@ package struct KnownCallers: Sendable {
     }
 
     /// Rights that have changed since the question are good for the request that has asked, and for no other.
-    private mutating func keep(_ caller: Caller, for question: Question, _ asked: Instant) {
-        if question.epoch != self.epoch { return }
-        self.entries[question.token] = Entry(
-            caller: caller, asked: asked, goodUntil: asked + self.settings.tokenTTL, epoch: self.epoch)
+    private mutating func keep(_ caller: Caller, _ proof: TokenProof?, for question: Question, _ asked: Instant) {
+        if question.epoch == self.epoch {
+            self.entries[question.token] = Entry(
+                caller: caller, asked: asked, goodUntil: asked + self.settings.tokenTTL, epoch: self.epoch, proof: proof
+            )
+        } else if let known = self.entries[question.token], known.asked <= asked, known.proof != proof {
+            // The agent has learnt that its earlier rights are wrong.
+            self.entries[question.token] = nil
+        }
     }
 
     /// The rights of a token that can't be asked for now, as `down_policy` says.
@@ -130,7 +146,7 @@ package struct KnownCallers: Sendable {
             guard let known = self.entries[token], moment.now.since(known.asked) < self.settings.longestExtension,
                 !known.caller.isExpired(at: moment.wallTime)
             else { throw .unreachable(error) }
-            (entry.caller, entry.asked) = (known.caller, known.asked)
+            (entry.caller, entry.asked, entry.proof) = (known.caller, known.asked, known.proof)
         }
         self.entries[token] = entry
         return entry.caller

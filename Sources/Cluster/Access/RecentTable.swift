@@ -20,6 +20,14 @@ struct RecentTable<Key: Hashable & Sendable, Value: Sendable>: Sendable {
         }
     }
 
+    var values: [Value] { Array(self.recent.values) + self.earlier.filter { self.recent[$0.key] == nil }.values }
+
+    mutating func removeAll(where isRemoved: (Value) -> Bool) {
+        // `earlier` may have an older value for the same key.
+        self.earlier = self.earlier.filter { self.recent[$0.key] == nil && !isRemoved($0.value) }
+        self.recent = self.recent.filter { !isRemoved($0.value) }
+    }
+
     private mutating func add(_ value: Value, for key: Key) {
         if self.recent.count >= self.half, self.recent[key] == nil {
             self.earlier = self.recent

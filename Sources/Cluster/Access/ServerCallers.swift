@@ -108,6 +108,36 @@ public final class ServerCallers: CallerDirectory {
         }
     }
 
+    public func nextChange(after version: UInt64, timeout: Nanoseconds) async -> UInt64 {
+        do {
+            try await self.cluster.waitForChange(of: Registry.accessWatch, after: LogIndex(version), timeout: timeout)
+        } catch {
+            try? await Task.sleep(nanoseconds: timeout.rawValue)
+        }
+        return self.cluster.currentView?.registry.appliedIndex.rawValue ?? version
+    }
+
+    /// Those of an agent's beliefs that are wrong in this state.
+    /// - Parameter index: all were right after the change with this index; 0 if that is unknown.
+    public func outdated(_ proofs: [TokenProof], rightAt index: UInt64, in view: ReadView) -> [TokenProof] {
+        let registry = view.registry
+        let isSharedSame = index > 0 && registry.sharedAccessIndex <= index
+        return proofs.filter { proof in
+            // After a login, every agent asks about all its tokens.
+            if isSharedSame, let token = registry.document(AccessToken.kind, namedExactly: proof.accessor).value,
+                token.modifyIndex <= index
+            {
+                return false
+            }
+            guard let token = registry.accessToken(proof.accessor).value,
+                let secret = token.id == ReservedID.anonymous
+                    ? "" : try? self.secrets.open(token.sealedSecret, accessor: token.id),
+                let caller = self.caller(secret, TokenMark(secret), in: view)
+            else { return true }
+            return TokenProof(caller, secretHash: TokenProof.hash(ofSecret: secret)) != proof
+        }
+    }
+
     /// A token that this server does not know may be so new that only the leader has it. So the leader is asked before the
     /// request is refused, also while its sender is limited: others may use the same address.
     private func look(for token: String) async throws(CallerFailure) -> Caller {

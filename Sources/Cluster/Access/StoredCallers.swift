@@ -1,5 +1,4 @@
 import AccessPolicy
-import Cryptography
 import FoundationEssentials
 import Synchronization
 import Units
@@ -46,7 +45,7 @@ package final class StoredCallers: Sendable {
 
     /// Nil for an unknown or expired token, and for rights that are too old.
     func caller(of secret: String, at now: UInt64) -> Caller? {
-        let key = Self.key(secret)
+        let key = TokenProof.hash(ofSecret: secret)
         guard let entry = self.entries.withLock({ $0[key] }), Self.age(of: entry, at: now) < self.lifetime.rawValue,
             let caller = Caller(wire: [UInt8](entry.caller)), !caller.isExpired(at: now)
         else { return nil }
@@ -56,7 +55,7 @@ package final class StoredCallers: Sendable {
     /// Does nothing if the token is stored already.
     func add(_ caller: Caller, of secret: String, confirmed: UInt64) {
         if caller.kind == .everybody { return }
-        let key = Self.key(secret)
+        let key = TokenProof.hash(ofSecret: secret)
         self.entries.withLock { entries in
             if entries[key] != nil { return }
             if entries.count >= Self.entriesMax,
@@ -70,30 +69,43 @@ package final class StoredCallers: Sendable {
     }
 
     /// A server has told the rights of a token. Does nothing if the token is not stored.
-    func update(_ caller: Caller, of secret: String, confirmed: UInt64) {
-        let key = Self.key(secret)
+    /// - Parameter isNewest: false if they may have changed again since.
+    func update(_ caller: Caller, of secret: String, confirmed: UInt64, isNewest: Bool) {
+        let key = TokenProof.hash(ofSecret: secret)
         self.entries.withLock { entries in
             guard let entry = entries[key] else { return }
             let wire = Data(caller.wire)
             if wire == entry.caller, Self.age(of: entry, at: confirmed) < self.lifetime.rawValue / Self.renewals {
                 return
             }
-            entries[key] = Entry(caller: wire, confirmed: confirmed)
+            if wire == entry.caller, !isNewest { return }
+            entries[key] = isNewest ? Entry(caller: wire, confirmed: confirmed) : nil
             self.notice.yield()
         }
     }
 
     func remove(_ secret: String) {
-        let key = Self.key(secret)
+        let key = TokenProof.hash(ofSecret: secret)
         if self.entries.withLock({ $0.removeValue(forKey: key) }) != nil { self.notice.yield() }
+    }
+
+    var proofs: [TokenProof] { self.entries.withLock { $0 }.compactMap(Self.proof) }
+
+    /// A server has said that these tokens have ended or have other rights.
+    func forget(_ proofs: Set<TokenProof>) {
+        self.entries.withLock { entries in
+            let kept = entries.filter { !(Self.proof($0.key, $0.value).map(proofs.contains) ?? false) }
+            if kept.count < entries.count { self.notice.yield() }
+            entries = kept
+        }
+    }
+
+    private static func proof(_ key: String, _ entry: Entry) -> TokenProof? {
+        Caller(wire: [UInt8](entry.caller)).map { TokenProof($0, secretHash: key) }
     }
 
     /// It counts in both directions, so that a clock that was set far back does not keep rights alive.
     private static func age(of entry: Entry, at now: UInt64) -> UInt64 {
         max(now, entry.confirmed) - min(now, entry.confirmed)
-    }
-
-    private static func key(_ secret: String) -> String {
-        Data(SHA256.hash([UInt8](secret.utf8)).bytes).base64EncodedString()
     }
 }

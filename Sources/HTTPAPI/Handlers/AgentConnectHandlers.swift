@@ -33,12 +33,6 @@ enum AgentConnectHandlers {
         if ByteKey(leaf.service) != ByteKey(service.asciiLowercased) {
             try request.require(.write(.service, leaf.service))
         }
-        // A token that has lost its right during the wait must not get the next key.
-        if !api.hasSameRights(request) {
-            var again = request
-            again.caller = try await api.identify(request)
-            try again.require(.write(.service, service))
-        }
         return .json(request, mark: mark, capacity: 4096) { writer in
             writer.object { writer in
                 writer.field("SerialNumber", leaf.serial)

@@ -91,11 +91,6 @@ extension HTTPAPI {
         return try await self.identify(token, from: TokenSender(address: "", agent: request.tokenSender.agent))
     }
 
-    /// What changes when the caller's rights may change. A request that waits ends with a right that it needs.
-    func rightsWatch(_ request: APIRequest, _ registry: Registry) -> [WatchKey] {
-        request.caller.isUnlimited || request.topic != nil ? [] : registry.accessWatch(of: request.caller)
-    }
-
     /// False if the caller must be looked up again.
     func hasSameRights(_ request: APIRequest) -> Bool {
         request.caller.isUnlimited || self.callers.known(request.token) === request.caller

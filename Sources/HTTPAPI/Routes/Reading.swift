@@ -89,17 +89,10 @@ extension HTTPAPI {
                 let left = pause.deadline.since(self.surroundings.now())
                 if left == .zero || request.connection?.ending == .draining { break }
                 pause.seen = view.registry.appliedIndex
-                let watch = answer.watch + self.rightsWatch(request, view.registry)
                 if request.mayPark, request.topic == nil {
-                    return APIResponse(parked: try ParkedRead(self, request, pause, watch, quick))
+                    return APIResponse(parked: try ParkedRead(self, request, pause, answer.watch, quick))
                 }
-                try await self.waitForChange(of: watch, after: pause.seen, left, request)
-                if !self.hasSameRights(request) {
-                    // The route decides again whether the caller may wait here.
-                    var request = request
-                    request.pause = pause
-                    return try await self.answerByRoute(request)
-                }
+                try await self.waitForChange(of: answer.watch, after: pause.seen, left, request)
                 view = try await self.next(after: pause, request, options)
                 if let response = quick?(view) { return response }
                 answer = try query(view.registry)
@@ -129,8 +122,7 @@ extension HTTPAPI {
         guard answer.index <= options.index else { return nil }
         let deadline = self.surroundings.now() + self.time(of: options, request)
         let pause = Pause(first: answer.index, deadline: deadline, seen: view.registry.appliedIndex)
-        let watch = answer.watch + self.rightsWatch(request, view.registry)
-        return APIResponse(parked: try ParkedRead(self, request, pause, watch, quick, unconfirmed: options))
+        return APIResponse(parked: try ParkedRead(self, request, pause, answer.watch, quick, unconfirmed: options))
     }
 
     func firstView(_ request: APIRequest, _ options: ReadOptions) async throws(APIError) -> ReadView {

@@ -143,6 +143,7 @@ extension RouteTable {
 
         .get("/v1/internal/acl/agent", of: .agent, needs: .here(.read, .agent), AccessStatusHandlers.status),
         .put("/v1/internal/acl/uses", of: .status, needs: .agents, AccessUseHandlers.report).openToAgents,
+        .put("/v1/internal/acl/outdated", of: .status, needs: .agents, CallerHandlers.outdated).openToAgents,
 
         .put("/v1/internal/traffic", of: .status, needs: .agents, TrafficHandlers.report).openToAgents,
 

@@ -26,7 +26,8 @@ final class ParkedRead: Sendable {
 
     private let api: HTTPAPI
     private let server: any ServerAccess
-    let request: APIRequest
+    private let waiting: APIRequest
+    private let token: CallerWatch?
     private let pause: Pause
     private let watch: [WatchKey]
     private let quick: QuickAnswer?
@@ -47,7 +48,8 @@ final class ParkedRead: Sendable {
         var request = request.withoutBody
         request.pause = pause
         request.onlyParks = false
-        self.request = request
+        self.waiting = request
+        self.token = api.watchToken(of: request)
         self.pause = pause
         self.watch = watch
         self.quick = quick
@@ -56,6 +58,13 @@ final class ParkedRead: Sendable {
     }
 
     deinit { self.api.endWaiting() }
+
+    /// The request for the routes. It waits no longer if its token has ended or has other rights.
+    var request: APIRequest {
+        var request = self.waiting
+        if let token, token.hasEnded || !self.api.hasSameRights(request) { request.pause?.deadline = .start }
+        return request
+    }
 
     /// Calls `reply` once on `loop`, and never before this function returns.
     func wait(on loop: any EventLoop, _ reply: @escaping @Sendable (Outcome) -> Void) {
@@ -75,25 +84,28 @@ final class ParkedRead: Sendable {
         let end = self.server.waitForChange(of: self.watch, after: self.pause.seen, timeout: left) { result in
             loop.execute { reply(self.outcome(result)) }
         }
-        self.request.connection?.whenEnded(end)
+        self.waiting.connection?.whenEnded(end)
+        self.token?.whenEnded(end)
     }
 
     private func outcome(_ result: Result<Void, ClusterError>) -> Outcome {
-        self.request.connection?.whenEnded(nil)
+        self.waiting.connection?.whenEnded(nil)
+        self.token?.whenEnded(nil)
         if case .failure(let error) = result {
             let response = APIError(error).response
-            self.api.note(self.request, response)
+            self.api.note(self.waiting, response)
             return .answer(response)
         }
-        guard let quick, self.api.hasSameRights(self.request), self.request.connection?.ending == nil,
+        guard let quick, self.token?.hasEnded != true, self.api.hasSameRights(self.waiting),
+            self.waiting.connection?.ending == nil,
             let view = self.server.currentView,
             view.registry.appliedIndex > self.pause.seen, var response = quick(view)
         else { return .again }
-        if self.request.acceptsGzip {
+        if self.waiting.acceptsGzip {
             if !response.isQuicklyCompressed { return .again }
             response = response.compressed
         }
-        self.api.note(self.request, response)
+        self.api.note(self.waiting, response)
         return .answer(response)
     }
 }

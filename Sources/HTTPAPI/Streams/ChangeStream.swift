@@ -21,7 +21,6 @@ final class ChangeStream: @unchecked Sendable {
     private let api: HTTPAPI
     private let request: APIRequest
     private let kind: ListKind
-    private let path: String
     /// The client's rows: a digest of each row by its identity. The keys are bytes, because `String` treats some texts
     /// with different bytes as equal.
     private var known: [ByteKey: UInt64] = [:]
@@ -36,7 +35,6 @@ final class ChangeStream: @unchecked Sendable {
 
     /// - Throws: 400 if the path is not such a list, 429 if too many requests are waiting.
     init(_ api: HTTPAPI, _ request: APIRequest) throws(APIError) {
-        let path = String(decoding: request.target.utf8.prefix { $0 != UInt8(ascii: "?") }, as: UTF8.self)
         let decoded = String(decoding: request.path, as: UTF8.self)
         guard request.method == .get, let kind = ListKind(path: decoded, request.query) else {
             throw APIError(
@@ -50,7 +48,6 @@ final class ChangeStream: @unchecked Sendable {
         self.api = api
         self.request = request
         self.kind = kind
-        self.path = path
         self.index = 0
     }
 
@@ -104,7 +101,7 @@ final class ChangeStream: @unchecked Sendable {
         if self.isOver { return nil }
         guard let rows = self.rows(of: answer) else {
             // The caller has lost the right to see the list.
-            if answer.status == 403 { return nil }
+            if answer.isRefusal { return nil }
             // Usually there is no leader. The connection stays open, and the comment shows the client that the server
             // still works.
             guard await self.request.pause(Self.pause) else { return nil }
@@ -125,8 +122,7 @@ final class ChangeStream: @unchecked Sendable {
             parameters.append(.init(name: "index", value: "\(index)"))
             parameters.append(.init(name: "wait", value: "\(Self.wait)s"))
         }
-        let pairs = parameters.map { "\(percentEncoded($0.name))=\(percentEncoded($0.value))" }
-        return try self.request.asking(for: self.path + (pairs.isEmpty ? "" : "?" + pairs.joined(separator: "&")))
+        return try self.request.asking(with: parameters)
     }
 
     // MARK: - Differences

@@ -235,10 +235,9 @@ actor ProxyConfigurations {
             for stream in proxy.streams.values {
                 do throws(XdsError) {
                     try await self.authorizeAgain(stream, of: proxy.registration.service, at: id)
-                } catch .denied(let text) {
-                    stream.mailbox.end(.denied(text))
                 } catch {
-                    // Nobody could be asked. The proxy keeps what it has.
+                    // Also if the rights are no longer known. The proxy keeps what it has, and connects again.
+                    stream.mailbox.end(error)
                 }
             }
         }
