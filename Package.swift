@@ -97,7 +97,7 @@ let rooms: [Room] = [
     Room(
         name: "IdentityProviders",
         rooms: ["Cryptography", "Units", "AccessPolicy", "Certificates", "Transport", "WebClient", "Gzip"],
-        products: [nioCore, nioSSL, logging],
+        products: [nioCore, nioPosix, nioSSL, logging],
         testRooms: ["Processes"]),
     // ways
     Room(

@@ -1,6 +1,7 @@
 import Cryptography
 import Gzip
 import NIOCore
+import NIOPosix
 import NIOSSL
 import Synchronization
 import Transport
@@ -37,6 +38,9 @@ package final class ProviderClient: Sendable {
     /// Before and after decompression. The keys of large providers have some 10 KB.
     private static let replyBytes = 1024 * 1024
     private static let mostClients = 256
+    /// A thread of its own, from the first request on. On the shared event loops, the TLS handshakes of many logins would
+    /// delay the messages of Raft.
+    private static let group = MultiThreadedEventLoopGroup(numberOfThreads: 1)
 
     /// Kubernetes has its keys only as a key set's own type (RFC 7517 §8.5), and others use types of their own. Firewalls
     /// refuse requests without `User-Agent`.
@@ -97,7 +101,7 @@ package final class ProviderClient: Sendable {
             settings.tls.trustRoots = .certificates([])
             settings.trust = { try anchors.check(server: $0) }
         }
-        let client = WebClient(settings: settings)
+        let client = WebClient(group: Self.group, settings: settings)
         self.clients.withLock { clients in
             if clients.count >= Self.mostClients { clients.removeAll() }
             clients[kind] = client
