@@ -2,6 +2,27 @@ import EnvoyProtocol
 import Testing
 import Xds
 
+@Suite struct HostNameSessionTests {
+    @Test func envoyWaitsForTheLookupsOfAChangedClusterButNotOfANewOne() throws {
+        var client = Client()
+        try client.ask(.cluster)
+        var waits: [Bool] = []
+        for seconds in [Int64(1), 2] {
+            var cluster = EnvoyCluster()
+            cluster.connectTimeout.seconds = seconds
+            var resource = try EncodedResource("bank", cluster)
+            resource.namesHosts = true
+            var set = ResourceSet()
+            set.insert(.cluster, resource)
+            try client.step(.resources(set))
+            let sent = try EnvoyCluster(serializedBytes: #require(try client.answer().messages.first).resource.value)
+            #expect(sent.connectTimeout.seconds == seconds)
+            waits.append(!sent.hasWaitForWarmOnInit || sent.waitForWarmOnInit.value)
+        }
+        #expect(waits == [false, true])
+    }
+}
+
 /// A client that behaves like Envoy, but does not use the configuration.
 struct Client {
     var session: AdsSession

@@ -60,6 +60,8 @@ public struct EncodedResource: Sendable {
     var isEmptyList = false
     /// For secrets: true if the certificate and its key are files on the proxy's machine.
     var namesFiles = false
+    /// For clusters: true if the proxy looks up the addresses.
+    package var namesHosts: Bool = false
     /// The same resource without the settings that the proxy's machine may not allow. It is for clients that refuse the
     /// normal form. At most one element.
     package private(set) var plainer: [EncodedResource] = []

@@ -70,14 +70,16 @@ extension ProxySnapshot {
             cluster.clearEdsClusterConfig()
             // By default, Envoy prefers IPv6 addresses, even on machines that can't reach them.
             cluster.dnsLookupFamily = .v4Preferred
-            // Otherwise a name server that does not answer would hold up all services, and changes of their intentions.
-            cluster.waitForWarmOnInit = Google_Protobuf_BoolValue(false)
             cluster.loadAssignment = EnvoyClusterLoadAssignment(cluster.name, [service.hosts])
         }
-        if service.tls.caFile.isEmpty { return try EncodedResource(cluster.name, cluster) }
-        cluster.transportSocket = try EnvoyTransportSocket(
-            EnvoyUpstreamTlsContext(to: service, self.settings.mesh.outgoingTLS))
+        let hasTLS: Bool = !service.tls.caFile.isEmpty
+        if hasTLS {
+            cluster.transportSocket = try EnvoyTransportSocket(
+                EnvoyUpstreamTlsContext(to: service, self.settings.mesh.outgoingTLS))
+        }
         var resource = try EncodedResource(cluster.name, cluster)
+        resource.namesHosts = service.hosts.contains(where: \.hasName)
+        guard hasTLS else { return resource }
         // Envoy refuses the cluster if it can't read the files. Then this service fails, but all others work.
         var closed = cluster
         closed.type = .static

@@ -64,22 +64,37 @@ package struct AdsResponse: Sendable {
     package var resources: [EncodedResource]
     /// The names of removed resources. Used only in the incremental variant.
     package var removed: [String]
+    /// The names of the resources that the client does not have in any version.
+    var new: Set<String>
 
-    private var messages: [EnvoyResource] {
+    package var messages: [EnvoyResource] {
         self.resources.map { resource in
             var message = resource.message
             if resource.namesFiles { message.resource.value.append(contentsOf: Self.randomPassword()) }
+            if resource.namesHosts, self.new.contains(resource.name) {
+                message.resource.value.append(contentsOf: Self.withoutWarming)
+            }
             return message
         }
     }
+
+    /// Envoy waits for the first lookup of a cluster's names. A changed cluster needs that: the old one serves meanwhile. But
+    /// listeners wait for new clusters, so a silent name server would hold up all services, and their intentions.
+    private static var withoutWarming: Data {
+        var cluster = EnvoyCluster()
+        cluster.waitForWarmOnInit = Google_Protobuf_BoolValue(false)
+        return Self.addition(cluster)
+    }
+
+    /// Protobuf merges these bytes into the message before them. Only messages with required fields fail to encode.
+    private static func addition(_ message: some Message) -> Data { (try? message.serializedBytes()) ?? Data() }
 
     /// Envoy accepts a secret without reading its files if it equals the last one, even if it has refused that one. So
     /// each copy gets another `tls_certificate.password.inline_string`. Keys that are not encrypted ignore it.
     private static func randomPassword() -> Data {
         var secret = EnvoySecret()
         secret.tlsCertificate.password.inlineString = String(UInt64.random(in: 0...UInt64.max))
-        // Protobuf merges these bytes into the message before them. Only messages with required fields fail to encode.
-        return (try? secret.serializedBytes()) ?? Data()
+        return Self.addition(secret)
     }
 
     var delta: EnvoyDeltaDiscoveryResponse {

@@ -34,7 +34,8 @@ extension AdsSession {
             self.sendEndpointsAgain(of: changed)
         }
         return AdsResponse(
-            type: kind, nonce: nonce, resources: sent, removed: self.variant == .incremental ? removed + missing : [])
+            type: kind, nonce: nonce, resources: sent, removed: self.variant == .incremental ? removed + missing : [],
+            new: Set(changed.map(\.name).filter { self[kind].held[$0] == nil }))
     }
 
     /// A changed cluster waits for its endpoints, and Envoy does not request them again.

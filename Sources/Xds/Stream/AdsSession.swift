@@ -53,7 +53,12 @@ package struct AdsSession: Sendable {
         switch input {
         case .resources(let resources): self.target = resources
         case .retry:
-            for kind in Self.retried { self.types[kind.rawValue].due.formUnion(self.retriable(kind)) }
+            for kind in Self.retried {
+                let names: [String] = self.retriable(kind)
+                self.types[kind.rawValue].due.formUnion(names)
+                // Together, one that is still bad would have the others refused, too.
+                self.types[kind.rawValue].suspects.formUnion(names)
+            }
         case .request(let request):
             let slot = request.type.rawValue
             if self.isLate(request) { return [] }
