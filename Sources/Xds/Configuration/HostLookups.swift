@@ -1,40 +1,46 @@
 /// Which host names a terminating gateway can't resolve. Only its Envoy knows that, so this follows its metrics.
 struct HostLookups: Sendable {
     private struct Cluster {
-        var hosts: Set<Host>
-        /// False while Envoy's count of addresses may be that of earlier hosts.
+        var version: String?
+        /// False while Envoy's count of addresses may be that of an earlier version.
         var isCounted: Bool
-        /// How many reports in a row had too few addresses.
-        var failures: Int = 0
+        /// Since the version has changed.
+        var reports: Int = 0
+        /// The first of the latest reports that had too few addresses.
+        var failsSince: ContinuousClock.Instant?
     }
 
-    private struct Host: Hashable {
-        var address: String
-        var port: Int
-    }
-
-    /// One report may come before the first lookup has ended.
-    private static let failuresMin: Int = 2
+    /// A lookup may take this long without a warning.
+    private static let patience: Duration = .seconds(4)
+    /// A changed cluster may wait a minute for a silent name server, and the old one serves until then.
+    private static let oldReports: Int = 15
 
     private var clusters: [String: Cluster] = [:]
     private(set) var problems: Set<ProxySnapshot.Problem> = []
 
     /// Returns the new problems.
-    mutating func take(_ report: MetricsMessage, _ services: [OutsideService]) -> Set<ProxySnapshot.Problem> {
+    /// - Parameter sent: the gateway's clusters, by name.
+    mutating func take(
+        _ report: MetricsMessage, _ services: [OutsideService], sent: [String: EncodedResource],
+        at now: ContinuousClock.Instant
+    ) -> Set<ProxySnapshot.Problem> {
         let old: HostLookups = self
         self = HostLookups()
         for service in services {
-            let name: String = service.cluster.name
-            let hosts: Set<Host> = Set(service.hosts.map { Host(address: $0.address, port: $0.port) })
-            var cluster: Cluster = old.clusters[name] ?? Cluster(hosts: hosts, isCounted: true)
-            if cluster.hosts != hosts { cluster = Cluster(hosts: hosts, isCounted: false) }
+            let (name, version) = (service.cluster.name, sent[service.cluster.name]?.version)
+            var cluster: Cluster = old.clusters[name] ?? Cluster(version: version, isCounted: true)
+            if cluster.version != version { cluster = Cluster(version: version, isCounted: false) }
             if let found = report.addresses[name] {
-                if found.haveChanged || report.counts[name]?.connections ?? 0 > 0 { cluster.isCounted = true }
+                cluster.reports += 1
+                // The report of the change may be lost. The first reports also count connections of the earlier version.
+                let connects: Bool = cluster.reports > Self.oldReports && report.counts[name]?.connections ?? 0 > 0
+                if found.haveChanged || connects { cluster.isCounted = true }
                 // Each host has at least one address.
-                cluster.failures = cluster.isCounted && found.count >= hosts.count ? 0 : cluster.failures + 1
+                let hosts: Int = Set(service.hosts.map { "\($0.address):\($0.port)" }).count
+                cluster.failsSince = cluster.isCounted && found.count >= hosts ? nil : cluster.failsSince ?? now
             }
             self.clusters[name] = cluster
-            if cluster.failures >= Self.failuresMin, let problem = Self.problem(service) {
+            if let since = cluster.failsSince, now - since >= Self.patience, let problem = Self.problem(service) {
                 self.problems.insert(problem)
             }
         }

@@ -108,7 +108,10 @@ extension ProxyConfigurations {
 
     func reportUnresolvedNames(of id: String, in report: MetricsMessage) {
         guard case .terminating(let services)? = self.proxies[id]?.snapshot?.role else { return }
-        for problem in self.proxies[id]?.lookups.take(report, services) ?? [] { self.log(problem, ["proxy": "\(id)"]) }
+        let sent: [String: EncodedResource] = self.proxies[id]?.resources?[.cluster] ?? [:]
+        for problem in self.proxies[id]?.lookups.take(report, services, sent: sent, at: .now) ?? [] {
+            self.log(problem, ["proxy": "\(id)"])
+        }
     }
 
     // MARK: - Waiting

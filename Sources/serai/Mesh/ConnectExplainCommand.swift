@@ -210,9 +210,14 @@ private struct ExplainingAgent {
         }
         if healthy.isEmpty { return "the terminating gateway \(name) has no healthy instance" }
         let states = try await self.states(of: healthy, among: gateways)
-        let problems = states.compactMap { $0?.Problems?.first { $0.Service == target.Service.asciiLowercased }?.Text }
-        if problems.count == healthy.count { return problems.first }
-        var doubts = problems + Self.doubts(onHostsOf: outside.healthy)
+        // Ignored settings stop no call. A name that does not resolve may be one of several, and causes no failover.
+        let texts: [[String]] = states.map { state in
+            (state?.Problems ?? []).filter { $0.Service == target.Service.asciiLowercased }.map(\.Text)
+                .filter { !$0.hasPrefix("a proxy can't obey a setting") }
+        }
+        let obstacles: [String] = texts.compactMap { $0.first { !$0.hasPrefix("a terminating gateway can't resolve") } }
+        if obstacles.count == healthy.count { return obstacles.first }
+        var doubts = texts.flatMap { $0 } + Self.doubts(onHostsOf: outside.healthy)
         let unknown = zip(healthy, states).filter { $0.1 == nil }.map { $0.0.Node.Node }
         if !unknown.isEmpty, try await self.hasAccessControl() {
             doubts.append(
@@ -263,7 +268,7 @@ private struct ExplainingAgent {
         try await self.client.send(.GET, "/v1/acl/token/self").status != 401
     }
 
-    /// The gateway's Envoy looks up host names, and tells nobody of a failure. This machine's answer is the best hint.
+    /// Only the gateway's own agent learns of failed lookups, and some seconds later. This machine's answer is a hint.
     private static func doubts(onHostsOf instances: [WayReport.Instance]) -> [String] {
         let hosts = instances.compactMap { EnvoyBootstrap.Address(hostAndPort: $0.Address)?.host }
         for host in Set(hosts).filter({ IPAddress($0) == nil }).sorted().prefix(8) {
