@@ -32,6 +32,8 @@ public struct ProxyDefinition: Sendable, Equatable {
     public var upstreams: [Upstream]
     /// The largest number of open connections in each direction.
     public var mostConnections: Int
+    /// Replaces `mostConnections` for connections from the mesh.
+    public var mostInbound: Int?
 
     public init(
         service: String, listen: Address? = nil, application: Address? = nil, upstreams: [Upstream] = [],

@@ -15,9 +15,9 @@ final class ProxyState: Sendable {
     /// The time limit for the TLS handshake.
     static let greetingTime = TimeAmount.seconds(10)
 
-    init(mostConnections: Int, logger: Logger) {
-        self.inbound = OpenConnections(limit: mostConnections)
-        self.outbound = OpenConnections(limit: mostConnections)
+    init(_ definition: ProxyDefinition, logger: Logger) {
+        self.inbound = OpenConnections(limit: definition.mostInbound ?? definition.mostConnections)
+        self.outbound = OpenConnections(limit: definition.mostConnections)
         self.logger = logger
     }
 

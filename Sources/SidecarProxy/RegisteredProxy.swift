@@ -58,7 +58,7 @@ struct RegisteredProxy: Decodable, Sendable {
             guard let name = port.Name, let number = port.Port, (1...65_535).contains(number) else { continue }
             definition.ports[name.asciiLowercased] = .port(host: host, number)
         }
-        if let most = config["max_inbound_connections"]?.integer, most > 0 { definition.mostConnections = Int(most) }
+        if let most = config["max_inbound_connections"]?.integer, most > 0 { definition.mostInbound = Int(most) }
         definition.upstreams = (proxy.Upstreams ?? []).compactMap(\.definition)
         return definition
     }
@@ -73,7 +73,8 @@ struct RegisteredProxy: Decodable, Sendable {
         func sentences(_ written: [String: JSONValue]?, of owner: ProxyConfig.Owner, at path: String) -> [String] {
             let config = ProxyConfig(written ?? [:], of: owner, at: path)
             let others: [String] = config.values.filter { key, value in
-                !["bind_address", "bind_port"].contains(key) && !value.isBlank && value.text != "tcp"
+                !["bind_address", "bind_port", "max_inbound_connections"].contains(key) && !value.isBlank
+                    && value.text != "tcp"
             }.keys.sorted()
             return config.withoutEffect + others.map { "\(path)\($0) has no effect: only Envoy obeys it" }
         }

@@ -95,7 +95,7 @@ private actor ProxyRun {
 
     init(_ definition: ProxyDefinition, api: any AgentAPI, group: any EventLoopGroup, logger: Logger) {
         self.definition = definition
-        self.state = ProxyState(mostConnections: definition.mostConnections, logger: logger)
+        self.state = ProxyState(definition, logger: logger)
         self.api = api
         self.group = group
         self.logger = logger
