@@ -1,6 +1,8 @@
 # takes: 30 s
 """A client agent whose configuration says nothing about access control has that of its servers."""
 
+from concurrent.futures import ThreadPoolExecutor
+
 import pytest
 from harness import Cluster, Setting, Token, eventually
 
@@ -40,17 +42,19 @@ def test_it_is_closed_with_its_servers_also_after_a_restart_without_them(pair):
 
 def test_it_is_open_only_while_its_servers_are(pair):
     server, agent = pair.servers[0], pair.agent()
-    with pair as cluster:
+    with ThreadPoolExecutor() as threads, pair as cluster:
         closed = server.config.pop("acl")
         server.stop()
         server.start()
         eventually(lambda: status(agent, "/v1/agent/self"), lambda code: code == 200)
         assert agent.get("/v1/catalog/nodes?stale", token=NOBODY)
+        waiting = threads.submit(agent.ask, "/v1/catalog/nodes?stale&index=999999&wait=5m", token=NOBODY, timeout=300)
         server.config["acl"] = closed
         server.stop()
         server.start()
         eventually(lambda: status(agent, "/v1/agent/self"), lambda code: code == 403)
         assert agent.get("/v1/catalog/nodes?stale", token=NOBODY) == []
+        assert waiting.result(timeout=60).text == "[]"
 
         # Before it has ever reached a server, an agent answers only for itself.
         server.kill()

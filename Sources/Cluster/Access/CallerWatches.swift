@@ -68,11 +68,16 @@ public final class CallerWatches: Sendable {
         }
     }
 
+    private func caller(of token: String) async -> Caller? {
+        // What such an agent has admitted goes on until a server can decide.
+        self.callers.awaitsFirstServer ? .everybody : try? await self.callers.find(token)
+    }
+
     private func ask(about tokens: [String]) async {
         await withTaskGroup(of: Void.self) { group in
             for (count, token) in tokens.enumerated() {
                 if count >= Self.mostQuestions { await group.next() }
-                group.addTask { self.judge(token, try? await self.callers.find(token)) }
+                group.addTask { self.judge(token, await self.caller(of: token)) }
             }
         }
     }
@@ -95,7 +100,7 @@ public final class CallerWatches: Sendable {
     }
 
     fileprivate func look(at token: String, _ id: UInt64) async {
-        self.judge(token, try? await self.callers.find(token), only: id)
+        self.judge(token, await self.caller(of: token), only: id)
     }
 
     fileprivate func contains(_ token: String, _ id: UInt64) -> Bool {

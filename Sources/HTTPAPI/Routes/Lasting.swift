@@ -34,7 +34,10 @@ extension HTTPAPI {
     }
 
     private func limitedCaller(of request: APIRequest) -> Caller? {
-        if request.caller !== Caller.nobody { return request.caller.isUnlimited ? nil : request.caller }
+        if request.caller !== Caller.nobody {
+            // The servers of a client agent may turn access control on meanwhile.
+            return request.caller.isUnlimited && self.callers.modeOfServers == nil ? nil : request.caller
+        }
         // The route needs no right, but its handler may answer for the token.
         return self.callers.known(request.token).flatMap { $0.kind == .token ? $0 : nil }
     }
