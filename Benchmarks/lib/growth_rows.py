@@ -153,6 +153,9 @@ def catalog(server: Server, n: int) -> Iterator[Row]:
         proxy = {"DestinationServiceName": "caller", "Upstreams": upstreams}
         return register(f"caller{k}", Service={"Service": "caller", "Kind": "connect-proxy", "Port": 1, "Proxy": proxy})
 
+    def mixed(k: int) -> list[Body]:
+        return [*instance("crowd", "txn", f"txn{k}"), {"Check": {"Verb": "get", "Check": fail(30)}}]
+
     def retag(k: int) -> Body:
         return register("crowd", Service={"Service": "c9", "Tags": [f"{k}"]})
 
@@ -198,7 +201,7 @@ def catalog(server: Server, n: int) -> Iterator[Row]:
     yield Row("register with a TTL", SAME, add, lambda k: service("ttl", k, 1) | {"TTL": "1h"})
     yield Row("change tags on a crowded node", SAME, add, retag)
     yield Row("fail a check on a crowded node", SAME, add, lambda k: register("crowd", Check=fail(k)))
-    yield Row("transaction on a crowded node", SAME, "PUT /v1/txn", lambda k: instance("crowd", "txn", f"txn{k}"))
+    yield Row("transaction on a crowded node", SAME, "PUT /v1/txn", mixed)
     yield Row("register many checks", JOB, add, lambda k: service("checked", k, n))
     yield Row("register many checks of a node", JOB, add, lambda k: register(f"gone{k}", Checks=checks(n, k)))
     yield Row("register many tags and meta", JOB, add, large)

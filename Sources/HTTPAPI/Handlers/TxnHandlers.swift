@@ -99,8 +99,7 @@ enum TxnHandlers {
                 return row.service.tags
             }
         }
-        let services = registry?.nodeServices(check.node).value?.services
-        return services?.first { $0.id == check.serviceID }?.tags ?? []
+        return registry?.instance(check.serviceID, onNode: check.node)?.tags ?? []
     }
 }
 
