@@ -1,6 +1,7 @@
 import Cluster
 import LocalAgent
 import Protocol
+import Registry
 
 /// A refused request, with the status and the text that Consul's clients expect.
 struct APIError: Error, Sendable, Equatable {
@@ -69,6 +70,8 @@ extension APIError {
 
     init(_ failure: LogFailure) {
         switch failure.kind {
+        // The leader gives this status when it refuses the same write before the log.
+        case .failureInvalid where failure.text == CheckCopies.refusal: self.init(400, failure.text)
         case .failureInvalid, .failureNotFound, .failureUnspecified, .UNRECOGNIZED: self.init(500, failure.text)
         case .failureStaleTerm: self.init(500, "the leader changed before the request was applied: \(failure.text)")
         case .failureResultForgotten:

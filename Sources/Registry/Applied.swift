@@ -36,6 +36,8 @@ struct ApplyContext {
     var everythingTouched = false
     /// The real result was too large to be made. The one that the client gets must not be kept in its place.
     var isResultLost = false
+    /// How much of the limit of `CheckCopies` this entry has used.
+    var copiedBytes = 0
     var changes: [Change] = []
     /// The keys of the nodes whose services all have this entry's index already. A service that comes later gets it, too.
     var bumpedNodes: Set<ByteKey> = []

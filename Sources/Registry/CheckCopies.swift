@@ -2,23 +2,39 @@ import Protocol
 import Units
 
 extension Registry {
-    /// Why the leader must not put this command into the log; nil when it may. Entries that are in a log already are
-    /// applied without this check, so it needs no feature level.
+    /// Why the leader must not put this command into the log; nil when it may. The leader sees only what is applied,
+    /// so writes in flight can pass together. `demandFewCopies` stops those.
     public func refusal(of command: LogCommand) -> String? {
         switch command.kind {
         case .register, .txn, .batch, .sessionCreate:
             var copies = CheckCopies(in: self)
-            copies.add(command)
+            copies.add(command.kind)
             return copies.isTooMany ? CheckCopies.refusal : nil
         case .kvPut, .kvDelete, .sessionDestroy, .deregister, .stateHash, .restoreBegin, .restoreChunk, .restoreCommit,
             .setFeatureLevel, .revokeNode, .documentPut, .documentDelete, nil:
             return nil
         }
     }
+
+    /// The same limit while a command is applied. Older servers don't have it, so it needs `boundedLevel`. The commands of
+    /// a batch share the limit, and each one is refused alone.
+    func demandFewCopies(_ kind: LogCommand.OneOf_Kind, _ context: inout ApplyContext) throws(CommandFailure) {
+        guard self.featureLevel >= Self.boundedLevel else { return }
+        let room = CheckCopies.largest - context.copiedBytes
+        guard room >= 0 else { throw .invalid(CheckCopies.refusal) }
+        var copies = CheckCopies(in: self)
+        copies.add(kind)
+        // Counting takes time, also for a command that is refused.
+        context.copiedBytes += copies.countedChecks
+        guard !copies.isTooMany, copies.bytes <= room else { throw .invalid(CheckCopies.refusal) }
+        context.copiedBytes += copies.bytes
+    }
 }
 
 /// Counts the bytes that a command copies. The row of each check contains the name of its node, and the name and the tags
 /// of its service. A command has these only once, or not at all: 1 MiB of tags and 30,000 checks make 30 GB of rows.
+///
+/// The numbers and the text are part of the state from `boundedLevel` on. A change needs a new feature level.
 public struct CheckCopies {
     public static let largest = 16 << 20
     /// A new check of a service with more bytes than this counts together with the other checks of that service. So many
@@ -28,7 +44,7 @@ public struct CheckCopies {
         "too many checks for names and tags of this size: each check keeps a copy of them, and the copies may have "
         + "\(Self.largest) bytes. Use fewer checks, or shorter tags and names"
     /// Each row costs time, however short it is.
-    private static let row = 64
+    public static let row = 64
 
     /// The bytes that each check of a service copies from it.
     public static func size(name: String, tags: [String]) -> Int {
@@ -52,14 +68,19 @@ public struct CheckCopies {
 
     private let registry: Registry
     private var services: [ByteKey: Service] = [:]
-    private var bytes = 0
+    /// What the command copies.
+    fileprivate var bytes = 0
+    /// What the other checks of large services have copied before.
+    private var earlierBytes = 0
+    /// The stored checks that were counted to find this out.
+    fileprivate var countedChecks = 0
 
     fileprivate init(in registry: Registry) { self.registry = registry }
 
-    fileprivate var isTooMany: Bool { self.bytes > Self.largest }
+    fileprivate var isTooMany: Bool { self.bytes + self.earlierBytes > Self.largest }
 
-    fileprivate mutating func add(_ command: LogCommand) {
-        switch command.kind {
+    fileprivate mutating func add(_ kind: LogCommand.OneOf_Kind?) {
+        switch kind {
         case .register(let register):
             if register.hasService { self.add(register.service, on: register.node.name) }
             for check in register.checks where !self.isTooMany { self.add(check, on: register.node.name) }
@@ -71,7 +92,7 @@ public struct CheckCopies {
                     self.add(row.check, on: row.check.node)
                 }
             }
-        case .batch(let batch): for command in batch.commands where !self.isTooMany { self.add(command) }
+        case .batch(let batch): for command in batch.commands where !self.isTooMany { self.add(command.kind) }
         case .sessionCreate(let create):
             self.bytes += (create.nodeChecks.count + create.serviceChecks.count) * (Self.row + create.node.utf8.count)
         default: break
@@ -85,7 +106,7 @@ public struct CheckCopies {
         var service = Service(name: written.name, tags: written.tags)
         if let before = self.service(key) {
             if before.name == service.name, before.tags == service.tags { return }
-            let stored = before.stored ?? self.registry.serviceChecks(id, on: node).count
+            let stored = before.stored ?? self.countChecks(of: id, on: node)
             (service.written, service.stored) = (before.written, stored)
             self.bytes += (stored + before.written) * (Self.row + node.utf8.count + service.size)
         }
@@ -101,11 +122,17 @@ public struct CheckCopies {
         service.written += 1
         // A check that the service has already must always be able to report its status.
         if service.size > Self.usualService, service.stored == nil, self.isNew(check, on: node) {
-            let stored = self.registry.serviceChecks(check.serviceID, on: node).count
+            let stored = self.countChecks(of: check.serviceID, on: node)
             service.stored = stored
-            self.bytes += stored * service.size
+            self.earlierBytes += stored * service.size
         }
         self.services[key] = service
+    }
+
+    private mutating func countChecks(of service: String, on node: String) -> Int {
+        let count = self.registry.serviceChecks(service, on: node).count
+        self.countedChecks += count
+        return count
     }
 
     private func isNew(_ check: LogCheck, on node: String) -> Bool {

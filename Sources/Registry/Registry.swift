@@ -171,12 +171,17 @@ extension Registry {
         switch kind {
         case .kvPut(let put): return .ok(try self.applyPut(put, &context))
         case .kvDelete(let delete): return .ok(try self.applyDelete(delete, &context))
-        case .txn(let txn): return try self.applyTxn(txn, &context)
-        case .sessionCreate(let create): return .session(try self.applySessionCreate(create, &context))
+        case .txn(let txn):
+            try self.demandFewCopies(kind, &context)
+            return try self.applyTxn(txn, &context)
+        case .sessionCreate(let create):
+            try self.demandFewCopies(kind, &context)
+            return .session(try self.applySessionCreate(create, &context))
         case .sessionDestroy(let destroy):
             for id in destroy.ids { self.destroySession(id, &context) }
             return .ok(true)
         case .register(let register):
+            try self.demandFewCopies(kind, &context)
             guard let session = try self.applyRegister(register, &context) else { return .ok(true) }
             return .session(session)
         case .deregister(let deregister):

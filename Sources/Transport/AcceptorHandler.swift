@@ -218,7 +218,7 @@ final class AcceptorHandler: ChannelInboundHandler {
             guard case .ready(let peer) = self.phase else { return }
             if self.liveness.isDead {
                 self.turnAway("no data arrived for \(self.surroundings.settings.idleTimeout)", context)
-            } else if let reason = self.surroundings.security.complaint(about: self.verified, peer.identity) {
+            } else if let reason = self.surroundings.security.complaint(about: self.verified, peer) {
                 self.turnAway(reason, context)
             } else {
                 self.watch(context)

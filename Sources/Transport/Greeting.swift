@@ -48,7 +48,7 @@ enum Greeting {
         if hello.rpcAddress.utf8.count > 300 || hello.datacenter.utf8.count > 128 {
             return "rpc address or datacenter is too long"
         }
-        return security.refusalText(for: peer)
+        return security.refusalText(for: peer, level: hello.featureLevel)
     }
 
     static func remote(_ hello: PeerHello, _ identity: NodeIdentity, connection: UInt64) -> RemotePeer {

@@ -200,7 +200,7 @@ final class InitiatorHandler: ChannelInboundHandler {
                 self.fail("no data arrived for \(self.settings.idleTimeout)", context)
                 return
             }
-            if let reason = self.connection.surroundings.security.complaint(about: self.verified, peer.identity) {
+            if let reason = self.connection.surroundings.security.complaint(about: self.verified, peer) {
                 self.fail(.refused(address: self.connection.address, reason: reason), context)
                 return
             }

@@ -24,19 +24,23 @@ public final class TransportSecurity: Sendable {
     private let current: NIOLockedValueBox<Contexts>
     private let now: @Sendable () -> UnixSeconds
     private let refusal: @Sendable (NodeIdentity) -> String?
+    private let clusterLevel: @Sendable () -> UInt32
 
     /// - Parameters:
     ///   - now: the time for checking the validity of certificates.
     ///   - refusal: rejects nodes with a valid certificate, such as revoked ones, and returns the text for them. It
     ///     runs on event loops and must return quickly.
+    ///   - clusterLevel: the cluster's feature level. Servers with a lower one are rejected. It must return quickly, too.
     public init(
         _ credentials: NodeCredentials,
         now: @escaping @Sendable () -> UnixSeconds = { .now() },
-        refusal: @escaping @Sendable (NodeIdentity) -> String? = { _ in nil }
+        refusal: @escaping @Sendable (NodeIdentity) -> String? = { _ in nil },
+        clusterLevel: @escaping @Sendable () -> UInt32 = { 0 }
     ) throws(TransportError) {
         self.current = NIOLockedValueBox(try Self.contexts(credentials))
         self.now = now
         self.refusal = refusal
+        self.clusterLevel = clusterLevel
     }
 
     public var credentials: NodeCredentials { self.contexts.credentials }
@@ -55,15 +59,23 @@ public final class TransportSecurity: Sendable {
     var contexts: Contexts { self.current.withLockedValue { $0 } }
     var identity: NodeIdentity { self.contexts.credentials.identity }
 
-    func refusalText(for identity: NodeIdentity) -> String? { self.refusal(identity) }
+    /// An older server does not notice that the cluster's level is too high for it. It would apply the same log to another
+    /// state. Agents apply no log, so their level does not matter.
+    func refusalText(for identity: NodeIdentity, level: UInt32) -> String? {
+        if let text = self.refusal(identity) { return text }
+        guard identity.role == .server else { return nil }
+        let needed = self.clusterLevel()
+        if level >= needed { return nil }
+        return "server \(identity.name) has feature level \(level), but the cluster has \(needed): upgrade that server"
+    }
 
     /// Why a connected peer is no longer accepted; nil while it is. The check at the start of the connection does not
     /// stay valid forever.
-    func complaint(about peer: VerifiedPeer, _ identity: NodeIdentity) -> String? {
+    func complaint(about peer: VerifiedPeer, _ remote: RemotePeer) -> String? {
         if let until = peer.acceptedUntil, until < self.now() {
-            return "the certificate of \(identity) has expired"
+            return "the certificate of \(remote.identity) has expired"
         }
-        return self.refusal(identity)
+        return self.refusalText(for: remote.identity, level: remote.featureLevel)
     }
 
     /// Stores in `peer` what the peer's certificates prove.

@@ -227,6 +227,27 @@ import Units
         await agent.stop()
     }
 
+    @Test func checksThatARegistrationReplacesMakeRoom() async throws {
+        let agent = try await self.bench.agent { $0.maximumChecks = 100 }
+        func web(_ prefix: String, checks: Int, bytes: Int) -> ServiceDefinition {
+            service("web") {
+                $0.tags = [String(repeating: "t", count: bytes)]
+                $0.checks = (0..<checks).map { ttlCheck("\(prefix)\($0)") }
+            }
+        }
+        try await agent.registerService(web("a", checks: 60, bytes: 80_000), replaceExistingChecks: true)
+        try await agent.registerService(web("b", checks: 60, bytes: 80_000), replaceExistingChecks: true)
+        #expect(await agent.state().checks.count == 60)
+        // The first is too large itself. The leader would refuse the second, because it counts the old checks.
+        for refused in [web("c", checks: 90, bytes: 100_000), web("c", checks: 1, bytes: 300_000)] {
+            let error = await #expect(throws: LocalAgentError.self) {
+                try await agent.registerService(refused, replaceExistingChecks: true)
+            }
+            #expect(String(describing: error).contains("too many checks for names and tags"))
+        }
+        await agent.stop()
+    }
+
     @Test func boundsRefuseWhatIsNewAndTakeWhatIsKnown() async throws {
         let agent = try await self.bench.agent {
             $0.maximumServices = 2

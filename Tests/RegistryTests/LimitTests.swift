@@ -94,6 +94,43 @@ struct LimitTests {
         #expect(!isRefused(service(10), checks(16..<1000)))
     }
 
+    /// The leader measures all of these writes before the first one is applied.
+    @Test(arguments: [3, Registry.boundedLevel]) func writesInFlightMayNotCopyTooMuchTogether(level: UInt32) throws {
+        var world = try self.world(level: level, bytes: 1)
+        let names = ["web", "db", "api"]
+        for name in names { try world.register(service: Make.service(name), checks: []) }
+        func retag(_ name: String, _ bytes: Int) -> LogCommand {
+            var command = LogCommand()
+            let service = Make.service(name, tags: [String(repeating: "t", count: bytes)])
+            command.register = Make.register(node: "n1", service: service, checks: [])
+            return command
+        }
+        var batch = LogCommand()
+        batch.batch.commands = [retag("web", 200_000), retag("db", 100_000), retag("api", 100_000), retag("api", 1)]
+        #expect(world.registry.refusal(of: batch) == nil)
+        for name in names {
+            try world.register(service: nil, checks: (0..<100).map { Make.check("\(name)\($0)", service: name) })
+        }
+        let refusal = level == Registry.boundedLevel ? CheckCopies.refusal : ""
+        #expect(try world.run(.register(retag("web", 190_000).register)).failure.text == refusal)
+        let results = try world.run(.batch(batch.batch)).batch.results
+        #expect(results.map(\.failure.text) == [refusal, "", refusal, ""])
+    }
+
+    @Test func aBatchCountsTheOtherChecksOfALargeServiceOnce() throws {
+        var world = try self.world(level: Registry.boundedLevel, bytes: 1)
+        try world.register(service: Make.service("web", tags: [String(repeating: "t", count: 1_000_000)]), checks: [])
+        var batch = LogBatch()
+        batch.commands = (0..<17).map { number in
+            var command = LogCommand()
+            let check = Make.check("c\(number)", service: "web")
+            command.register = Make.register(node: "n1", service: nil, checks: [check])
+            return command
+        }
+        let texts = try world.run(.batch(batch)).batch.results.map(\.failure.text)
+        #expect(texts == Array(repeating: "", count: 16) + [CheckCopies.refusal])
+    }
+
     @Test func aTransactionMayNotRetagManyChecksAgainAndAgain() throws {
         var world = World()
         try world.register(

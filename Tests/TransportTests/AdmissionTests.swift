@@ -166,6 +166,31 @@ import Units
         await server.stop()
     }
 
+    /// Each `TestClient` has level 2, and each `TestServer` has level 3.
+    @Test func aServerBelowTheClustersLevelIsKeptOutButAnAgentIsNot() async throws {
+        let cluster = try TestCluster()
+        let level = NIOLockedValueBox<UInt32>(2)
+        let server = try await TestServer(cluster, clusterLevel: { level.withLockedValue { $0 } })
+        let old = try TestClient(server: 2, cluster)
+        let connection = try old.pool.connection(to: server.address)
+        _ = try await connection.call(httpRequest(), timeout: .seconds(30))
+        level.withLockedValue { $0 = 3 }
+        let reason = "server server-2 has feature level 2, but the cluster has 3: upgrade that server"
+        try await eventually("closed") { old.failures.contains { $0.contains(reason) } }
+        let again = try TestClient(server: 2, cluster)
+        let error = await callFailure(try again.pool.connection(to: server.address))
+        #expect(error == .refused(address: server.address, reason: reason))
+        let agent = try TestClient(cluster.credentials(.agent, "web-1", 9))
+        _ = try await agent.pool.connection(to: server.address).call(httpRequest(), timeout: .seconds(30))
+        // The side that connects refuses an older server, too.
+        level.withLockedValue { $0 = 0 }
+        let newer = try TestClient(cluster.credentials(.server, "server-3", 3), clusterLevel: { 4 })
+        let refused = try #require(await callFailure(newer.pool.connection(to: server.address)))
+        #expect(refused.description.contains("has feature level 3, but the cluster has 4"))
+        for client in [old, again, agent, newer] { client.pool.shutdown() }
+        await server.stop()
+    }
+
     @Test func aNodeThatDialsItselfFindsOut() async throws {
         let cluster = try TestCluster()
         let credentials = try cluster.credentials(.server, "server-1", 1)

@@ -207,11 +207,13 @@ struct TestServer: Sendable {
     init(
         _ cluster: TestCluster, handler: Recorder = Recorder(), settings: TransportSettings = patient,
         id: UInt64 = 1, credentials: NodeCredentials? = nil, now: @escaping @Sendable () -> UnixSeconds = { .now() },
-        refusal: @escaping @Sendable (NodeIdentity) -> String? = { _ in nil }, logger: Logger = silent
+        refusal: @escaping @Sendable (NodeIdentity) -> String? = { _ in nil },
+        clusterLevel: @escaping @Sendable () -> UInt32 = { 0 }, logger: Logger = silent
     ) async throws {
         self.cluster = cluster
         self.security = try TransportSecurity(
-            credentials ?? cluster.credentials(.server, "server-\(id)", id), now: now, refusal: refusal)
+            credentials ?? cluster.credentials(.server, "server-\(id)", id), now: now, refusal: refusal,
+            clusterLevel: clusterLevel)
         self.handler = handler
         self.listener = try await PeerListener.start(
             address: "127.0.0.1", port: 0, security: self.security,
@@ -231,10 +233,11 @@ final class TestClient: Sendable {
     init(
         _ credentials: NodeCredentials, settings: TransportSettings = patient,
         now: @escaping @Sendable () -> UnixSeconds = { .now() },
-        refusal: @escaping @Sendable (NodeIdentity) -> String? = { _ in nil }, logger: Logger = silent
+        refusal: @escaping @Sendable (NodeIdentity) -> String? = { _ in nil },
+        clusterLevel: @escaping @Sendable () -> UInt32 = { 0 }, logger: Logger = silent
     ) throws {
         let log = self.log
-        self.security = try TransportSecurity(credentials, now: now, refusal: refusal)
+        self.security = try TransportSecurity(credentials, now: now, refusal: refusal, clusterLevel: clusterLevel)
         self.pool = try PeerPool(
             security: self.security, local: LocalPeer(featureLevel: 2), group: group, settings: settings, logger: logger
         ) { event in log.withLockedValue { $0.append(event) } }

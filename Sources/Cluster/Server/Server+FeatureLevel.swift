@@ -12,7 +12,7 @@ import Units
 
 extension Server {
     /// The level of this version. 2 added documents. 3 added steady tidying, and the removal of leases from backups.
-    /// 4 added the limits on results, and sealed tokens in prepared queries.
+    /// 4 added the limits on results and on copies in checks, and sealed tokens in prepared queries.
     static let featureLevel = Registry.boundedLevel
 
     /// A new cluster has nothing to return to, so its level is raised immediately. Returns when a level is

@@ -51,7 +51,8 @@ extension Server {
                 refusal: { identity in
                     let isRevoked = loop.published.withLock { $0.registry.isRevoked(identity.nodeID) }
                     return isRevoked ? "node \(identity.name) (\(identity.nodeID)) was removed from the cluster" : nil
-                })
+                },
+                clusterLevel: { loop.published.withLock { $0.registry.featureLevel } })
             let peers = PeerBook()
             let pool = try PeerPool(
                 security: security, local: Self.localPeer(settings), group: group, settings: settings.transport,

@@ -123,27 +123,30 @@ struct LocalRows: Sendable {
     func makeRoom(for changes: [RowChange], _ settings: LocalAgentSettings) throws(LocalAgentError) {
         var newServices: Set<ByteKey> = []
         var newChecks: Set<ByteKey> = []
+        var removedChecks: Set<ByteKey> = []
         for change in changes {
             switch change {
             case .putService(let definition, _, _): newServices.insert(ByteKey(definition.effectiveID))
             case .putCheck(let definition, _): newChecks.insert(ByteKey(definition.effectiveID))
-            case .removeService, .removeCheck: break
+            case .removeCheck(let id): removedChecks.insert(ByteKey(id))
+            case .removeService: break
             }
         }
+        removedChecks = removedChecks.filter { self.checks[$0] != nil && !newChecks.contains($0) }
         newServices = newServices.filter { self.services[$0] == nil }
         newChecks = newChecks.filter { self.checks[$0] == nil }
         if !newServices.isEmpty, self.services.count + newServices.count > settings.maximumServices {
             throw .overloaded("this agent already has \(settings.maximumServices) services, which is the limit")
         }
-        if !newChecks.isEmpty, self.checks.count + newChecks.count > settings.maximumChecks {
+        if !newChecks.isEmpty, self.checks.count + newChecks.count - removedChecks.count > settings.maximumChecks {
             throw .overloaded("this agent already has \(settings.maximumChecks) checks, which is the limit")
         }
-        try self.demandFewCopies(after: changes)
+        try self.demandFewCopies(after: changes, without: removedChecks)
     }
 
     /// The leader refuses a write whose checks copy too much from their services, and with it all other rows of the batch.
     /// It may count a check twice, as stored and as written. So all checks of an agent get half of its limit.
-    private func demandFewCopies(after changes: [RowChange]) throws(LocalAgentError) {
+    private func demandFewCopies(after changes: [RowChange], without removed: Set<ByteKey>) throws(LocalAgentError) {
         var sizes: [ByteKey: Int] = [:]
         var owners: [ByteKey: ByteKey] = [:]
         for change in changes {
@@ -162,10 +165,22 @@ struct LocalRows: Sendable {
         guard (Array(sizes.keys) + owners.values).contains(where: { size(of: $0) > CheckCopies.usualService }) else {
             return
         }
-        for check in self.checks.values where owners[ByteKey(check.row.id)] == nil {
-            owners[ByteKey(check.row.id)] = ByteKey(check.row.serviceID)
+        for check in self.checks.values {
+            let id = ByteKey(check.row.id)
+            if owners[id] == nil, !removed.contains(id) { owners[id] = ByteKey(check.row.serviceID) }
         }
-        if owners.values.reduce(0, { $0 + size(of: $1) }) > CheckCopies.largest / 2 {
+        let bytes = owners.values.reduce(0) { $0 + size(of: $1) }
+        if bytes <= CheckCopies.largest / 2, !removed.isEmpty {
+            // The leader still counts the removed checks, with the new tags of their services.
+            let stored = self.checks.values.reduce(0) { $0 + size(of: ByteKey($1.row.serviceID)) }
+            let rows = (self.checks.count + owners.count) * (CheckCopies.row + self.node.row.name.utf8.count)
+            if bytes + stored + rows > CheckCopies.largest {
+                throw .invalid(
+                    "too many checks for names and tags of this size: the old and the new checks together may have "
+                        + "\(CheckCopies.largest) bytes of copies. Remove the old checks first")
+            }
+        }
+        if bytes > CheckCopies.largest / 2 {
             throw .invalid(
                 "too many checks for names and tags of this size: the copies in all checks of an agent may have "
                     + "\(CheckCopies.largest / 2) bytes. Use fewer checks, or shorter tags and names")
