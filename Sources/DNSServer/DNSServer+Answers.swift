@@ -18,6 +18,13 @@ extension DNSServer {
         do {
             var asker = DNSAsker(agent: agent ?? self.cluster.identity.nodeName, address: client)
             asker.token = token.map { self.callers.forwarded($0) } ?? self.token()
+            // These need no caller. An agent may need its recursors to find its first server.
+            if self.recursors != nil, case .elsewhere(let forwarder) = self.cluster.answerer,
+                let query = self.responder.question(in: packet),
+                self.responder.settings.zone(of: query.questions[0].name) == nil
+            {
+                return try await self.answer(foreign: query, packet, overTCP: overTCP, asker, through: forwarder)
+            }
             asker.callers = self.callers
             asker.caller = try await self.caller(asker.token)
             if self.audit != nil, !asker.caller.seesCatalog { asker.hidden = HiddenRows() }
@@ -25,7 +32,7 @@ extension DNSServer {
                 switch self.cluster.answerer {
                 case .here(let server): try await self.answer(packet, overTCP: overTCP, asker, by: server)
                 case .elsewhere(let forwarder):
-                    try await self.answer(packet, overTCP: overTCP, asker, through: forwarder)
+                    try await self.answerFromView(packet, overTCP: overTCP, asker, or: forwarder)
                 }
             if asker.hidden?.areSome ?? false { self.auditRefusal(packet, answer, asker, from: agent) }
             return answer
@@ -81,14 +88,11 @@ extension DNSServer {
         return try await server.view(.default, timeout: self.listener.viewTimeout)
     }
 
-    /// A client agent asks its recursors about names outside our domains. For names in our domains, it uses a view or
-    /// asks its server. For a reverse lookup, it asks the server first.
+    /// A client agent asks its recursors about names outside our domains. For a reverse lookup, it asks the server first.
     private func answer(
-        _ packet: [UInt8], overTCP: Bool, _ asker: DNSAsker, through forwarder: any RequestForwarder
+        foreign query: DNSMessage, _ packet: [UInt8], overTCP: Bool, _ asker: DNSAsker,
+        through forwarder: any RequestForwarder
     ) async throws(ClusterError) -> [UInt8] {
-        guard self.recursors != nil, let query = self.responder.question(in: packet),
-            self.responder.settings.zone(of: query.questions[0].name) == nil
-        else { return try await self.answerFromView(packet, overTCP: overTCP, asker, or: forwarder) }
         if ReverseName(query.questions[0].name) != nil {
             let answer = try await forwarder.forward(
                 dns: packet, overTCP: overTCP, client: asker.address, token: asker.token)

@@ -1,3 +1,4 @@
+import AccessPolicy
 import Cluster
 import DNSCodec
 import DNSServer
@@ -45,6 +46,28 @@ import Units
         #expect(try await self.ask(server, "n1.node.consul.").recursionAvailable)
         #expect(try await self.ask(try self.server([]), "host.example.com.").responseCode == .refused)
         #expect(recursor.count == 1)
+        try await recursor.close()
+    }
+
+    private final class UnknownCallers: CallerDirectory {
+        let slots = AccessTokenSlots()
+        var isEnabled: Bool { false }
+        func known(_ token: String) -> Caller? { nil }
+        func find(_ token: String, from sender: TokenSender) async throws(CallerFailure) -> Caller {
+            throw .unreachable(.noServers)
+        }
+    }
+
+    @Test(.inOneRole("it makes its own agent")) func anAgentWithoutAnyServerAsksItsRecursors() async throws {
+        let recursor = try await FakeRecursor { $0.answers = [record("host.example.com.", "198.51.100.1")] }
+        var listener = DNSListenerSettings(port: 0)
+        listener.recursion.recursors = [try #require(DNSRecursor("127.0.0.1:\(recursor.port)"))]
+        let agent = DNSServer(
+            settings: try DNSSettings(datacenter: "dc1"), listener: listener,
+            cluster: TestCluster(isServer: false, error: .noServers), callers: UnknownCallers(), logger: quietLogger(),
+            seed: { 1 }, wallTime: { 1 })
+        #expect(try await self.ask(agent, "host.example.com.").answerTexts == ["A 198.51.100.1"])
+        #expect(try await self.ask(agent, "n1.node.consul.").responseCode == .serverFailure)
         try await recursor.close()
     }
 
