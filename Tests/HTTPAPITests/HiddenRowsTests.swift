@@ -184,6 +184,7 @@ enum HiddenRowsException: CaseIterable {
         let conditions: [(String, [String])] = [
             ("catalog/nodes", meta + ["filter=Node==no"]),
             ("catalog/services", meta + ["filter=NodeMeta.secret==true", "filter=ServiceName==no"]),
+            ("catalog/services", ["filter=ServicePort==2", "filter=ServiceMeta.round==2"]),
             ("catalog/service/\(hidden)", ["tag=no"]),
             ("health/service/\(hidden)", ["tag=no", "filter=Service.Port==7"]),
             ("health/service/\(seen)", meta + ["passing"]), ("health/connect/\(seen)", ["passing"]),

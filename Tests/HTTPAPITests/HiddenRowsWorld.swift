@@ -157,7 +157,7 @@ final class HiddenRowsWorld {
         return [
             Row(isSeen: isSeen, shownBy: lists + ["internal/ui/node/\(node)", "query/\(service)1/execute"]) {
                 let fields = #""Service":"\#(service)","Port":\#($0),"Tags":["\#(seesService ? "open" : "secret")"]"#
-                await self.register(#""Service":{\#(fields)}"#, on: node)
+                await self.register(#""Service":{\#(fields),"Meta":{"round":"\#($0)"}}"#, on: node)
             },
             Row(isSeen: isSeen, shownBy: ["health/checks/\(service)", "internal/ui/services"]) {
                 let status = $0.isMultiple(of: 2) ? "passing" : "warning"

@@ -177,7 +177,12 @@ enum CatalogHandlers {
                 var instance = instance
                 // No condition learns anything about a hidden row. `read` removes the hidden services.
                 if !seesAll, !instance.service.isVisible(to: caller) { return true }
-                if !seesAll, !instance.node.isVisible(to: caller) { instance.node = Node(name: "") }
+                if !seesAll, !instance.node.isVisible(to: caller) {
+                    let service = instance.service
+                    instance.node = Node(name: "")
+                    instance.service = .init(
+                        node: "", id: "", name: service.name, kind: service.kind, tags: service.tags)
+                }
                 return meta.admits(instance.node) && filter.admits(instance)
             }
         }
