@@ -248,9 +248,10 @@ extension ProxyConfigurations {
         guard let registry = registry ?? self.kept[.service(named: name)] else { return }
         let all = self.instances(name, in: registry)
         self.catalog[name]?.instances = all.compactMap { CatalogService.Instance($0) }
+        let before = self.catalog[name]?.all ?? []
         self.catalog[name]?.all = all
         self.reportHostNames(among: all, of: name)
-        self.take(RedirectedConnections.Places(all), of: name)
+        self.takePlaces(of: name, all, before: before)
         self.isUnsaved = true
         for cluster in self.catalog[name]?.users ?? [] { self.refreshEndpoints(cluster) }
     }

@@ -51,10 +51,12 @@ extension ProxyConfigurations {
         return places
     }
 
-    func take(_ places: RedirectedConnections.Places, of name: String) {
-        // An address may have moved to a node that a proxy does not see.
+    func takePlaces(of name: String, _ all: [ServiceHealth], before: [ServiceHealth]) {
+        let places = RedirectedConnections.Places(all)
         let isSame = self.catalog[name]?.places == places
-        if isSame, self.limited.isEmpty { return }
+        // An address may have moved to a node that a proxy does not see. A change of checks moves nothing.
+        let hasSameRows = { all.elementsEqual(before) { $0.node == $1.node && $0.service == $1.service } }
+        if isSame, self.limited.isEmpty || hasSameRows() { return }
         self.catalog[name]?.places = places
         for (id, proxy) in self.proxies where proxy.snapshot?.redirected != nil && (!isSame || proxy.sight.isLimited) {
             self.rebuild(id)
