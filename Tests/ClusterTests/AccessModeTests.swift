@@ -76,6 +76,18 @@ struct AccessModeTests {
         }
     }
 
+    @Test("A wait at an open agent goes on without servers, and ends when they have access control")
+    func waits() async {
+        let link = Link(nil)
+        let callers = self.callers(link)
+        let watch = CallerWatches(callers).watch("", of: .everybody)
+        #expect(await watch.run { 1 } == 1)
+        link.mode.withLock { $0 = .deny }
+        let task = Task { await callers.follow() }
+        defer { task.cancel() }
+        #expect(await watch.run { (try? await Task.sleep(for: .seconds(600))) != nil } == nil)
+    }
+
     @Test("Without servers, it is open only if they were", arguments: [nil, AccessMode.off, .allow, .deny])
     func withoutServers(stored: AccessMode?) async {
         let callers = self.callers(Link(nil), stored: stored)

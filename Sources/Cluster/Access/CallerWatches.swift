@@ -68,16 +68,11 @@ public final class CallerWatches: Sendable {
         }
     }
 
-    private func caller(of token: String) async -> Caller? {
-        // What such an agent has admitted goes on until a server can decide.
-        self.callers.awaitsFirstServer ? .everybody : try? await self.callers.find(token)
-    }
-
     private func ask(about tokens: [String]) async {
         await withTaskGroup(of: Void.self) { group in
             for (count, token) in tokens.enumerated() {
                 if count >= Self.mostQuestions { await group.next() }
-                group.addTask { self.judge(token, await self.caller(of: token)) }
+                group.addTask { self.judge(token, try? await self.callers.find(token)) }
             }
         }
     }
@@ -90,7 +85,7 @@ public final class CallerWatches: Sendable {
             if let id { return state.entries[token]?[id].map { [(id, $0)] } ?? [] }
             return state.entries[token]?.lazy.filter { $0.value.caller !== caller }.map { $0 } ?? []
         }
-        for (id, entry) in changed {
+        for (id, entry) in changed where !self.staysOpen(entry) {
             if let caller, caller.hasRights(of: entry.caller) || entry.accepts(caller) {
                 self.state.withLock { $0.entries[token]?[id]?.caller = caller }
             } else {
@@ -99,8 +94,12 @@ public final class CallerWatches: Sendable {
         }
     }
 
+    /// A request at an open client agent goes on until its servers have access control, also while none can be asked.
+    private func staysOpen(_ entry: Entry) -> Bool { entry.caller.isUnlimited && self.callers.modeOfServers == .off }
+
     fileprivate func look(at token: String, _ id: UInt64) async {
-        self.judge(token, await self.caller(of: token), only: id)
+        if let entry = self.state.withLock({ $0.entries[token]?[id] }), self.staysOpen(entry) { return }
+        self.judge(token, try? await self.callers.find(token), only: id)
     }
 
     fileprivate func contains(_ token: String, _ id: UInt64) -> Bool {

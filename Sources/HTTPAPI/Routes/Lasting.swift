@@ -34,12 +34,12 @@ extension HTTPAPI {
     }
 
     private func limitedCaller(of request: APIRequest) -> Caller? {
-        if request.caller !== Caller.nobody {
-            // The servers of a client agent may turn access control on meanwhile.
-            return request.caller.isUnlimited && self.callers.modeOfServers == nil ? nil : request.caller
-        }
-        // The route needs no right, but its handler may answer for the token.
-        return self.callers.known(request.token).flatMap { $0.kind == .token ? $0 : nil }
+        // If the route needs no right, its handler may still answer for the token.
+        let isAdmitted = request.caller !== Caller.nobody
+        guard let caller = isAdmitted ? request.caller : self.callers.known(request.token) else { return nil }
+        // A client agent gets access control without a restart.
+        if caller.isUnlimited { return self.callers.modeOfServers == nil ? nil : caller }
+        return isAdmitted || caller.kind == .token ? caller : nil
     }
 
     private func endingWithToken(_ response: consuming APIResponse, _ request: APIRequest, _ route: Route)
