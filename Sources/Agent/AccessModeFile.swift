@@ -11,7 +11,7 @@ struct AccessModeFile: Sendable {
     private let logger: Logger
 
     private init(_ configuration: AgentConfiguration, _ logger: Logger) {
-        self.path = "\(configuration.dataDirectory)/access-mode"
+        self.path = "\(configuration.dataDirectory)/\(AccessMode.fileName)"
         self.own = AccessMode(configuration.access)
         self.logger = logger
     }
@@ -28,11 +28,13 @@ struct AccessModeFile: Sendable {
     }
 
     private func read() -> AccessMode? {
-        guard FileManager.default.fileExists(atPath: self.path) else { return nil }
+        // The link creates the file before it joins. Without it, an older version has joined: the agent goes on with its own
+        // setting until a server answers. `acl.enabled` counts without a stored mode.
+        guard FileManager.default.fileExists(atPath: self.path) else { return self.own == .off ? .off : nil }
         let bytes = (try? SecretFile.read(self.path, secret: false, bytesMax: 64)) ?? []
-        if let mode = AccessMode(rawValue: String(decoding: bytes, as: UTF8.self).filter { !$0.isWhitespace }) {
-            return mode
-        }
+        let text = String(decoding: bytes, as: UTF8.self).filter { !$0.isWhitespace }
+        if text == AccessMode.unknown { return nil }
+        if let mode = AccessMode(rawValue: text) { return mode }
         self.logger.warning(
             "can't read whether the servers have access control; this agent assumes so until a server answers",
             metadata: ["file": "\(self.path)"])

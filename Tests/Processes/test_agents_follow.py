@@ -59,7 +59,10 @@ def test_it_is_open_only_while_its_servers_are(pair):
         # Before it has ever reached a server, an agent answers only for itself.
         server.kill()
         agent.kill()
-        (cluster.folder / agent.name / "data/access-mode").unlink()
+        data = cluster.folder / agent.name / "data"
+        for name in ["access-mode", "node.pem"]:
+            (data / name).unlink()
         agent.start(wait=False)
         assert eventually(lambda: status(agent, "/v1/agent/services")) == 200
+        assert (data / "access-mode").read_text() == "unknown\n"
         assert status(agent, "/v1/agent/connect/ca/leaf/db") == 500

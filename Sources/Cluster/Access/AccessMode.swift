@@ -15,6 +15,10 @@ public enum AccessMode: String, Sendable {
     public static let parameter = "mode"
     /// The header with the server's mode.
     public static let header = "X-Serai-Access"
+    /// The file in the data directory of a client agent that keeps the mode of its servers.
+    package static let fileName = "access-mode"
+    /// What that file contains from before the agent joins until a server has said its mode.
+    package static let unknown = "unknown"
 }
 
 /// The access mode of the servers, as a client agent knows it. The servers decide, whatever the agent's own file says. That

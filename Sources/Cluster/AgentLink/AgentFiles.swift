@@ -50,6 +50,11 @@ struct AgentFiles: Sendable {
                 }
             }
             if credentials == nil, let text = settings.joinToken { _ = try JoinToken.parse(text, expecting: .agent) }
+            // An agent with a certificate and without this file counts as one that an older version has joined.
+            let mode = "\(directory)/\(AccessMode.fileName)"
+            if credentials == nil, try files.size(mode) == nil {
+                try SecretFile.write(Array("\(AccessMode.unknown)\n".utf8), to: mode)
+            }
             return AgentFiles(
                 lock: lock, key: key, nodeID: nodeID, credentials: credentials,
                 servers: Self.servers(in: directory, files))
