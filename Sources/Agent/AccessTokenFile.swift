@@ -36,13 +36,16 @@ package struct AccessTokenFile: Sendable {
     package init(in directory: String) { self.path = "\(directory)/acl-tokens.json" }
 
     /// Earlier versions stored all slots, with copies of the configuration's tokens. Such a file is written again without
-    /// these copies and without empty slots, so that later changes of the configuration count.
+    /// these copies and without empty slots, so that later changes of the configuration count. An empty `default` stays:
+    /// the configuration's would give its rights to everybody again.
     package func read(configured: AccessTokens) throws -> AccessTokenSlots.Chosen {
         guard FileManager.default.fileExists(atPath: self.path) else { return [:] }
         let content = try JSONDecoder().decode(Content.self, from: Data(try SecretFile.read(self.path, secret: true)))
         let slots =
             content.slots
-            ?? AccessTokens.Slot.allCases.filter { !["", configured[$0]].contains(content.tokens[$0]) }
+            ?? AccessTokens.Slot.allCases.filter {
+                content.tokens[$0] != configured[$0] && ($0 == .standard || !content.tokens[$0].isEmpty)
+            }
         let chosen = Dictionary(slots.map { ($0, content.tokens[$0]) }) { $1 }
         // With a full disk, the next start tries again.
         if content.slots == nil { try? self.write(chosen) }

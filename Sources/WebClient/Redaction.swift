@@ -18,10 +18,20 @@ public enum Redaction {
         while let byte = rest.popFirst() {
             result.append(byte)
             guard byte == UInt8(ascii: "/"), result.suffix(3).elementsEqual("://".utf8) else { continue }
-            let authority = rest.prefix { $0 > 0x20 && !"/?#\"".utf8.contains($0) }
+            var authority = rest.prefix { $0 > 0x20 && !"/?#\"".utf8.contains($0) }
+            // A password with `/`, `?` or `#` makes the URL invalid, but it is a secret all the same.
+            if self.endsInPassword(authority) {
+                authority = rest.prefix(authority.count + 256).prefix { $0 > 0x20 && $0 != UInt8(ascii: "\"") }
+            }
             if let at = authority.lastIndex(of: UInt8(ascii: "@")) { rest = rest[(at + 1)...] }
         }
         return result
+    }
+
+    /// True if the text after the colon is no port.
+    private static func endsInPassword(_ authority: ArraySlice<UInt8>) -> Bool {
+        if authority.contains(UInt8(ascii: "@")) || authority.first == UInt8(ascii: "[") { return false }
+        return authority.drop { $0 != UInt8(ascii: ":") }.dropFirst().contains { !(0x30...0x39).contains($0) }
     }
 
     private static func withoutValues(_ bytes: [UInt8]) -> [UInt8] {

@@ -52,6 +52,20 @@ import WebClient
         #expect(Redaction.of(text) == shown && Redaction.of(shown) == shown)
     }
 
+    @Test func aPasswordWithASlashIsHidden() {
+        #expect(Redaction.of("GET https://user:ab/cd@host/health") == "GET https://host/health")
+        #expect(Redaction.of("https://host:8443/users/a@b") == "https://host:8443/users/a@b")
+    }
+
+    @Test func anUpgradeDoesNotBringBackADefaultTokenThatWasTurnedOff() throws {
+        let old = #"{"agent":"","configuredServices":"","dns":"","recovery":"","replication":"","standard":""}"#
+        try withFiles(["acl-tokens.json": old]) { folder in
+            chmod("\(folder)/acl-tokens.json", 0o600)
+            let stored = try AccessTokenFile(in: folder).read(configured: Self.tokens([.standard: "a", .dns: "b"]))
+            #expect(stored == [.standard: ""])
+        }
+    }
+
     private static func tokens(_ values: AccessTokenSlots.Chosen) -> AccessTokens {
         var tokens = AccessTokens()
         for (slot, token) in values { tokens[slot] = token }

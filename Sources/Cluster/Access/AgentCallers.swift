@@ -67,6 +67,8 @@ public final class AgentCallers: CallerDirectory {
         } catch {
             switch error {
             case .refused: self.stored?.remove(secret)
+            // A cancelled question says nothing about the servers.
+            case .unreachable where Task.isCancelled: break
             case .unreachable: if let caller = self.stored?.caller(of: secret, at: self.clock()) { return caller }
             }
             throw error
