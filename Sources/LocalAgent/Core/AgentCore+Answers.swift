@@ -48,6 +48,8 @@ extension AgentCore {
                 self.rows.repeatedRemovals.insert(key)
             }
         }
+        if case .service(let id, _) = row { self.rows.finishRemovalIfReplaced(RowKey(isService: true, id: id)) }
+        if case .check(let id, _, _) = row { self.rows.finishRemovalIfReplaced(RowKey(isService: false, id: id)) }
     }
 
     /// One service whose token has ended makes a server deny the whole batch. This takes out of the refusals what the node's

@@ -155,7 +155,7 @@ extension AgentCore {
         self.run(&check, remaining: definition.ttl)
         self.rows.checks[key] = check
         if definition.isLocalAlias { self.localAliases.insert(key) } else { self.localAliases.remove(key) }
-        self.forgetRemoval(.check(definition.effectiveID))
+        if !self.rows.keepsRemoval(.check(row.id), for: row.serviceName) { self.forgetRemoval(.check(row.id)) }
         self.rows.spellings.insert(.check(definition.effectiveID))
     }
 

@@ -132,10 +132,28 @@ extension ByteKey {
 // a removal needs no token. So whoever registers such an id here and removes it again must not remove the catalog's row.
 
 extension AgentCore {
-    /// Call this after `noteRemoval`. Holds the removal back until the catalog is read, unless the catalog has confirmed the row.
-    /// - Parameter owner: the name of the row's service; "" for a check of the node.
-    mutating func doubtRemoval(_ key: RowKey, of owner: String, _ mark: SyncMark, at now: Instant) {
-        guard self.sync.hasMetAccessControl, mark.synced == 0 else { return }
+    /// The removal of a row that is still here. It is doubted unless the catalog has confirmed the row, the operator has chosen
+    /// its id in a file, or the removal of the id's previous row is still due.
+    func removal(of key: RowKey) -> StoredRemoval {
+        var removal = StoredRemoval(isService: key.isService, id: key.id.description)
+        let isDone = self.rows.finishedRemovals.contains(key) || self.rows.repeatedRemovals.contains(key)
+        if let owner = self.rows.removalOwners[key], !isDone {
+            removal.owner = owner
+            removal.isDoubted = self.rows.doubtedRemovals[key] != nil
+            return removal
+        }
+        removal.owner = key.isService ? self.rows.services[key.id]?.row.name : self.rows.checks[key.id]?.row.serviceName
+        let configured = key.isService ? self.rows.services[key.id]?.configured : self.rows.checks[key.id]?.configured
+        removal.isDoubted = self.sync.hasMetAccessControl && configured == false && self.rows.mark(of: key)?.synced == 0
+        return removal
+    }
+
+    /// A doubted removal is held back until the catalog is read.
+    mutating func noteRemoval(_ removal: StoredRemoval, at now: Instant) {
+        let key = RowKey(isService: removal.isService, id: ByteKey(removal.id))
+        self.noteRemoval(key)
+        self.rows.removalOwners[key] = removal.owner
+        guard removal.isDoubted == true, let owner = removal.owner else { return }
         self.rows.doubtedRemovals[key] = owner
         self.rows.refusedRemovals.insert(key)
         self.sync.nextFullSync = min(self.sync.nextFullSync, now)
@@ -143,6 +161,38 @@ extension AgentCore {
 }
 
 extension LocalRows {
+    /// True if the removal of this id must still be sent when `owner` registers it. That owner may lack the right to replace the
+    /// old row.
+    func keepsRemoval(_ key: RowKey, for owner: String) -> Bool {
+        guard let old = self.removalOwners[key], self.doubtedRemovals[key] == nil else { return false }
+        return ByteKey(old.asciiLowercased) != ByteKey(owner.asciiLowercased)
+    }
+
+    /// The same for a change that is not applied yet.
+    func keepsRemoval(at change: RowChange, among changes: [RowChange]) -> Bool {
+        if self.removalOwners[change.key] == nil { return false }
+        switch change {
+        case .putService(let service, _, _): return self.keepsRemoval(change.key, for: service.name)
+        case .putCheck(let check, _):
+            let id = ByteKey(check.serviceID)
+            var owner = self.services[id]?.row.name ?? ""
+            for case .putService(let service, _, _) in changes where ByteKey(service.effectiveID) == id {
+                owner = service.name
+            }
+            return self.keepsRemoval(change.key, for: owner)
+        case .removeService, .removeCheck: return false
+        }
+    }
+
+    /// Ends a kept removal when the catalog has the id's new row. From then on, it would remove that row.
+    mutating func finishRemovalIfReplaced(_ key: RowKey) {
+        guard self.removals[key] != nil, let mark = self.mark(of: key), mark.synced > 0 else { return }
+        self.repeatedRemovals.remove(key)
+        self.refusedRemovals.remove(key)
+        self.doubtedRemovals[key] = nil
+        self.finishedRemovals.insert(key)
+    }
+
     /// Drops the removals that would remove the row of another owner. The full sync then sends the others.
     mutating func settleDoubts(with catalog: CatalogNode?) {
         if self.doubtedRemovals.isEmpty { return }

@@ -192,7 +192,7 @@ extension AgentCore {
             self.rows.services[key] = LocalService(
                 definition: definition, parent: parent, configured: configured, row: row, mark: self.newMark())
         }
-        self.forgetRemoval(.service(definition.effectiveID))
+        if !self.rows.keepsRemoval(.service(row.id), for: row.name) { self.forgetRemoval(.service(row.id)) }
         self.rows.spellings.insert(.service(definition.effectiveID))
         for check in self.rows.checks(of: row.id) where check.row.serviceName != row.name {
             let checkKey = ByteKey(check.row.id)

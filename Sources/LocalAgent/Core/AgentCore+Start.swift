@@ -25,7 +25,7 @@ extension AgentCore {
         for row in rows where row.kind == .checkState { reports[ByteKey(row.id)] = self.read(row) }
         self.restoreServices(rows)
         self.restoreChecks(rows, reports, wallTime: wallTime, at: now)
-        self.restoreRemovals(rows)
+        self.restoreRemovals(rows, at: now)
         for id in reports.keys.sorted() where self.rows.checks[id] == nil {
             self.writes.orphans.append(.remove(kind: .checkState, id: id.description))
         }
@@ -81,12 +81,12 @@ extension AgentCore {
         }
     }
 
-    private mutating func restoreRemovals(_ rows: [StoredRow]) {
+    private mutating func restoreRemovals(_ rows: [StoredRow], at now: Instant) {
         for row in AgentCore.sorted(rows, .removal) {
             guard let stored: StoredRemoval = self.read(row) else { continue }
             let key = RowKey(isService: stored.isService, id: ByteKey(stored.id))
-            if self.rows.mark(of: key) == nil {
-                self.noteRemoval(key)
+            if self.rows.mark(of: key) == nil || stored.owner != nil {
+                self.noteRemoval(stored, at: now)
             } else {
                 self.writes.orphans.append(.remove(kind: .removal, id: row.id))
             }

@@ -154,7 +154,7 @@ extension AgentCore {
                     try rights.require(decided)
                 }
                 try self.rows.makeRoom(for: changes + decided, self.settings)
-                transaction.stored += try AgentCore.stored(decided)
+                transaction.stored += try self.forDisk(decided)
                 transaction.requests.append((request, decided))
                 changes += decided
             } catch {
@@ -166,9 +166,11 @@ extension AgentCore {
         self.writes.pending.removeFirst(taken)
     }
 
-    private static func stored(_ changes: [RowChange]) throws(LocalAgentError) -> [StoredChange] {
+    private func forDisk(_ changes: [RowChange]) throws(LocalAgentError) -> [StoredChange] {
         do {
-            return try changes.flatMap { try $0.stored() }
+            return try changes.flatMap {
+                try $0.stored(self.removal(of: $0.key), keepsRemoval: self.rows.keepsRemoval(at: $0, among: changes))
+            }
         } catch {
             throw .failed("writing the agent's local state failed: \(error)")
         }
@@ -214,17 +216,15 @@ extension AgentCore {
         case .putCheck(let definition, let configured):
             self.putCheck(definition, configured: configured)
         case .removeService(let id):
-            let old = self.rows.services.removeValue(forKey: ByteKey(id))
+            self.noteRemoval(self.removal(of: .service(id)), at: now)
+            _ = self.rows.services.removeValue(forKey: ByteKey(id))
             self.rows.spellings.remove(.service(id))
-            self.noteRemoval(.service(id))
-            if let old { self.doubtRemoval(.service(id), of: old.row.name, old.mark, at: now) }
         case .removeCheck(let id):
+            self.noteRemoval(self.removal(of: .check(id)), at: now)
             let old = self.rows.checks.removeValue(forKey: ByteKey(id))
             if old?.hasRunner == true { self.directives.append(.stopCheck(id: id)) }
             self.localAliases.remove(ByteKey(id))
             self.rows.spellings.remove(.check(id))
-            self.noteRemoval(.check(id))
-            if let old { self.doubtRemoval(.check(id), of: old.row.serviceName, old.mark, at: now) }
         }
     }
 }

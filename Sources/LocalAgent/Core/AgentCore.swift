@@ -148,6 +148,7 @@ package struct AgentCore: Sendable {
         self.rows.repeatedRemovals.remove(key)
         self.rows.refusedRemovals.remove(key)
         self.rows.doubtedRemovals[key] = nil
+        self.rows.removalOwners[key] = nil
     }
 
     mutating func answer(_ token: UInt64?, _ error: LocalAgentError? = nil) {

@@ -20,6 +20,16 @@ struct CatalogCommand: Sendable {
 
     var bytes: Int { (try? self.command.serializedBytes() as [UInt8])?.count ?? 0 }
 
+    func registers(anyOf keys: Set<RowKey>) -> Bool {
+        self.rows.contains { row in
+            switch row {
+            case .service(let id, _): keys.contains(RowKey(isService: true, id: id))
+            case .check(let id, _, _): keys.contains(RowKey(isService: false, id: id))
+            case .node, .removal: false
+            }
+        }
+    }
+
     /// Divides the command into what the node's certificate allows, and the rest.
     /// - Parameter known: the checks that the catalog has, by their ids.
     func split(_ known: [ByteKey: LogCheck]) -> (tokenless: CatalogCommand?, needingToken: CatalogCommand?) {
@@ -62,7 +72,11 @@ extension ArraySlice<CatalogCommand> {
         var batch: [CatalogCommand] = []
         var bytes = 0
         var token: RegistrationToken?
+        var removed: Set<RowKey> = []
         for command in self.prefix(settings.maximumSyncBatch) {
+            // The right for an id depends on its stored row. So the old row must be gone before the id is used again.
+            if !removed.isEmpty, command.registers(anyOf: removed) { break }
+            for case .removal(let key, _) in command.rows { removed.insert(key) }
             if let token, let other = command.token, other != token { break }
             token = token ?? command.token
             bytes += command.bytes
@@ -212,6 +226,7 @@ extension LocalRows {
             // A check that has not run since the agent's start has no output yet.
             if row.output != check.row.output, !check.row.output.isEmpty { result.outputs[key] = row.output }
         }
+        for key in self.removals.keys { self.finishRemovalIfReplaced(key) }
         return result
     }
 

@@ -98,6 +98,8 @@ struct LocalRows: Sendable {
     var refusedRemovals: Set<RowKey> = []
     /// Removals of rows that the catalog has not confirmed, with the names of their services. They wait like refused ones.
     var doubtedRemovals: [RowKey: String] = [:]
+    /// The names of the services of removed rows; "" for a check of the node.
+    var removalOwners: [RowKey: String] = [:]
     var spellings = IDSpellings()
 
     /// Ordered by id.
@@ -217,28 +219,31 @@ enum RowChange: Sendable {
     }
 
     /// The same change for the disk.
-    func stored() throws -> [StoredChange] {
-        let forgetRemoval = StoredChange.remove(kind: .removal, id: self.key.storedID)
+    /// - Parameters:
+    ///   - removal: what a removal leaves on the disk.
+    ///   - keepsRemoval: true if a put leaves the earlier removal of its id there.
+    func stored(_ removal: StoredRemoval, keepsRemoval: Bool) throws -> [StoredChange] {
+        let forgetRemoval: [StoredChange] = keepsRemoval ? [] : [.remove(kind: .removal, id: self.key.storedID)]
         switch self {
         case .putService(let definition, let parent, let configured):
             let row = StoredService(definition: Stored(definition), parent: parent, configured: configured)
             let bytes = try StoredCoding.encode(row)
-            return [.put(StoredRow(kind: .service, id: definition.effectiveID, bytes: bytes)), forgetRemoval]
+            return [.put(StoredRow(kind: .service, id: definition.effectiveID, bytes: bytes))] + forgetRemoval
         case .putCheck(let definition, let configured):
             let row = StoredCheck(definition: Stored(definition), configured: configured)
             let bytes = try StoredCoding.encode(row)
-            return [.put(StoredRow(kind: .check, id: definition.effectiveID, bytes: bytes)), forgetRemoval]
+            return [.put(StoredRow(kind: .check, id: definition.effectiveID, bytes: bytes))] + forgetRemoval
         case .removeService(let id):
-            return [.remove(kind: .service, id: id), try self.rememberRemoval(of: id)]
+            return [.remove(kind: .service, id: id), try self.remember(removal)]
         case .removeCheck(let id):
             return [
-                .remove(kind: .check, id: id), .remove(kind: .checkState, id: id), try self.rememberRemoval(of: id),
+                .remove(kind: .check, id: id), .remove(kind: .checkState, id: id), try self.remember(removal),
             ]
         }
     }
 
-    private func rememberRemoval(of id: String) throws -> StoredChange {
-        let bytes = try StoredCoding.encode(StoredRemoval(isService: self.key.isService, id: id))
+    private func remember(_ removal: StoredRemoval) throws -> StoredChange {
+        let bytes = try StoredCoding.encode(removal)
         return .put(StoredRow(kind: .removal, id: self.key.storedID, bytes: bytes))
     }
 }

@@ -189,6 +189,10 @@ struct StoredCheckState: Codable, Equatable {
 struct StoredRemoval: Codable, Equatable {
     var isService: Bool
     var id: String
+    /// The name of the removed row's service; "" for a check of the node. Older versions did not store it.
+    var owner: String?
+    /// True if the catalog's row may belong to another owner.
+    var isDoubted: Bool?
 }
 
 enum StoredCoding {
