@@ -115,12 +115,17 @@ extension Registry {
         let service = service.asciiLowercased
         let entries = self.configEntries(.ingressGateway, mentioning: service, Intention.anyone)
         var answer = Answer<[ServiceHealth]>(value: [], index: entries.index, watch: entries.watch)
-        for entry in entries.value {
-            let behind = self.services(behindGateway: entry.name)
+        // Any gateway counts for the index, as in released versions. Otherwise the index would go back at an upgrade.
+        let names: [String] =
+            entries.value.isEmpty
+            ? self.documents(ConfigEntry.Kind.ingressGateway.rawValue).value.prefix(1).map(\.name)
+            : entries.value.map(\.name)
+        for name in names {
+            let behind = self.services(behindGateway: name)
             answer.index = max(answer.index, behind.index)
             answer.watch += behind.watch
             guard behind.value.contains(where: { $0.service.asciiLowercased == service }) else { continue }
-            let instances = self.health(ofService: entry.name, passingOnly: passingOnly)
+            let instances = self.health(ofService: name, passingOnly: passingOnly)
             answer.value += instances.value.filter { $0.service.kind == ConfigEntry.Kind.ingressGateway.rawValue }
             answer.index = max(answer.index, instances.index)
             answer.watch += instances.watch
