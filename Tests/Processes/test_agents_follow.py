@@ -60,9 +60,13 @@ def test_it_is_open_only_while_its_servers_are(pair):
         server.kill()
         agent.kill()
         data = cluster.folder / agent.name / "data"
-        for name in ["access-mode", "node.pem"]:
-            (data / name).unlink()
+        certificate = (data / "node.pem").rename(data / "node.pem.away")
+        (data / "access-mode").unlink()
+        agent.start(wait=False)
+        eventually(lambda: (data / "access-mode").exists() and (data / "access-mode").read_text() == "unknown\n")
+        # As if it had died right after joining.
+        agent.kill()
+        certificate.rename(data / "node.pem")
         agent.start(wait=False)
         assert eventually(lambda: status(agent, "/v1/agent/services")) == 200
-        assert (data / "access-mode").read_text() == "unknown\n"
         assert status(agent, "/v1/agent/connect/ca/leaf/db") == 500
