@@ -16,8 +16,8 @@ struct DNSAsker: Sendable {
     var token = ""
     /// Finds the callers of prepared queries with their own token. Nil while access control is off.
     var callers: (any CallerDirectory)?
-    /// Opens these tokens. Only servers execute prepared queries.
-    var secrets: TokenSecrets?
+    /// Has the key that opens these tokens. Only servers execute prepared queries.
+    var server: (any ServerAccess)?
     /// Learns whether the caller may not see something that the question is about. Nil if nobody wants to know.
     var hidden: HiddenRows?
 }

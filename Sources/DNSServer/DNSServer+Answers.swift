@@ -57,7 +57,7 @@ extension DNSServer {
         _ packet: [UInt8], overTCP: Bool, _ asker: DNSAsker, by server: any ServerAccess
     ) async throws(ClusterError) -> [UInt8] {
         var asker = asker
-        asker.secrets = server.tokenSecrets
+        asker.server = server
         var beginning = self.begin(packet, overTCP: overTCP, asker, try await self.view(of: server))
         if case .draft(let draft) = beginning, let service = draft.unaddressed {
             try await self.assignVirtualAddress(to: service, at: server)

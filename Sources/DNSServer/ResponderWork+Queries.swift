@@ -1,4 +1,5 @@
 import AccessPolicy
+import Cluster
 import PreparedQueries
 import Registry
 import Units
@@ -17,7 +18,8 @@ extension ResponderWork {
     private func prepareQuery(_ name: String, isLocation: Bool) -> PreparedAnswer {
         // If the template can't be filled in, there is no answer.
         guard let stored = try? self.registry.preparedQuery(named: name) else { return PreparedAnswer(isThere: false) }
-        let query = self.asker.secrets.map { stored.opened($0) } ?? stored
+        // Deriving the key costs a third of a whole answer.
+        let query = stored.token.isEmpty ? stored : self.asker.server.map { stored.opened($0.tokenSecrets) } ?? stored
         var work = self
         if !query.token.isEmpty, let caller = self.asker.callers?.known(query.token) { work.asker.caller = caller }
         var instances = work.seen(self.registry.instances(for: query.service, seenBy: work.asker.caller)).value
