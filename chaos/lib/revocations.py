@@ -49,21 +49,21 @@ class Revocations:
             number += 1
             token, accessor = str(uuid.uuid4()), str(uuid.uuid4())
             wanted = {"SecretID": token, "AccessorID": accessor, "Description": f"revocation {number}"}
-            if not self.change("PUT", "/v1/acl/token", wanted) or not self.change("PUT", MARK, f"made {number}"):
+            # Only one attempt: one that got no answer may still arrive after the deletion, and make the token again.
+            servers = self.run.members()
+            status, _ = self.ask(servers[number % len(servers)], "/v1/acl/token", MANAGEMENT, "PUT", json.dumps(wanted))
+            if status != 200 or not self.change("PUT", MARK, f"made {number}"):
                 continue
             self.look_everywhere(self.is_accepted, token, f"made {number}")
             if self.change("DELETE", f"/v1/acl/token/{accessor}") and self.change("PUT", MARK, f"gone {number}"):
                 self.look_everywhere(self.is_refused, token, f"gone {number}")
 
-    def change(self, method: str, path: str, body: object = "") -> bool:
+    def change(self, method: str, path: str, text: str = "") -> bool:
         """Returns True when the change was acknowledged. Tries other servers and repeats it for some seconds."""
-        text = body if isinstance(body, str) else json.dumps(body)
         end = time.monotonic() + 20
         while time.monotonic() < end and not self.over.is_set():
             for server in self.run.members():
-                status, answer = self.ask(server, path, MANAGEMENT, method, text)
-                # An earlier attempt may have succeeded although its answer was lost.
-                if status == 200 or "already in use" in answer:
+                if self.ask(server, path, MANAGEMENT, method, text)[0] == 200:
                     return True
             time.sleep(0.1)
         return False
