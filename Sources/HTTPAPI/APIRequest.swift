@@ -120,7 +120,9 @@ struct APIRequest: Sendable {
 
     /// True for a read that may wait for a change. An index has no effect on a write.
     var isBlocking: Bool {
-        !self.query.isEmpty && self.query.has("index") && (self.method == .get || self.method == .head)
+        !self.query.isEmpty && self.query.has("index")
+            && (self.method == .get || self.method == .head
+                || self.method == .post && self.path.hasPrefix("/v1/discovery-chain/"))
     }
 
     var acceptsText: Bool { self.accept.hasPrefix("text/plain") }

@@ -103,7 +103,9 @@ private let management = #""Policies":[{"Name":"global-management"}]"#
         defer { following.cancel() }
         async let waiting = self.access.ask(
             "POST", "discovery-chain/web?index=1000000&wait=10m", "{}", as: made.text("SecretID"))
-        #expect(await eventually { self.access.desk.server.waitingCount > 0 })
+        // An agent has a wait of its own at the server.
+        let desk = self.access.desk
+        #expect(await eventually { desk.server.waitingCount >= (desk.api === desk.server ? 1 : 2) })
         _ = await self.access.ask("DELETE", "acl/token/\(made.text("AccessorID"))", as: root)
         #expect(await waiting.status == 403)
     }
