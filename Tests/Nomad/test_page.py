@@ -165,8 +165,12 @@ def test_a_request_passes_only_while_an_intention_allows_it(site: Site, section:
     site.shell(allow)
     site.wait_for(section)
     site.shell(allow.replace("intention create", "intention delete"))
-    eventually(lambda: not site.shows(section), what="refused after the intention is deleted")
-    stays(lambda: not site.shows(section), what="refused after the intention is deleted", seconds=1)
+    # One refusal comes from one instance. The other one may hear of the change a moment later.
+    eventually(
+        lambda: stays(lambda: not site.shows(section), seconds=1),
+        lambda _: True,
+        what="refused for a second after the intention is deleted",
+    )
     site.shell(allow)
     site.wait_for(section)
 

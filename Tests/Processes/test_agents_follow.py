@@ -21,6 +21,12 @@ def status(node, path):
     return node.ask(path, headers={"X-Consul-Token": ""}).status
 
 
+def wait_for_mode(agent, mode):
+    """The agent asks for the mode of its servers in the background, and then stores it."""
+    file = agent.data / "access-mode"
+    eventually(lambda: file.exists() and file.read_text(), lambda text: text == f"{mode}\n")
+
+
 def test_it_is_closed_with_its_servers_also_after_a_restart_without_them(pair):
     with pair as cluster:
         server, agent = cluster.servers[0], cluster.agent()
@@ -29,6 +35,7 @@ def test_it_is_closed_with_its_servers_also_after_a_restart_without_them(pair):
         assert agent.get("/v1/health/service/db?stale", token=NOBODY) == []
         assert agent.dig("+short", "db.service.consul") == []
         assert status(agent, "/v1/agent/self") == 403
+        wait_for_mode(agent, "deny")
         assert agent.get("/v1/agent/self")["DebugConfig"]["ACLDefaultPolicy"] == "deny"
         assert agent.logged("differs from the servers")
         # A rule for a node also hides its longer name among datacenters.
@@ -47,6 +54,7 @@ def test_it_is_open_only_while_its_servers_are(pair):
         server.stop()
         server.start()
         eventually(lambda: status(agent, "/v1/agent/self"), lambda code: code == 200)
+        wait_for_mode(agent, "off")
         assert agent.get("/v1/catalog/nodes?stale", token=NOBODY)
         waiting = threads.submit(agent.ask, "/v1/catalog/nodes?stale&index=999999&wait=5m", token=NOBODY, timeout=300)
         server.config["acl"] = closed
@@ -63,7 +71,7 @@ def test_it_is_open_only_while_its_servers_are(pair):
         certificate = (data / "node.pem").rename(data / "node.pem.away")
         (data / "access-mode").unlink()
         agent.start(wait=False)
-        eventually(lambda: (data / "access-mode").exists() and (data / "access-mode").read_text() == "unknown\n")
+        wait_for_mode(agent, "unknown")
         # As if it had died right after joining.
         agent.kill()
         certificate.rename(data / "node.pem")

@@ -37,25 +37,38 @@ def last_index(cluster):
     return max(one["LastIndex"] for one in cluster.any_server().get("/v1/operator/raft/configuration")["Servers"])
 
 
+def elections(cluster):
+    return sum(len(server.logged("became the leader")) for server in cluster.servers)
+
+
 def test_new_outputs_are_shown_within_seconds_and_only_a_new_status_is_logged(cluster, report):
     def index_at_rest():
         before = last_index(cluster)
         time.sleep(6)
         return before if last_index(cluster) == before else None
 
+    def change_outputs():
+        for number in range(3):
+            report("passing", f"two-{number}")
+            for server in cluster.servers:
+                for node in cluster.nodes:
+                    eventually(
+                        lambda server=server, node=node: output(server, node, "clock"),
+                        lambda said: said and time.time() - int(said) <= 7,
+                        seconds=10,
+                    )
+            time.sleep(2)
+
     report("passing", "one")
-    before = eventually(index_at_rest, what="the log comes to rest", seconds=60)
-    for number in range(3):
-        report("passing", f"two-{number}")
-        for server in cluster.servers:
-            for node in cluster.nodes:
-                eventually(
-                    lambda server=server, node=node: output(server, node, "clock"),
-                    lambda said: said and time.time() - int(said) <= 7,
-                    seconds=10,
-                )
-        time.sleep(2)
-    assert last_index(cluster) == before
+    # A new leader writes to the log, so an election spoils an attempt.
+    for _ in range(3):
+        elected = elections(cluster)
+        before = eventually(index_at_rest, what="the log comes to rest", seconds=60)
+        change_outputs()
+        after = last_index(cluster)
+        if elections(cluster) == elected:
+            break
+    assert after == before
     report("warning", "three")
     assert last_index(cluster) > before
 

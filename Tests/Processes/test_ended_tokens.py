@@ -73,7 +73,8 @@ def test_no_secret_is_readable_in_logs_backups_or_shared_files(cluster):
 def test_an_agent_without_servers_refuses_a_token_that_has_ended_unused(cluster):
     node = cluster.agent()
     ended, living, sign = (cluster.token(AGENT_RULES) for _ in range(3))
-    for token in (ended, living):
+    # The agent keeps no answer that crosses the news of a change, and that of the new tokens may be on its way.
+    for token in (sign, ended, living) * 3:
         node.get(SELF, token=token)
 
     def questions():

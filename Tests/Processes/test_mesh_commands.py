@@ -107,7 +107,7 @@ def test_metrics_are_served_over_tls(cluster, mesh, folder):
 
 def test_an_api_gateway_without_an_address_passes_while_it_runs_and_is_removed_later(cluster, mesh):
     node, token = cluster.agent(), cluster.service_token("front")
-    flags = ["-gateway=api", "-register", "-service=front", "-deregister-after-critical=1s"]
+    flags = ["-gateway=api", "-register", "-service=front", "-deregister-after-critical=5s"]
     envoy = mesh.start_envoy(node, "front", token, flags)
     eventually(lambda: status(cluster, "front"), lambda found: found == ["passing"])
     envoy.wait()

@@ -58,8 +58,7 @@ def test_upstreams_that_cannot_work_are_named(mesh):
     elsewhere = {"DestinationName": "far", "Datacenter": "dc9"}
     query = {"DestinationName": "nearest", "DestinationType": "prepared_query"}
     web = mesh.service("web", upstreams=[elsewhere, query])
-    found = eventually(lambda: problems(web.node, "web-sidecar-proxy"))
-    assert len(found) == 2
+    found = eventually(lambda: problems(web.node, "web-sidecar-proxy"), lambda texts: len(texts) == 2)
     assert "(far): the datacenter dc9 can't be reached" in found[0]
     assert "(nearest): prepared queries" in found[1]
     mesh.allow("anyone", "web")
@@ -79,7 +78,7 @@ def test_the_built_in_proxy_names_the_settings_that_it_ignores(mesh):
 def test_a_gateway_without_an_entry_says_what_it_waits_for(mesh):
     gateway = mesh.gateway("terminating", "forgotten")
     reason = "there is no terminating-gateway entry"
-    assert reason in eventually(lambda: problems(gateway.node, "forgotten"))[0]
+    eventually(lambda: problems(gateway.node, "forgotten"), lambda found: found and reason in found[0])
     eventually(lambda: warnings(gateway.node, reason), lambda lines: len(lines) == 1)
     mesh.write({"Kind": "terminating-gateway", "Name": "forgotten"})
     eventually(lambda: problems(gateway.node, "forgotten"), lambda found: found == [])

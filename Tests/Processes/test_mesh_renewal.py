@@ -5,7 +5,7 @@
 import json
 import time
 
-from harness import Load, run
+from harness import Load, eventually, run
 
 LIFE = 60
 
@@ -30,8 +30,10 @@ def test_no_call_fails_while_certificates_are_renewed(cluster, mesh, folder):
     mesh.allow("web", "api")
     mesh.allow("cron", "api")
     mesh.healthy("api", 2)
-    web.reaches("api")
-    cron.reaches("api")
+    for caller in (web, cron):
+        eventually(
+            lambda caller=caller: {caller.call("api").text for _ in range(8)}, lambda texts: texts == {"api-1", "api-2"}
+        )
     met = set()
 
     def call(caller):

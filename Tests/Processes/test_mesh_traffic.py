@@ -55,7 +55,8 @@ def calls(cluster, envoy):
 
 def test_every_node_knows_the_same_calls(cluster):
     for node in cluster.nodes:
-        assert traffic(node) == traffic(cluster.agent()), node
+        # A late report of a sidecar may arrive between the two questions.
+        eventually(lambda node=node: (traffic(node), traffic(cluster.agent())), lambda both: both[0] == both[1])
 
 
 def test_the_topology_shows_the_calls(cluster):

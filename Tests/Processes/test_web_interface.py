@@ -106,6 +106,7 @@ def test_the_keyboard_leads_to_a_service_back_and_to_its_intentions(browser, clu
     assert page.evaluate("location.pathname") == "/ui/dc1/services/web"
     page.evaluate("history.back()")
     page.holds("#search", "we")
+    page.has("tbody a", 1)
     page.press("j", ".")
     page.until("document.querySelector('dialog h2')?.textContent == 'web'")
     page.press("j", "j", "Enter")

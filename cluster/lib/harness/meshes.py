@@ -1,6 +1,7 @@
 """Services with sidecars, gateways and config entries in a cluster. Each program has the smallest token that works."""
 
 import dataclasses
+import functools
 import ssl
 import sys
 from collections.abc import Iterable, Mapping, Sequence
@@ -90,7 +91,8 @@ class Mesh:
         self.cluster.start()
         server = self.cluster.any_server()
         for node in self.cluster.nodes:
-            for id in node.get("/v1/agent/services"):
+            # For 2 s after it has missed the servers, an agent refuses tokens that it does not know.
+            for id in eventually(functools.partial(node.get, "/v1/agent/services"), lambda _: True):
                 # A sidecar may have gone with its service.
                 node.ask(f"/v1/agent/service/deregister/{quote(id)}", "PUT")
         for name in {row["Node"] for row in server.get("/v1/catalog/nodes")} - {one.name for one in self.cluster.nodes}:
@@ -101,7 +103,7 @@ class Mesh:
             answers = (server.ask(f"/v1/config/{kind}/{quote(name)}", "DELETE") for kind, name in entries)
             return [answer for answer in answers if not answer.ok]
 
-        eventually(refusals, lambda found: not found, what="all config entries are deleted", seconds=10)
+        eventually(refusals, lambda found: not found, what="all config entries are deleted")
 
     # What the operator writes
 

@@ -193,7 +193,8 @@ class Node:
         server = (f"@{self.client_host}", "-p", self.port("dns"))
         with self.inside():
             done = run("dig", *server, "+short", "+time=5", "+tries=2", *question)
-        return sorted(done.stdout.splitlines())
+        # dig reports a lost first attempt in a comment.
+        return sorted(line for line in done.stdout.splitlines() if not line.startswith(";"))
 
     def resolve(self, name: str) -> Resolution:
         return resolve(self.host, self.port("dns"), name)
