@@ -33,7 +33,8 @@ SAME, JOB, LIST = Sense.SAME, Sense.JOB, Sense.LIST
 class Row:
     name: str
     sense: Sense
-    #: Method and path. `{k}` is the number of the try, and `{id}` the element of `ids` with this number.
+    #: Method and path, or the type and name of a DNS question. `{k}` is the number of the try, and `{id}` the
+    #: element of `ids` with this number.
     line: str
     body: Callable[[int], object] = lambda _: None
     ids: tuple[str, ...] = ("",) * TRIES
@@ -219,6 +220,25 @@ def catalog(server: Server, n: int) -> Iterator[Row]:
     yield Row("one query", SAME, "GET /v1/query/{id}", ids=queries)
     yield Row("change a query", SAME, "PUT /v1/query/{id}", lambda k: query | {"Name": f"q{k}"}, queries)
     yield Row("delete a query", SAME, "DELETE /v1/query/{id}", ids=queries)
+
+
+def dns(server: Server, n: int) -> Iterator[Row]:
+    """The server keeps its answers, so each try asks for another name."""
+    places = [{"Node": f"d{i}", "Address": f"10.1.{i // 250}.{i % 250}"} for i in range(n)]
+    transact(server, [{"Node": {"Verb": "set", "Node": place}} for place in places])
+    transact(server, flat(instance(f"d{i}", f"d{i}", "own", Address=f"10.2.{i // 250}.{i % 250}") for i in range(n)))
+    tags = [f"t{k}" for k in range(TRIES)]
+    transact(server, flat(instance(f"d{i}", "all", "all", Tags=tags) for i in range(n)))
+    transact(server, flat(sidecar(f"d{k}", f"d{k}", "own", "all") for k in range(TRIES)))
+    make(server, "/query", named("d", TRIES, Service={"Service": "d9"}), method="POST")
+    yield Row("a node", SAME, "A d{k}.node.consul")
+    yield Row("a service", SAME, "SRV d{k}.service.consul")
+    yield Row("a service with many instances", JOB, "SRV t{k}.all.service.consul")
+    yield Row("proxies of a service", SAME, "SRV d{k}.connect.consul")
+    yield Row("a virtual address", SAME, "A d{k}.virtual.consul")
+    yield Row("a query", SAME, "A d{k}.query.consul")
+    yield Row("the address of a node", SAME, "PTR 9{k}.0.1.10.in-addr.arpa")
+    yield Row("the address of a service", SAME, "PTR 9{k}.0.2.10.in-addr.arpa")
 
 
 def mesh(server: Server, n: int) -> Iterator[Row]:
@@ -437,7 +457,7 @@ def agent(server: Server, n: int) -> Iterator[Row]:
     yield Row("end the node's maintenance", JOB, "PUT /v1/agent/maintenance?enable=false", prepares=True)
 
 
-AREAS = [keys, catalog, mesh, access, agent]
+AREAS = [keys, catalog, dns, mesh, access, agent]
 
 #: The routes without a row, as regular expressions, and why they have none.
 WITHOUT_ROW = {

@@ -10,6 +10,8 @@ import json
 import os
 import pathlib
 import re
+import socket
+import struct
 import subprocess
 import sys
 import threading
@@ -29,6 +31,13 @@ def number(pattern: str, file: pathlib.Path) -> int:
     if not found:
         raise OSError(f"{file}: no {pattern}")
     return int(found[1])
+
+
+def question(kind: str, name: str) -> bytes:
+    """A DNS question that allows answers of up to 4,096 bytes."""
+    labels = b"".join(bytes([len(label)]) + label.encode() for label in name.split("."))
+    end = struct.pack(">BHHBHHIH", 0, {"A": 1, "PTR": 12, "SRV": 33}[kind], 1, 0, 41, 4096, 0, 0)
+    return struct.pack(">6H", 7, 0x0100, 1, 0, 0, 1) + labels + end
 
 
 class Server:
@@ -122,6 +131,16 @@ class Server:
         count = number("totals", file)
         file.unlink()
         return count
+
+    def resolve(self, kind: str, name: str) -> bytes:
+        """The answer of DNS, which must have a record."""
+        with socket.socket(socket.AF_INET, socket.SOCK_DGRAM) as line:
+            line.settimeout(120)
+            line.sendto(question(kind, name), ("127.0.0.1", PORT + 100))
+            answer = line.recv(65536)
+        if answer[3] & 15 or answer[6:8] == bytes(2):
+            raise OSError(f"{kind} {name}: DNS answered {answer[:12].hex()}")
+        return answer
 
     def ask(self, method: str, path: str, body: object = None, token: str | None = None) -> bytes:
         connection = getattr(self.threads, "connection", None)

@@ -3,6 +3,7 @@ import Cluster
 import DNSCodec
 import Glibc
 import NIOCore
+import Units
 
 /// The sender of a question.
 struct DNSAsker: Sendable {
@@ -30,7 +31,7 @@ extension SocketAddress? {
         case .v6(let address)?:
             let bytes = withUnsafeBytes(of: address.address.sin6_addr) { Array($0) }
             // A dual-stack socket reports IPv4 addresses in IPv6 form.
-            return bytes.unmapped
+            return IPAddress.v6(bytes).unmapped.bytes
         case .unixDomainSocket?, nil: return []
         }
     }

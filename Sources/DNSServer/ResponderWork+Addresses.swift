@@ -54,20 +54,3 @@ extension ResponderWork {
         return own
     }
 }
-
-extension IPAddress {
-    /// Converts an IPv4 address in IPv6 form to a plain IPv4 address.
-    init?(unmapping text: String) {
-        guard let address = IPAddress(text) else { return nil }
-        self.init(bytes: address.bytes.unmapped)
-    }
-}
-
-extension [UInt8] {
-    /// The bytes of an address. For an IPv4 address in IPv6 form (`::ffff:10.1.2.3`, RFC 4291 §2.5.5.2), only the last four.
-    var unmapped: [UInt8] {
-        let isMapped =
-            self.count == 16 && self.prefix(10).allSatisfy { $0 == 0 } && self[10] == 0xFF && self[11] == 0xFF
-        return isMapped ? Array(self[12...]) : self
-    }
-}

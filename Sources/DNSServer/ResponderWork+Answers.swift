@@ -83,7 +83,6 @@ extension ResponderWork {
             self.isForeign = true
             self.concludeEmpty()
         case .address(let address):
-            // This searches the whole catalog, so cache the result, even if it is empty.
             let prepared = self.prepared(.names(address)) { $0.prepareNames(at: address) }
             guard prepared.isThere else {
                 self.isForeign = true

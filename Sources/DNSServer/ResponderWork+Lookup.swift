@@ -25,16 +25,11 @@ extension ResponderWork {
     /// All instances with their node and the checks of both, in the registry's order. Empty if the service is unknown.
     func lookup(service name: String) -> [ServiceHealth] { self.seen(self.registry.health(ofService: name).value) }
 
-    func lookup(nodesAt address: IPAddress) -> [Node] {
-        self.seen(self.registry.allNodes().value).filter { IPAddress(unmapping: $0.address) == address }
-    }
+    func lookup(nodesAt address: IPAddress) -> [Node] { self.seen(self.registry.nodes(at: address)) }
 
-    /// The names of the services that have an instance with this address of its own.
+    /// The names of the services that have an instance with this address of its own, in bytewise order.
     func lookup(servicesAt address: IPAddress) -> [String] {
-        let found = self.registry.services { instance in
-            let own = instance.service.address
-            return !own.isEmpty && IPAddress(unmapping: own) == address && self.seen(Optional(instance)) != nil
-        }
-        return found.value.map(\.name)
+        let names = Set(self.seen(self.registry.instances(at: address)).map { ByteKey(Array($0.service.name.utf8)) })
+        return names.sorted().map { String(decoding: $0.bytes, as: UTF8.self) }
     }
 }

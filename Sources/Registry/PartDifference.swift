@@ -225,6 +225,7 @@ extension Registry {
     fileprivate mutating func unloadNode(_ key: ByteKey) -> Node? {
         let node = self.nodes.remove(key)
         if let node, !node.id.isEmpty { self.nodesByID.remove(foldedKey(node.id)) }
+        self.nodesByAddress.move(key, fromAddress: node?.address, to: nil)
         return node
     }
 
@@ -232,6 +233,7 @@ extension Registry {
         let service = self.services.remove(key)
         if let service {
             self.servicesByName.remove(key, from: foldedKey(service.name))
+            self.servicesByAddress.move(key, fromAddress: service.address, to: nil)
             self.noteProxy(key, service, isThere: false)
         }
         return service

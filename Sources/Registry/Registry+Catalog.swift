@@ -149,6 +149,7 @@ extension Registry {
         self.dropDocuments(of: .node(name), &context)
         if let node = self.nodes.remove(key) {
             if !node.id.isEmpty { self.nodesByID.remove(foldedKey(node.id)) }
+            self.nodesByAddress.move(key, fromAddress: node.address, to: nil)
             context.changes.append(.node(before: node, after: nil))
         }
         self.tableIndexes.nodes = context.index
@@ -157,8 +158,10 @@ extension Registry {
 
     mutating func loadNode(_ node: Node) {
         let key = foldedKey(node.name)
-        if let earlier = self.nodes.get(key), !earlier.id.isEmpty { self.nodesByID.remove(foldedKey(earlier.id)) }
+        let earlier = self.nodes.get(key)
+        if let earlier, !earlier.id.isEmpty { self.nodesByID.remove(foldedKey(earlier.id)) }
         self.nodes.set(key, node.pooled())
+        self.nodesByAddress.move(self.nodes.storedKey(key), fromAddress: earlier?.address, to: node.address)
         if !node.id.isEmpty { self.nodesByID.set(foldedKey(node.id), key) }
     }
 }
@@ -206,6 +209,7 @@ extension Registry {
         context.changes.append(.service(before: service, after: nil))
         self.endLease(ofService: id, on: node, &context)
         self.servicesByName.remove(key, from: foldedKey(service.name))
+        self.servicesByAddress.move(key, fromAddress: service.address, to: nil)
         self.noteProxy(key, service, isThere: false)
         self.tableIndexes.services = context.index
         context.touch(.services, servicesOnNodeWatchKey(node))
@@ -240,6 +244,7 @@ extension Registry {
         let key = onNodeKey(service.node, service.id)
         let earlier = self.services.get(key)
         self.services.set(key, service.pooled())
+        self.servicesByAddress.move(self.services.storedKey(key), fromAddress: earlier?.address, to: service.address)
         if let earlier { self.noteProxy(key, earlier, isThere: false) }
         self.noteProxy(self.services.storedKey(key), service, isThere: true)
         let name = foldedKey(service.name)

@@ -132,7 +132,9 @@ extension Registry {
         self.sessionsByCheck = restored.sessionsByCheck
         self.nodes = restored.nodes
         self.nodesByID = restored.nodesByID
+        self.nodesByAddress = restored.nodesByAddress
         self.services = restored.services
+        self.servicesByAddress = restored.servicesByAddress
         self.servicesByName = restored.servicesByName
         self.proxies = restored.proxies
         self.checks = restored.checks

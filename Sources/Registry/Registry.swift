@@ -28,11 +28,13 @@ public struct Registry: Sendable {
     var sessionsByCheck = PersistentMap<ByteKey, String>()
 
     // The catalog. Services and checks have the key (node, id). The other tables are indexes that lead to these keys:
-    // by name in ASCII lower case, or by status.
+    // by name in ASCII lower case, by IP address, or by status.
     var nodes = HashedTable<ByteKey, Node>(seed: 5)
     var nodesByID = PersistentMap<ByteKey, ByteKey>()
+    var nodesByAddress = GroupIndex()
     var services = HashedTable<ByteKey, ServiceInstance>(seed: 6)
     var servicesByName = GroupIndex()
+    var servicesByAddress = GroupIndex()
     /// The sidecar proxies of each service.
     var proxies = GroupIndex()
     var checks = HashedTable<ByteKey, HealthCheck>(seed: 7)

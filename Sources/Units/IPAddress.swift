@@ -24,6 +24,20 @@ public enum IPAddress: Hashable, Sendable {
         }
     }
 
+    /// Like `init(_:)`, but an IPv4 address in IPv6 form becomes a plain IPv4 address.
+    public init?(unmapping text: String) {
+        guard let address = IPAddress(text) else { return nil }
+        self = address.unmapped
+    }
+
+    /// For an IPv4 address in IPv6 form (`::ffff:10.1.2.3`, RFC 4291 §2.5.5.2), the plain IPv4 address.
+    public var unmapped: IPAddress {
+        guard case .v6(let bytes) = self, bytes.count == 16, bytes.starts(with: Self.mappedPrefix) else { return self }
+        return .v4(Array(bytes[12...]))
+    }
+
+    private static let mappedPrefix: [UInt8] = [0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0xFF, 0xFF]
+
     public var bytes: [UInt8] {
         switch self {
         case .v4(let bytes), .v6(let bytes): bytes

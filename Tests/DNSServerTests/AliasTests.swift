@@ -1,5 +1,6 @@
 import DNSCodec
 import DNSServer
+import Protocol
 import Testing
 
 /// Aliases for other names in our domains.
@@ -111,6 +112,14 @@ struct AnswerCacheTests {
         for _ in 0..<2 { #expect(try names() == ["PTR n1.node.dc1.consul.", "PTR web.service.dc1.consul."]) }
         try catalog.node("n1", "10.0.0.3")
         #expect(try names() == ["PTR web.service.dc1.consul."])
+        try catalog.service("web", on: "n2", address: "10.0.0.4", port: 80)
+        try catalog.node("n2", "::ffff:10.0.0.1")
+        #expect(try names() == ["PTR n2.node.dc1.consul."])
+        var removal = LogCommand()
+        removal.deregister.node = "N2"
+        try catalog.apply(removal)
+        try catalog.node("n2", "10.0.0.2")
+        #expect(try names() == [])
     }
 
     @Test func namesThatOnlyLookTheSameAreKeptApart() throws {

@@ -46,7 +46,9 @@ struct RestoreTests {
 
     @Test func theIndexesBecomeTheBackups() throws {
         var (source, world) = (World(), World())
-        try source.register(service: Make.service("web"), checks: [Make.check("new", service: "web")])
+        var web = Make.service("web")
+        web.address = "10.0.0.2"
+        try source.register(service: web, checks: [Make.check("new", service: "web")])
         try source.document("service-router", "new", body: #"{"Service":"web"}"#)
         var level = LogSetFeatureLevel()
         level.level = Registry.documentsLevel
@@ -54,6 +56,8 @@ struct RestoreTests {
         #expect(try self.restore(source.registry, into: &world).result.ok)
         #expect(world.registry.checks(ofService: "web").value.map(\.id) == ["new"])
         #expect(world.registry.documents("service-router", mentioning: ["web"]).value.map(\.name) == ["new"])
+        #expect(world.registry.nodes(at: .v4([10, 0, 0, 1])).map(\.name) == ["n1"])
+        #expect(world.registry.instances(at: .v4([10, 0, 0, 2])).map(\.service.name) == ["web"])
     }
 
     @Test func theStateBecomesTheBackups() throws {
