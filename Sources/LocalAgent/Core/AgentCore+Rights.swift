@@ -164,22 +164,19 @@ extension LocalRows {
     /// True if the removal of this id must still be sent when `owner` registers it. That owner may lack the right to replace the
     /// old row.
     func keepsRemoval(_ key: RowKey, for owner: String) -> Bool {
-        guard let old = self.removalOwners[key], self.doubtedRemovals[key] == nil else { return false }
+        guard let old = self.removalOwners[key] else { return false }
         return ByteKey(old.asciiLowercased) != ByteKey(owner.asciiLowercased)
     }
 
     /// The same for a change that is not applied yet.
-    func keepsRemoval(at change: RowChange, among changes: [RowChange]) -> Bool {
+    /// - Parameter names: by id, the names of the services that are registered together with the change.
+    func keepsRemoval(at change: RowChange, names: [ByteKey: String]) -> Bool {
         if self.removalOwners[change.key] == nil { return false }
         switch change {
         case .putService(let service, _, _): return self.keepsRemoval(change.key, for: service.name)
         case .putCheck(let check, _):
             let id = ByteKey(check.serviceID)
-            var owner = self.services[id]?.row.name ?? ""
-            for case .putService(let service, _, _) in changes where ByteKey(service.effectiveID) == id {
-                owner = service.name
-            }
-            return self.keepsRemoval(change.key, for: owner)
+            return self.keepsRemoval(change.key, for: names[id] ?? self.services[id]?.row.name ?? "")
         case .removeService, .removeCheck: return false
         }
     }

@@ -167,9 +167,11 @@ extension AgentCore {
     }
 
     private func forDisk(_ changes: [RowChange]) throws(LocalAgentError) -> [StoredChange] {
+        var names: [ByteKey: String] = [:]
+        for case .putService(let service, _, _) in changes { names[ByteKey(service.effectiveID)] = service.name }
         do {
             return try changes.flatMap {
-                try $0.stored(self.removal(of: $0.key), keepsRemoval: self.rows.keepsRemoval(at: $0, among: changes))
+                try $0.stored(self.removal(of: $0.key), keepsRemoval: self.rows.keepsRemoval(at: $0, names: names))
             }
         } catch {
             throw .failed("writing the agent's local state failed: \(error)")

@@ -117,13 +117,16 @@ extension LocalRows {
     /// catalog already has. Empty if the catalog is up to date.
     func commands() -> [CatalogCommand] {
         var commands: [CatalogCommand] = []
+        let removals: [(key: RowKey, value: UInt64)] = self.removals.filter {
+            !self.finishedRemovals.contains($0.key) && !self.repeatedRemovals.contains($0.key)
+                && !self.refusedRemovals.contains($0.key)
+        }
+        .sorted { $0.key < $1.key }
         if self.node.holdsName {
-            for (key, number) in self.removals.sorted(by: { $0.key < $1.key })
-            where !self.finishedRemovals.contains(key) && !self.repeatedRemovals.contains(key)
-                && !self.refusedRemovals.contains(key)
-            {
-                commands.append(self.deregistration(of: key, number: number))
-            }
+            commands = removals.map { self.deregistration(of: $0.key, number: $0.value) }
+        } else if self.isNodeDue, removals.contains(where: { self.mark(of: $0.key) != nil }) {
+            // An id has a new owner. The catalog would refuse it before the removal, and the removal waits for the node.
+            return [self.registration(of: nil, [])]
         }
         var dueChecks: [ByteKey: [LocalCheck]] = [:]
         for check in self.checks.due.sorted().compactMap({ self.checks[$0] }) {

@@ -108,7 +108,8 @@ extension ProxyConfigurations {
 
     func reportUnresolvedNames(of id: String, in report: MetricsMessage) {
         guard case .terminating(let services)? = self.proxies[id]?.snapshot?.role else { return }
-        let sent: [String: EncodedResource] = self.proxies[id]?.resources?[.cluster] ?? [:]
+        // After a restart of the agent, Envoy may report before its clusters are made again.
+        guard let sent: [String: EncodedResource] = self.proxies[id]?.resources?[.cluster] else { return }
         for problem in self.proxies[id]?.lookups.take(report, services, sent: sent, at: .now) ?? [] {
             self.log(problem, ["proxy": "\(id)"])
         }

@@ -65,16 +65,21 @@ struct RemovalOwnerTests {
         #expect(next.proposed() == ["propose +app"])
         #expect(next.proposed() == ["store -removal:s:app"])
         _ = machine.agent.failed()
-        _ = machine.agent.pass(.seconds(1))
-        // The node must be known to hold its name first. The registration that comes with it is denied.
-        _ = machine.agent.failed(.refused(status: 403, text: "denied"))
-        var said = machine.agent.read(Self.catalog("web"))
-        for _ in 0..<3 {
-            said += machine.agent.proposed()
-            said += machine.agent.pass(.seconds(31))
-            said += machine.agent.read(Self.catalog("web"))
-        }
-        #expect(said.contains("propose -app"))
+        // After an outage, the node must be known to hold its name first.
+        #expect(machine.agent.pass(.seconds(1)) == ["propose +node"])
+        #expect(machine.agent.proposed() == ["propose -app"])
+        #expect(machine.agent.proposed() == ["propose +app", "store -removal:s:app"])
+    }
+
+    @Test func aDoubtedRemovalOutlivesARegistrationUnderAnotherName() {
+        var machine = Machine()
+        machine.put("web")
+        machine.deny()
+        _ = machine.ask(.removeService("app"))
+        machine.put("api")
+        var next = machine.restarted()
+        #expect(next.read(Self.catalog("web")) == ["propose -app"])
+        #expect(next.proposed() == ["propose +app"])
     }
 
     @Test func aDoubtOutlivesARestart() {
