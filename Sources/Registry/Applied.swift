@@ -41,6 +41,18 @@ struct ApplyContext {
     var changes: [Change] = []
     /// The keys of the nodes whose services all have this entry's index already. A service that comes later gets it, too.
     var bumpedNodes: Set<ByteKey> = []
+    /// The last node whose checks were touched, with its key.
+    private var touchedNode: (name: String, key: ByteKey)?
+
+    init(index: UInt64, now: UInt64) { (self.index, self.now) = (index, now) }
+
+    /// The touches of a node's checks share one key, however long the name is.
+    mutating func touchChecks(on node: String) {
+        if let last = self.touchedNode, sameFolded(last.name, node) { return self.touch(.checks, last.key) }
+        let key = foldedKey(node)
+        self.touchedNode = (node, key)
+        self.touch(.checks, key)
+    }
 
     mutating func touch(_ table: Table, _ key: ByteKey, isPrefix: Bool = false) {
         self.touched.append(Touch(table: table, key: key, isPrefix: isPrefix))

@@ -136,7 +136,7 @@ public struct CheckCopies {
     }
 
     private func isNew(_ check: LogCheck, on node: String) -> Bool {
-        let stored = self.registry.checks.get(onNodeKey(node, check.id.isEmpty ? check.name : check.id))
+        let stored = self.registry.checks.get(checkKey(node, check.id.isEmpty ? check.name : check.id))
         return !sameFolded(stored?.serviceID ?? "", check.serviceID)
     }
 

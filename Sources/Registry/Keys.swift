@@ -82,7 +82,7 @@ private func foldedASCII(_ word: UInt64) -> UInt64 {
     return word | isCapital >> 2
 }
 
-/// The key of a service or check on a node.
+/// The key of a service on a node. For a check, see `checkKey`.
 func onNodeKey(_ node: String, _ id: String) -> ByteKey {
     var key = CompositeKey()
     key.folded(node)
@@ -90,7 +90,7 @@ func onNodeKey(_ node: String, _ id: String) -> ByteKey {
     return key.key
 }
 
-/// The key prefix of everything on a node.
+/// The key prefix of the services and sessions on a node.
 func onNodePrefix(_ node: String) -> ByteKey {
     var key = CompositeKey()
     key.folded(node)
@@ -109,7 +109,7 @@ func sessionByCheckKey(_ node: String, check: String, session: String) -> ByteKe
     key.folded(node)
     key.folded(check)
     key.exact(session)
-    return key.key
+    return key.key.withShortNode
 }
 
 func heldKey(_ session: String, _ key: ByteKey) -> ByteKey {

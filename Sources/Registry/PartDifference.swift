@@ -86,23 +86,23 @@ private struct DifferenceWriter {
         for (key, hashed) in new {
             if self.isTooLarge { return }
             while position < old.count, old[position].key < key {
-                self.drop(table, old[position].key)
+                self.drop(table, old[position])
                 position += 1
             }
             if position < old.count, old[position].key == key {
                 position += 1
                 if old[position - 1].hashed === hashed || old[position - 1].hashed.hash == hashed.hash { continue }
-                if dropsChanged { self.drop(table, key) }
+                if dropsChanged { self.drop(table, old[position - 1]) }
             }
             self.put(row(key, hashed.row))
         }
-        for (key, _) in old[position...] { self.drop(table, key) }
+        for gone in old[position...] { self.drop(table, gone) }
     }
 
-    private mutating func drop(_ table: PartTable?, _ key: ByteKey) {
-        guard let table else { return }
+    private mutating func drop<Stored>(_ table: PartTable?, _ old: (key: ByteKey, hashed: HashedRow<Stored>)) {
+        guard let table, !self.isTooLarge else { return }
         self.gone.number(table.rawValue)
-        self.gone.bytes(key.bytes)
+        self.gone.bytes((old.hashed.row.wholeKey ?? old.key).bytes)
         self.goneCount += 1
     }
 
@@ -198,7 +198,7 @@ public struct PartialRegistry: Sendable {
         switch table {
         case .nodes: row = self.registry.unloadNode(key).map { .node($0) }
         case .services: row = self.registry.unloadService(key).map { .service($0) }
-        case .checks: row = self.registry.unloadCheck(key).map { .check($0) }
+        case .checks: row = self.registry.unloadCheck(key.withShortNode).map { .check($0) }
         case .keys: row = self.registry.unloadKey(key).map { .kv($0) }
         case .tombstones:
             row = self.registry.unloadTombstone(key).map {

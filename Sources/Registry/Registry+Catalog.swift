@@ -122,7 +122,7 @@ extension Registry {
     /// was registered by hand and keeps its rows.
     private mutating func removeDeadAgent(named name: String, _ context: inout ApplyContext) {
         guard let other = self.nodes.get(foldedKey(name)), !other.id.isEmpty,
-            self.checks.contains(onNodeKey(other.name, Self.agentCheckID))
+            self.checks.contains(checkKey(other.name, Self.agentCheckID))
         else { return }
         self.removeNode(other.name, &context)
     }
@@ -131,7 +131,7 @@ extension Registry {
     /// hand, and another node may take its name.
     private func nameConflict(of node: Node, allowingNoID: Bool) -> String? {
         guard let other = self.nodes.get(foldedKey(node.name)), !sameFolded(other.id, node.id) else { return nil }
-        let agentCheck = self.checks.get(onNodeKey(other.name, Self.agentCheckID))
+        let agentCheck = self.checks.get(checkKey(other.name, Self.agentCheckID))
         let isAlive = agentCheck.map { $0.status != .critical } ?? false
         guard isAlive, !(other.id.isEmpty && allowingNoID) else { return nil }
         return "Node name \(node.name) is reserved by node \(other.id) with name \(other.name) (\(other.address))"
@@ -196,7 +196,7 @@ extension Registry {
             check.modifyIndex = context.index
             self.loadCheck(check)
             self.tableIndexes.checks = context.index
-            context.touch(.checks, foldedKey(service.node))
+            context.touchChecks(on: service.node)
             context.touch(.checks, check.status.watchKey)
         }
     }
@@ -284,13 +284,14 @@ extension Registry {
             check.serviceName = service.name
             check.serviceTags = service.tags
         }
-        if check.status == .critical { self.destroySessions(boundTo: check.id, on: check.node, &context) }
-        let existing = self.checks.get(onNodeKey(check.node, check.id))
+        let key = checkKey(check.node, check.id)
+        if check.status == .critical { self.destroySessions(boundTo: key, &context) }
+        let existing = self.checks.get(key)
         check.createIndex = existing?.createIndex ?? context.index
         check.modifyIndex = existing?.modifyIndex ?? context.index
         if check == existing { return }
         check.modifyIndex = context.index
-        self.loadCheck(check)
+        self.loadCheck(check, key: key)
         context.noteCheck(before: existing, after: check)
         if let existing, existing.status != check.status { context.touch(.checks, existing.status.watchKey) }
         self.checkChanged(check, &context)
@@ -298,15 +299,16 @@ extension Registry {
     }
 
     mutating func removeCheck(_ id: String, on node: String, _ context: inout ApplyContext) {
-        guard let check = self.unloadCheck(onNodeKey(node, id)) else { return }
+        let key = checkKey(node, id)
+        guard let check = self.unloadCheck(key) else { return }
         context.noteCheck(before: check, after: nil)
-        self.destroySessions(boundTo: id, on: node, &context)
+        self.destroySessions(boundTo: key, &context)
         self.checkChanged(check, &context)
     }
 
     private mutating func checkChanged(_ check: HealthCheck, _ context: inout ApplyContext) {
         self.tableIndexes.checks = context.index
-        context.touch(.checks, foldedKey(check.node))
+        context.touchChecks(on: check.node)
         context.touch(.checks, check.status.watchKey)
         self.bumpServices(of: check, &context)
     }
@@ -320,8 +322,8 @@ extension Registry {
         }
     }
 
-    mutating func loadCheck(_ check: HealthCheck) {
-        let key = onNodeKey(check.node, check.id)
+    mutating func loadCheck(_ check: HealthCheck, key known: ByteKey? = nil) {
+        let key = known ?? checkKey(check.node, check.id)
         let earlier = self.checks.get(key)
         self.checks.set(key, check.pooled())
         let isMoved = !(earlier.map { sameFolded($0.serviceID, check.serviceID) } ?? false)
@@ -357,7 +359,7 @@ extension Registry {
     /// The checks of the node and of its services, in order of the check ids.
     func nodeChecks(_ node: String) -> [HealthCheck] {
         var checks: [HealthCheck] = []
-        self.checks.rows.forEachRun(prefix: onNodePrefix(node)) { run in
+        self.checks.rows.forEachRun(prefix: checksPrefix(node)) { run in
             for slot in run.indices { checks.append(run[slot].row) }
         }
         return checks

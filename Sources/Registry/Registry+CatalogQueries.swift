@@ -102,7 +102,7 @@ extension Registry {
         let id = instance.service.id
         // Most nodes have few checks. To read them all costs less than to look each one up through the index.
         var left = Self.mostScannedChecks
-        self.checks.rows.forEachRun(prefix: onNodePrefix(instance.node.name), while: { left >= 0 }) { run in
+        self.checks.rows.forEachRun(prefix: checksPrefix(instance.node.name), while: { left >= 0 }) { run in
             left -= run.count
             for slot in run.indices {
                 if run[slot].row.serviceID.isEmpty {
@@ -135,7 +135,7 @@ extension Registry {
             watch: [WatchKey(table: .checks, key: foldedKey(node))])
     }
 
-    public func check(_ id: String, onNode node: String) -> HealthCheck? { self.checks.get(onNodeKey(node, id)) }
+    public func check(_ id: String, onNode node: String) -> HealthCheck? { self.checks.get(checkKey(node, id)) }
 
     /// `GET /v1/health/state/:state`, where nil stands for `any`. In order of node and check id.
     public func checks(inState status: CheckStatus?) -> Answer<[HealthCheck]> {

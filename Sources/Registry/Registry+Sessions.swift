@@ -14,7 +14,7 @@ extension Registry {
         }
         guard self.nodes.contains(foldedKey(session.node)) else { throw .invalid("Missing node registration") }
         for id in session.nodeChecks + session.serviceChecks {
-            guard let check = self.checks.get(onNodeKey(session.node, id)) else {
+            guard let check = self.checks.get(checkKey(session.node, id)) else {
                 throw .invalid("Missing check '\(id)' registration")
             }
             if check.status == .critical { throw .invalid("Check '\(id)' is in critical state") }
@@ -54,11 +54,9 @@ extension Registry {
         }
     }
 
-    mutating func destroySessions(boundTo check: String, on node: String, _ context: inout ApplyContext) {
-        var prefix = CompositeKey()
-        prefix.folded(node)
-        prefix.folded(check)
-        for id in self.sessionIDs(self.sessionsByCheck, prefix.key) { self.destroySession(id, &context) }
+    /// - Parameter check: its `checkKey`.
+    mutating func destroySessions(boundTo check: ByteKey, _ context: inout ApplyContext) {
+        for id in self.sessionIDs(self.sessionsByCheck, check) { self.destroySession(id, &context) }
     }
 
     mutating func destroySessions(on node: String, _ context: inout ApplyContext) {

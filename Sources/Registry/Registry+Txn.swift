@@ -298,7 +298,7 @@ extension Registry {
         _ operation: LogTxnCheck, _ context: inout ApplyContext
     ) throws(CommandFailure) -> [LogTxnRow] {
         let check = try HealthCheck(operation.check, at: context.index)
-        let key = onNodeKey(check.node, check.id)
+        let key = checkKey(check.node, check.id)
         let existing = self.checks.get(key)
         let place = "check \(quoted(check.id)) on node \(quoted(check.node))"
         switch operation.verb {

@@ -37,6 +37,7 @@ public struct Registry: Sendable {
     var servicesByAddress = GroupIndex()
     /// The sidecar proxies of each service.
     var proxies = GroupIndex()
+    /// Its keys are made by `checkKey`.
     var checks = HashedTable<ByteKey, HealthCheck>(seed: 7)
     var checksByStatus = GroupIndex()
     /// The groups are the keys of the services. The checks of a node itself have the service id "".

@@ -119,7 +119,8 @@ extension Registry {
     private func addService(_ name: ByteKey, to part: inout RegistryPart) {
         var ids: [String] = []
         var node = ""
-        // Instances are in order of node and id, and the checks must be in the same order.
+        // Instances are in order of node and id, and the checks must be in the same order. Shortened keys (`withShortNode`) may
+        // not be. A difference then removes a row and adds it again.
         self.servicesByName.forEach(in: name) { key in
             guard let service = self.services.rows.get(key) else { return }
             if !ids.isEmpty, !sameFolded(node, service.row.node) {
@@ -153,7 +154,7 @@ extension Registry {
             part.services.append(key, service)
             return true
         }
-        self.checks.rows.forEach(prefix: onNodePrefix(text)) { key, check in
+        self.checks.rows.forEach(prefix: checksPrefix(text)) { key, check in
             part.checks.append(key, check)
             return true
         }

@@ -27,6 +27,12 @@ extension RowSink {
 protocol CanonicalRow: Sendable {
     /// Writes every field in a fixed order, indexes included.
     func write<Sink: RowSink>(to sink: inout Sink)
+    /// The key for the hash and for other nodes, if the row's table may hold a shorter one.
+    var wholeKey: ByteKey? { get }
+}
+
+extension CanonicalRow {
+    var wholeKey: ByteKey? { nil }
 }
 
 /// A hash with two lanes of 64 bits. Each word is folded into both lanes by a full-width multiplication. It detects
@@ -145,7 +151,7 @@ struct HashedTable<Key: Comparable & CanonicalRow, Row: CanonicalRow>: Sendable 
 
     private func rowHash(_ key: Key, _ row: Row) -> UInt128 {
         var hasher = RowHasher(seed: self.seed)
-        key.write(to: &hasher)
+        if let whole = row.wholeKey { whole.write(to: &hasher) } else { key.write(to: &hasher) }
         row.write(to: &hasher)
         return hasher.finished()
     }

@@ -201,7 +201,10 @@ public final class JournalStorage {
                 "SELECT \(Self.columns) FROM journal WHERE \(condition) ORDER BY id DESC LIMIT \(limit)")
             bind(statement)
             var rows: [JournalRow] = []
-            while try statement.step() { if let row = Self.row(statement) { rows.append(row) } }
+            var copies = RepeatedColumns()
+            while try statement.step() {
+                if let row = Self.row(statement, name: { copies.text(statement, $0) }) { rows.append(row) }
+            }
             return rows
         } catch {
             throw Self.error(error)
@@ -209,13 +212,14 @@ public final class JournalStorage {
     }
 
     /// Nil for a row of a kind that only newer versions know.
-    private static func row(_ at: SQLiteStatement) -> JournalRow? {
+    /// - Parameter name: reads the column with the name of the service or of the node.
+    private static func row(_ at: SQLiteStatement, name: (CInt) -> String) -> JournalRow? {
         guard let kind = JournalRow.Kind(rawValue: at.text(4)), let action = JournalRow.Action(rawValue: at.text(5))
         else { return nil }
         var row = JournalRow(
             id: at.unsigned(0), index: LogIndex(at.unsigned(1)), wallTime: at.unsigned(2), by: at.text(3), kind: kind,
             action: action, name: ByteKey(at.bytes(6)))
-        (row.service, row.node, row.before, row.after) = (at.text(7), at.text(8), at.text(9), at.text(10))
+        (row.service, row.node, row.before, row.after) = (name(7), name(8), at.text(9), at.text(10))
         row.fields = at.text(11).split(separator: ",").map(String.init)
         (row.text, row.count) = (at.text(12), at.unsigned(13))
         row.value = at.isNull(14) ? nil : at.bytes(14)
@@ -245,7 +249,7 @@ public final class JournalStorage {
         while true {
             guard let isRow = try? rows.step() else { return }
             if !isRow { break }
-            if let row = self.row(rows) { try self.put(row, insertion) }
+            if let row = self.row(rows, name: rows.text) { try self.put(row, insertion) }
         }
         let stateInsertion = try target.prepare(self.stateInsertion)
         for (key, value) in state.sorted(by: { $0.key < $1.key }) {

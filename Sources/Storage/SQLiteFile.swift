@@ -250,6 +250,9 @@ final class SQLiteStatement {
     func unsigned(_ column: CInt) -> UInt64 { UInt64(bitPattern: sqlite3_column_int64(self.handle, column)) }
     func bool(_ column: CInt) -> Bool { self.integer(column) != 0 }
 
+    /// The bytes of a text or blob.
+    func size(_ column: CInt) -> Int { Int(sqlite3_column_bytes(self.handle, column)) }
+
     func bytes(_ column: CInt) -> [UInt8] {
         // Get the pointer before the size. In the other order, a conversion could move the bytes.
         guard let base = sqlite3_column_blob(self.handle, column) else { return [] }

@@ -5,6 +5,7 @@ import Units
 final class SnapshotRowWriter {
     private let insertions: [String: SQLiteStatement]
     private(set) var count: UInt64 = 0
+    private var lastTags: (list: [String], json: Value)?
 
     init(_ file: SQLiteFile) throws(SQLiteFailure) {
         var insertions: [String: SQLiteStatement] = [:]
@@ -73,6 +74,15 @@ final class SnapshotRowWriter {
         .text(SmallJSON.object(map.pairs.map { .init(key: $0.key, value: .text($0.value)) }).encoded)
     }
 
+    /// The checks of a service share its tags in memory, and these may be large.
+    private func json(tags: [String]) -> Value {
+        func storage(_ list: [String]) -> UnsafePointer<String>? { list.withUnsafeBufferPointer { $0.baseAddress } }
+        if let last = self.lastTags, storage(last.list) == storage(tags) { return last.json }
+        let json = Self.json(tags)
+        self.lastTags = (tags, json)
+        return json
+    }
+
     private static func isText(_ bytes: [UInt8]) -> Bool { (try? UTF8Span(validating: bytes.span)) != nil }
 
     /// Most rows are keys. Unlike `insert`, this allocates nothing.
@@ -130,15 +140,17 @@ final class SnapshotRowWriter {
         try self.insert(
             "checks", .text(check.node), .text(check.id), .text(check.name), .text(check.status.rawValue),
             .text(check.notes), .text(check.output), .text(check.serviceID), .text(check.serviceName),
-            Self.json(check.serviceTags), .text(check.type), .text(check.interval), .text(check.timeout),
+            self.json(tags: check.serviceTags), .text(check.type), .text(check.interval), .text(check.timeout),
             .bytes(check.definitionJSON), .number(check.createIndex), .number(check.modifyIndex))
     }
 }
 
 /// Reads rows back from the tables.
-enum SnapshotRowReader {
+struct SnapshotRowReader {
+    private var copies = RepeatedColumns()
+
     /// Reads the row of `table` on which the statement currently stands.
-    static func row(_ table: String, _ at: SQLiteStatement) throws(StorageError) -> Row {
+    mutating func row(_ table: String, _ at: SQLiteStatement) throws(StorageError) -> Row {
         switch table {
         case "registry_meta": return .meta(key: at.text(0), value: at.bytes(1))
         case "table_indexes": return .tableIndex(name: at.text(0), index: at.unsigned(1))
@@ -155,7 +167,7 @@ enum SnapshotRowReader {
                     taggedAddresses: try Self.map(at.text(4)), meta: try Self.map(at.text(5)),
                     createIndex: at.unsigned(6), modifyIndex: at.unsigned(7)))
         case "services": return .service(try Self.service(at))
-        case "checks": return .check(try Self.check(at))
+        case "checks": return .check(try self.check(at))
         case "tombstones": return .tombstone(key: ByteKey(at.bytes(0)), index: at.unsigned(1), wallTime: at.unsigned(2))
         case "lock_delays": return .lockDelay(key: ByteKey(at.bytes(0)), until: at.unsigned(1))
         case "service_indexes": return .serviceIndex(name: ByteKey(at.bytes(0)), index: at.unsigned(1))
@@ -198,11 +210,13 @@ enum SnapshotRowReader {
             connect: ConnectBlock(at.bytes(14)), createIndex: at.unsigned(15), modifyIndex: at.unsigned(16))
     }
 
-    private static func check(_ at: SQLiteStatement) throws(StorageError) -> HealthCheck {
+    private mutating func check(_ at: SQLiteStatement) throws(StorageError) -> HealthCheck {
         guard let status = CheckStatus(rawValue: at.text(3)) else { throw .corrupt("check status \(at.text(3))") }
         return HealthCheck(
-            node: at.text(0), id: at.text(1), name: at.text(2), status: status, notes: at.text(4), output: at.text(5),
-            serviceID: at.text(6), serviceName: at.text(7), serviceTags: try Self.list(at.text(8)), type: at.text(9),
+            node: self.copies.text(at, 0), id: at.text(1), name: at.text(2), status: status, notes: at.text(4),
+            output: at.text(5),
+            serviceID: at.text(6), serviceName: self.copies.text(at, 7),
+            serviceTags: try self.copies.list(at, 8, Self.list), type: at.text(9),
             interval: at.text(10), timeout: at.text(11), definitionJSON: at.bytes(12), createIndex: at.unsigned(13),
             modifyIndex: at.unsigned(14))
     }

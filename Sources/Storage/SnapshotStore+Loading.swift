@@ -54,11 +54,12 @@ extension SnapshotStore {
                 throw StorageError.newerFormat(file: path, found: format, supported: SnapshotSchema.format)
             }
             var registry = Registry()
+            var reader = SnapshotRowReader()
             var rows: Int64 = 0
             for (table, _) in SnapshotSchema.loadOrder {
                 let statement = try file.prepare("SELECT * FROM \(table) ORDER BY rowid")
                 while try statement.step() {
-                    try registry.load(SnapshotRowReader.row(table, statement))
+                    try registry.load(reader.row(table, statement))
                     rows += 1
                 }
             }

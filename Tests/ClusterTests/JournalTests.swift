@@ -95,6 +95,15 @@ import Units
         return parts.joined(separator: "|")
     }
 
+    @Test("Rows that copy a huge name use up their second sooner")
+    func hugeNames() async throws {
+        var log = try Log()
+        let name = String(repeating: "s", count: 99 * 4096)
+        for number in 0..<8 { try log.register(name, status: number % 2 == 0 ? "critical" : "passing") }
+        let checks = try await self.rows([log.changes]).filter { $0.kind == .check }
+        #expect(checks.map(\.count) == [1, 1, 1, 1, 1, 3])
+    }
+
     @Test("A row says what changed, how, and who did it")
     func content() async throws {
         var log = try Log()

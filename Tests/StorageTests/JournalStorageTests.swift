@@ -27,4 +27,20 @@ import Units
         #expect(try journal.rows([1, 2]).map(\.instance) == ["web-1", ""])
         #expect(try journal.rows([2]) == [row])
     }
+
+    @Test func rowsShareLongNames() throws {
+        let directory = try TemporaryDirectory()
+        let journal = try JournalStorage(path: "\(directory.path)/journal.db")
+        var row = JournalRow(
+            id: 1, index: LogIndex(6), wallTime: 10, by: "", kind: .check, action: .changed, name: ByteKey("http"))
+        (row.service, row.node) = (String(repeating: "s", count: 1000), String(repeating: "n", count: 1000))
+        var next = row
+        next.id = 2
+        try journal.write([row, next], [:])
+        let rows = try withExtendedLifetime(directory) { try journal.rows([1, 2]) }
+        #expect(rows == [next, row])
+        let names = rows.flatMap { [$0.service, $0.node] }
+        #expect(
+            Set(names.map { $0.utf8.withContiguousStorageIfAvailable { Int(bitPattern: $0.baseAddress) } }).count == 2)
+    }
 }

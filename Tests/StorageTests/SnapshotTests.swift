@@ -96,6 +96,41 @@ import Units
         #expect(self.rows(try #require(newest.registry)) == self.rows(registry))
     }
 
+    /// An earlier version may have stored gigabytes of such copies.
+    @Test func loadedChecksShareTheirCopies() throws {
+        // Swift takes the first two for equal.
+        let texts = ["\u{E9}", "e\u{301}", "x"].map { String(repeating: $0, count: 1100) }
+        var registry = try self.registry()
+        for number in 0..<9 {
+            let text = texts[number % 3]
+            try registry.load(
+                .check(
+                    HealthCheck(
+                        node: texts[2], id: "c\(number)", name: "c", serviceID: "s", serviceName: text,
+                        serviceTags: [text])))
+        }
+        let store = try SnapshotStore(directory: "/s", fileSystem: freshDisk())
+        let loaded = try store.load(
+            store.write(
+                registry, index: LogIndex(90), term: Term(3), configuration: configuration(1, 2, 3),
+                configurationIndex: LogIndex(40), chain: self.chain))
+        #expect(loaded.hashes == registry.hashes)
+        let checks = loaded.checks(onNode: texts[2]).value
+        func places(_ text: (HealthCheck) -> String) -> Int {
+            Set(checks.map { text($0).utf8.withContiguousStorageIfAvailable { Int(bitPattern: $0.baseAddress) } }).count
+        }
+        #expect(checks.count == 9)
+        let counts: [Int] = [places { $0.node }, places { $0.serviceName }, places { $0.serviceTags[0] }]
+        #expect(counts == [1, 3, 3])
+    }
+
+    @Test func theDigestInKeysIsSHA256() {
+        for count in 0..<200 {
+            let bytes = (0..<count).map { UInt8(truncatingIfNeeded: $0 * 37) }
+            #expect(pureSHA256(bytes) == SHA256.hash(bytes).bytes)
+        }
+    }
+
     @Test func anybodyCanQueryASnapshotWithSQL() throws {
         let directory = try TemporaryDirectory()
         let store = try SnapshotStore(directory: "\(directory.path)/snapshots")

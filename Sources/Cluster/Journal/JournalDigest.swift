@@ -23,6 +23,8 @@ struct JournalDigest: Sendable {
 
     static let secondNanoseconds: UInt64 = 1_000_000_000
     private static let longestText = 500
+    /// A row counts once more for so many bytes of the names that it copies from its service and its node.
+    private static let copiedBytes = 4096
 
     static func mostRows(of kind: JournalRow.Kind) -> UInt64 {
         switch kind {
@@ -77,7 +79,8 @@ struct JournalDigest: Sendable {
             return
         }
         let made = self.rows(of: change, kind, entry)
-        self.counts[kind, default: 0] += UInt64(made.count)
+        self.counts[kind, default: 0] += UInt64(
+            made.reduce(made.count) { $0 + ($1.service.utf8.count + $1.node.utf8.count) / Self.copiedBytes })
         rows += made
     }
 
