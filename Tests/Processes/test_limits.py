@@ -23,34 +23,8 @@ MEGABYTES, SECONDS = 150, 15
 NOBODY = Token()
 TRIALS = {}
 
-#: These limits take too long to reach, or need parts that misbehave. Swift tests try them, most with a lower limit.
-IN_SWIFT = {
-    "rows of a `?stream`": "HTTPAPITests/StreamTests.swift aListWithTooManyRowsIsRefused",
-    "kept results of one client": "RegistryTests/DedupTests.swift aWindowHolds4096ResultsAndDropsTheOldest",
-    "services and checks of an agent": (
-        "LocalAgentTests/RegistrationTests.swift boundsRefuseWhatIsNewAndTakeWhatIsKnown"
-    ),
-    "tokens of an auth method": "HTTPAPITests/LoginTests.swift bound",
-    "logins that wait for an identity provider": (
-        "IdentityProvidersTests/LoginQueueTests.swift oneLoginTooManyIsRefusedByName"
-    ),
-    "answer of an identity provider": "IdentityProvidersTests/RealRepliesTests.swift gzipIsReadWithinTheLimit",
-    "requests that wait for a change": "HTTPAPITests/ReadingTests.swift moreWaitersThanAllowedAreTurnedAway",
-    "registrations that wait for an agent's disk": (
-        "LocalAgentTests/RegistrationTests.swift tooManyWaitingRegistrationsAreRefused"
-    ),
-    "calls from one node to a server": "TransportTests/CallTests.swift aServerAnswersCallsBeyondItsBoundWith429",
-    "message between two nodes": "TransportTests/RaftWireTests.swift aFrameBeyondTheLimitIsRefusedByItsFirstFourBytes",
-    "certificates that a server signs": "ClusterTests/SigningAllowanceTests.swift aServerSignsSoManyInASecondAndNoMore",
-    "certificates of services that are not registered with the agent": (
-        "LocalAgentTests/MeshKeeperTests.swift suchLeavesHaveABoundAndNeverDisplaceThoseOfRegisteredServices"
-    ),
-    "backup": "RegistryTests/RestoreTests.swift tooLargeABackupOrNoHashIsRefusedAtOnce",
-    "DNS connections": "DNSServerTests/ListenerTests.swift connectionsBeyondTheBoundAreClosed",
-    "questions to recursors": "DNSServerTests/RecursorTests.swift noMoreQuestionsAreUnderWayThanMayBe",
-    "request of an Envoy": "GRPCTests/CallTests.swift aMessageAboveTheLimitIsRefusedOnEitherSide",
-    "Envoys of an agent": "GRPCTests/ServerTests.swift oneConnectionTooManyIsTurnedAway",
-}
+#: These limits take too long to reach, or need parts that misbehave. Tests/limits tries them in Swift.
+IN_SWIFT = [line.split("\t")[0] for line in (ROOT / "Tests/limits.tsv").read_text().splitlines()]
 
 
 @pytest.fixture(scope="module")
@@ -314,6 +288,17 @@ def _(server, _):
     yield server.ask(CONFIG, "PUT", splitter("level51", ["level50"]))
 
 
+@trial("redirects in a row")
+def _(server, _):
+    def hop(number):
+        return {"Kind": "service-resolver", "Name": f"hop{number}", "Redirect": {"Service": f"hop{number - 1}"}}
+
+    for number in range(1, 101):
+        server.put(CONFIG, hop(number))
+    yield server.ask(CONFIG, "PUT", hop(101))
+    yield server.ask(CONFIG, "PUT", hop(0))
+
+
 @trial("size of a discovery chain")
 def _(server, _):
     headers = {"RequestHeaders": {"Set": {f"h{number}": "v" * 1000 for number in range(400)}}}
@@ -448,8 +433,6 @@ def _(server, _):
 def test_each_row_has_one_trial():
     assert sorted([*TRIALS, *IN_SWIFT]) == sorted(ROWS)
     assert len(ROWS) == len(LINES[2:])
-    for file, name in map(str.split, IN_SWIFT.values()):
-        assert f"func {name}(" in (ROOT / "Tests" / file).read_text()
 
 
 @pytest.mark.parametrize("row", TRIALS)

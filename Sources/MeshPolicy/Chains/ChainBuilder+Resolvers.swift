@@ -19,6 +19,7 @@ extension ChainBuilder {
         var place = start
         var path: [String] = []
         var passed: Set<String> = []
+        var redirects = 0
         while true {
             let id = place.id
             try self.count(bytes: id.utf8.count)
@@ -33,6 +34,12 @@ extension ChainBuilder {
             if let redirect = entry.redirect {
                 let next = self.turned(place, redirect)
                 if next.id != id {
+                    redirects += 1
+                    if self.isStrict, redirects > Limit.redirects {
+                        throw ChainError(
+                            "discovery chain \(quote(self.service)) has more than \(Limit.redirects) redirects in a row"
+                        )
+                    }
                     place = next
                     continue
                 }

@@ -9,6 +9,9 @@ struct ChainBuilder {
         /// Routes, splits, redirects, subsets by default and failover targets, all together.
         static let steps = 10_000
         static let nestedSplitters = 50
+        /// Redirects in a row. A write compiles every chain that leads to its entry, so a row of n redirects costs n² / 2 steps.
+        /// Only writes have this limit, so longer rows that are stored keep working.
+        static let redirects = 100
         /// What a chain repeats: a splitter for each route and leg that leads to it, a resolver for each of its subsets.
         static let bytes = 16 << 20
     }
@@ -16,8 +19,9 @@ struct ChainBuilder {
     let service: String
     let view: ChainView
     var entries: ChainEntries
-    /// False ignores a router without routes if the protocol has no requests. Serai 0.1.0 accepted such entries.
-    private let isStrict: Bool
+    /// False accepts what earlier versions have stored: a router without routes for a protocol that has no requests, and more
+    /// than `Limit.redirects`.
+    let isStrict: Bool
 
     /// Service names that differ only in case mean the same service. The first spelling counts for the whole chain.
     private var spellings: [String: String] = [:]

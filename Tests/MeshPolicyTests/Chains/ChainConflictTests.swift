@@ -138,6 +138,20 @@ struct ChainConflictTests {
         #expect(shelf.brokenChain("s12-1") == "")
     }
 
+    @Test func aWriteMakesNoLongRowOfRedirectsAndStoredOnesWork() throws {
+        var shelf = Shelf()
+        func redirect(to number: Int) -> String { #""Redirect":{"Service":"s\#(number)"}"# }
+        for number in 1..<100 { try shelf.write("resolver", "s\(number)", redirect(to: number + 1)) }
+        #expect(try shelf.conflict("resolver", "s100", redirect(to: 101)) == "")
+        try shelf.write("resolver", "s100", redirect(to: 101))
+        let refusal = "has more than 100 redirects in a row"
+        #expect(try shelf.conflict("resolver", "s0", redirect(to: 1)) == #"discovery chain "s0" \#(refusal)"#)
+        #expect(try shelf.conflict("resolver", "s101", redirect(to: 102)) == #"discovery chain "s1" \#(refusal)"#)
+        try shelf.write("resolver", "s0", redirect(to: 1))
+        #expect(shelf.brokenChain("s0") == "")
+        #expect(try shelf.conflict("resolver", "s101", #""ConnectTimeout":"1s""#) == "")
+    }
+
     @Test func splittersAreNestedToALimit() throws {
         var shelf = Shelf()
         try shelf.write(#"{"Kind":"proxy-defaults","Config":{"protocol":"http"}}"#)
