@@ -152,7 +152,8 @@ class Server:
             connection.request(method, path, json.dumps(body) if body else None, headers)
             answer = connection.getresponse()
             text = answer.read()
-            if text != b"No cluster leader":
+            # A slow machine can also keep the journal from catching up in time.
+            if text != b"No cluster leader" and answer.status != 429:
                 break
             time.sleep(0.5)
         if answer.status != 200:
