@@ -8,6 +8,7 @@ import NIOPosix
 import Protocol
 import Registry
 import SwiftProtobuf
+import Synchronization
 import TestSupport
 import Testing
 import Units
@@ -228,6 +229,17 @@ import Xds
         // no longer registered.
         self.agent.set([self.sidecar("web-1", of: "web", upstreams)])
         #expect(try await self.converse(as: "web-1", store: store, isSettled: false, endpoints) == [])
+    }
+
+    @Test(.timeLimit(.minutes(1))) func aSaveThatTheStopInterruptsIsRepeated() async throws {
+        self.agent.set([self.sidecar("web-1", of: "web")])
+        let store = MemoryStore()
+        store.hangs.withLock { $0 = true }
+        try await self.converse(as: "web-1", store: store) { _, next in
+            _ = try await next()
+            while store.hangs.withLock({ $0 }) { try await Task.sleep(for: .milliseconds(20)) }
+        }
+        #expect(try await store.load() != nil)
     }
 
     @Test func whoeverIsNotRegisteredHereIsTurnedAway() async throws {

@@ -165,5 +165,15 @@ struct MemoryCredentials: MeshCredentials {
 final class MemoryStore: ProxyStore {
     private let bytes = Mutex<[UInt8]?>(nil)
     func load() async throws -> [UInt8]? { self.bytes.withLock { $0 } }
-    func save(_ bytes: [UInt8]) async throws { self.bytes.withLock { $0 = bytes } }
+    /// While this is true, a save sets it to false and waits until it is cancelled.
+    let hangs = Mutex(false)
+
+    func save(_ bytes: [UInt8]) async throws {
+        let hangs = self.hangs.withLock { hangs in
+            defer { hangs = false }
+            return hangs
+        }
+        if hangs { try await Task.sleep(for: .seconds(600)) }
+        self.bytes.withLock { $0 = bytes }
+    }
 }

@@ -87,6 +87,8 @@ extension ProxyConfigurations {
         // Without servers, nothing is newer than the saved state, and parts of that may still be needed.
         guard self.isUnsaved, let policy = try? await self.follower(.meshPolicy).state(within: time) else { return }
         self.isUnsaved = false
+        // `stop` cancels a save that is under way, and must then save by itself.
+        defer { if Task.isCancelled { self.isUnsaved = true } }
         var views = KeptViews()
         views.keep(policy, of: .meshPolicy)
         for name in self.catalog.keys {
@@ -112,6 +114,7 @@ extension ProxyConfigurations {
             try await self.store.save(try views.bytes)
             self.kept = views
         } catch {
+            if Task.isCancelled { return }
             self.logger.warning(
                 "the data for the configuration of proxies could not be saved: it would be missing after a restart without servers",
                 metadata: ["reason": "\(error)"])
