@@ -11,11 +11,19 @@ extension ServiceGraph {
         let change = ChainEntries.Change(kind: self.changed, name: self.name, entry: self.entry)
         var before = DiscoveryChains(ChainEntries(self.registry), view, isStrict: true)
         var after = DiscoveryChains(ChainEntries(self.registry, with: change), view, isStrict: true)
+        // Proxies also use chains that only an earlier version would have accepted.
+        var usedBefore = DiscoveryChains(ChainEntries(self.registry), view, isStrict: false)
+        var usedAfter = DiscoveryChains(ChainEntries(self.registry, with: change), view, isStrict: false)
         for service in self.affectedServices {
             guard case .failure(let error) = after.chain(of: service).value else { continue }
             // A chain that is already broken does not block the change, so that it can be repaired in several steps.
             if self.writesChain(of: service) { return error.text }
             if case .success = before.chain(of: service).value { return error.text }
+            if case .failure(let error) = usedAfter.chain(of: service).value,
+                case .success = usedBefore.chain(of: service).value
+            {
+                return error.text
+            }
         }
         return nil
     }

@@ -150,6 +150,12 @@ struct ChainConflictTests {
         try shelf.write("resolver", "s0", redirect(to: 1))
         #expect(shelf.brokenChain("s0") == "")
         #expect(try shelf.conflict("resolver", "s101", #""ConnectTimeout":"1s""#) == "")
+        // A chain with such a row is still protected against writes that break it.
+        for number in 0...101 { try shelf.speak("http", "s\(number)") }
+        try shelf.write("router", "s0", #""Routes":[{"Match":{"HTTP":{"PathPrefix":"/a"}}}]"#)
+        #expect(shelf.brokenChain("s0") == "")
+        let tcp = try ConfigEntry(#"{"Kind":"service-defaults","Name":"s0","Protocol":"tcp"}"#)
+        #expect(shelf.registry.conflict(writing: tcp) != nil)
     }
 
     @Test func splittersAreNestedToALimit() throws {
