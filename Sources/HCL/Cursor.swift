@@ -67,6 +67,21 @@ struct Cursor {
         return error
     }
 
+    /// The error for a value that begins here and can't be read, if it is long enough for a token or a key. The usual
+    /// errors would quote some part of it. 24 characters are 16 bytes in Base64.
+    var unquotedSecret: HCLError? {
+        let text = self.bytes[self.offset...].prefix(24).prefix { isWordByte($0) || "+/=".utf8.contains($0) }
+        guard text.count == 24, !text.allSatisfy(isDigit) else { return nil }
+        return self.error(
+            "'\(String(decoding: text, as: UTF8.self).prefix(8))…' is not a value",
+            expected: "text in double quotes: the quotes may be missing")
+    }
+
+    /// Throws if the number between `start` and here is only the beginning of a token: `12345678-…`, `1234e567-…`.
+    func demandEnd(ofNumberAt start: Cursor) throws(HCLError) {
+        if let byte = self.current, isWordByte(byte), let error = start.unquotedSecret { throw error }
+    }
+
     /// A description of the current character for error messages.
     var here: String {
         guard let byte = self.current else { return "the end of the file" }
@@ -74,8 +89,10 @@ struct Cursor {
         case UInt8(ascii: "\n"), UInt8(ascii: "\r"): return "the end of the line"
         case 0x21...0x7E where !isWordByte(byte): return "'\(String(UnicodeScalar(byte)))'"
         case _ where isWordByte(byte):
-            let word = self.bytes[self.offset...].prefix(32).prefix { isWordByte($0) }
-            return "'\(HCLError.excerpt(String(decoding: word, as: UTF8.self)))'"
+            let word = String(decoding: self.bytes[self.offset...].prefix(32).prefix(while: isWordByte), as: UTF8.self)
+            // This may be the end of a long word.
+            let before = self.bytes[..<self.offset].reversed().prefix(32).prefix(while: isWordByte).count
+            return before + word.utf8.count < 32 ? "'\(word)'" : "'\(word.prefix(8))…'"
         default:
             let scalar = String(decoding: self.bytes[self.offset...].prefix(4), as: UTF8.self).unicodeScalars.first
             let value = String(scalar?.value ?? 0, radix: 16, uppercase: true)

@@ -122,7 +122,7 @@ extension HCLParser {
         }
         throw self.cursor.error(
             "the heredoc that begins at \(start) does not end",
-            expected: "a line \(String(decoding: marker, as: UTF8.self))")
+            expected: "a line \(HCLError.excerpt(String(decoding: marker, as: UTF8.self)))")
     }
 
     /// The rest of the line, without the line break.
@@ -147,7 +147,7 @@ extension HCLParser {
     /// Parses whole numbers in base 10, 16 (`0x`) or 8 (with a leading `0`), and floating-point numbers.
     mutating func number() throws(HCLError) -> HCLValue.Content {
         let position = self.cursor.position
-        let start = self.cursor.offset
+        let start = self.cursor
         if self.cursor.current == UInt8(ascii: "-") { self.cursor.advance() }
         while let byte = self.cursor.current {
             let isExponentSign =
@@ -156,8 +156,10 @@ extension HCLParser {
             guard isExponentSign || isWordByte(byte) && byte != UInt8(ascii: "-") else { break }
             self.cursor.advance()
         }
-        let text = String(decoding: self.cursor.bytes[start..<self.cursor.offset], as: UTF8.self)
+        try self.cursor.demandEnd(ofNumberAt: start)
+        let text = String(decoding: self.cursor.bytes[start.offset..<self.cursor.offset], as: UTF8.self)
         guard let content = Self.number(text) else {
+            if let error = start.unquotedSecret { throw error }
             let isDuration = text.utf8.count > 1 && text.utf8.last.map { !isDigit($0) } ?? false
             throw self.cursor.error(
                 "'\(HCLError.excerpt(text))' is not a number",

@@ -113,10 +113,12 @@ struct HCLParser {
         case .some(let byte) where isDigit(byte) || byte == UInt8(ascii: "-") || byte == UInt8(ascii: "."):
             return HCLValue(try self.number(), at: position)
         case .some(let byte) where isWordStart(byte):
+            let start = self.cursor
             switch self.word() {
             case "true": return HCLValue(.bool(true), at: position)
             case "false": return HCLValue(.bool(false), at: position)
             case let word:
+                if let error = start.unquotedSecret { throw error }
                 throw self.cursor.error(
                     "'\(HCLError.excerpt(word))' is not a value",
                     expected: "a number, true, false, a list, an object or text in double quotes",

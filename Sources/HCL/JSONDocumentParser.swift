@@ -53,6 +53,7 @@ struct JSONDocumentParser {
             self.cursor.advance(word.utf8.count)
             return content
         }
+        if let error = self.cursor.unquotedSecret { throw error }
         throw self.cursor.error(
             "\(here) is not a JSON value", expected: "true, false, null, a number or text in double quotes",
             at: position)
@@ -170,7 +171,7 @@ struct JSONDocumentParser {
     /// A whole number that does not fit into 64 bits becomes a floating-point number.
     private mutating func number() throws(HCLError) -> HCLValue.Content {
         let position = self.cursor.position
-        let start = self.cursor.offset
+        let start = self.cursor
         _ = self.cursor.take(UInt8(ascii: "-"))
         let isLeadingZero = self.cursor.current == UInt8(ascii: "0")
         let whole = self.digits()
@@ -186,11 +187,13 @@ struct JSONDocumentParser {
             if !self.cursor.take(UInt8(ascii: "+")) { _ = self.cursor.take(UInt8(ascii: "-")) }
             isRight = self.digits() > 0 && isRight
         }
-        let text = String(decoding: self.cursor.bytes[start..<self.cursor.offset], as: UTF8.self)
+        try self.cursor.demandEnd(ofNumberAt: start)
+        let text = String(decoding: self.cursor.bytes[start.offset..<self.cursor.offset], as: UTF8.self)
         if isRight, !isFloating, let value = Int64(text) { return .integer(value) }
         if isRight, let value = Double(text), value.isFinite { return .number(value) }
         throw self.cursor.error(
-            "'\(text.prefix(40))' is not a JSON number", expected: "a number such as 8 or 1.5, of at most 64 bits",
+            "'\(HCLError.excerpt(text))' is not a JSON number",
+            expected: "a number such as 8 or 1.5, of at most 64 bits",
             at: position)
     }
 

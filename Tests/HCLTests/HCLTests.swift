@@ -182,6 +182,24 @@ private func json(_ text: String, _ syntax: HCLDocument.Syntax = .hcl) -> String
         #expect(json(text, .json) == expected)
     }
 
+    @Test(
+        "An error shows at most 8 characters of a token without quotes, however it begins",
+        arguments: [
+            "12345678-382a", "1234e567-382a", "1234e123-382a", "1234567e-1234", "01234567-1234", "09999999-382a",
+            "12345678-1234", "0a345678-382a", "12ab5678-382a", "abcdef12-382a", "pUqJrVyV/j5+s", "12pUqJrVy/j5s",
+        ])
+    func unquotedTokens(beginning: String) {
+        let token = beginning + "-4cc0-8618-1da09241e662"
+        let expected = "'\(token.prefix(8))…' is not a value, expected text in double quotes: the quotes may be missing"
+        #expect(json("a { b = \(token) }") == "f:1:9: " + expected)
+        #expect(json("a = [\(token)]") == "f:1:6: " + expected)
+        #expect(json("{\"a\": \(token)}", .json) == "f:1:7: " + expected)
+        if token.contains("/") { return }
+        for text in ["a \(token)", token, "a = <<\(token)\n", "a = \"\\U\(token)", "{\(token)}", "a = \"\"\(token)"] {
+            #expect(json(text).hasPrefix("f:") && !json(text).contains("8618"), "\(text)")
+        }
+    }
+
     @Test func noBytesAndNullAreConfigurationFilesThatSetNothing() {
         for text in ["", "null", " null\n"] { #expect(HCLDocument.isNothing(Array(text.utf8)), "\(text)") }
         for text in [" ", "\n", "{}", "nul", "null x", "nulls"] {
