@@ -66,7 +66,8 @@ public final class TransportSecurity: Sendable {
         guard identity.role == .server else { return nil }
         let needed = self.clusterLevel()
         if level >= needed { return nil }
-        return "server \(identity.name) has feature level \(level), but the cluster has \(needed): upgrade that server"
+        return "server \(identity.name) has feature level \(level), but the cluster has \(needed): "
+            + "stop that server, move its data directory aside, and start the new version there"
     }
 
     /// Why a connected peer is no longer accepted; nil while it is. The check at the start of the connection does not

@@ -175,7 +175,9 @@ import Units
         let connection = try old.pool.connection(to: server.address)
         _ = try await connection.call(httpRequest(), timeout: .seconds(30))
         level.withLockedValue { $0 = 3 }
-        let reason = "server server-2 has feature level 2, but the cluster has 3: upgrade that server"
+        let reason =
+            "server server-2 has feature level 2, but the cluster has 3: "
+            + "stop that server, move its data directory aside, and start the new version there"
         try await eventually("closed") { old.failures.contains { $0.contains(reason) } }
         let again = try TestClient(server: 2, cluster)
         let error = await callFailure(try again.pool.connection(to: server.address))
