@@ -6,7 +6,7 @@ import Units
 /// any leader. It lasts longer by the time between one leader's last entry and the moment when the next leader received it.
 ///
 /// Only the first entry of a log takes its time from a wall clock. After a long outage, the log's time is behind real
-/// time. That does no harm, because nothing compares the two.
+/// time. Only the journal shows that: its rows have the log's time.
 package struct LogClock: Sendable {
     /// The newest known time in the log, in nanoseconds; zero when there is none.
     private var newest: UInt64
