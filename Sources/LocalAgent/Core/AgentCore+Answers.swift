@@ -61,7 +61,7 @@ extension AgentCore {
         let parts = refusals.map { $0.command.split(known) }
         guard parts.contains(where: { $0.needingToken != nil }) else { return [] }
         refusals = zip(refusals, parts).compactMap { refusal, part in
-            part.needingToken.map { Refusal(command: $0, reason: refusal.reason) }
+            part.needingToken.map { Refusal(command: $0, reason: refusal.reason, isDenied: true) }
         }
         return parts.compactMap(\.tokenless)
     }
@@ -109,6 +109,6 @@ extension AgentCore {
                 refused[key] = number
             }
         }
-        self.refuseConfirmations(of: refused, reason: refusal.reason)
+        self.refuseConfirmations(of: refused, reason: refusal.reason, isDenied: refusal.isDenied)
     }
 }

@@ -65,17 +65,18 @@ extension AgentCore {
     }
 
     /// Answers all callers that wait for one of these rows with the catalog's reason.
-    mutating func refuseConfirmations(of refused: [RowKey: UInt64], reason: String) {
+    mutating func refuseConfirmations(of refused: [RowKey: UInt64], reason: String, isDenied: Bool) {
         for token in self.confirmations.open.keys.sorted() {
             let needs = self.confirmations.open[token]?.needs ?? [:]
             if needs.contains(where: { key, version in refused[key].map { $0 >= version } ?? false }) {
-                self.finishConfirmation(token, AgentCore.refusal(reason))
+                self.finishConfirmation(token, AgentCore.refusal(reason, isDenied: isDenied))
             }
         }
     }
 
-    private static func refusal(_ reason: String) -> LocalAgentError {
-        .failed("the catalog refused the change, and the agent will try again: \(reason)")
+    private static func refusal(_ reason: String, isDenied: Bool = false) -> LocalAgentError {
+        let text = "the catalog refused the change, and the agent will try again: \(reason)"
+        return isDenied ? .denied(text) : .failed(text)
     }
 
     /// Nil if the catalog has the newest version of the row, or has refused it.

@@ -201,7 +201,7 @@ extension AgentCore {
         case .failure(.refused(let status, let text)):
             self.confirmations.answered()
             if status == 403 { self.sync.hasMetAccessControl = true }
-            refusals = write.batch.map { Refusal(command: $0, reason: "\(status): \(text)", isDenied: status == 403) }
+            refusals = write.batch.map { Refusal(command: $0, reason: text, isDenied: status == 403) }
         case .failure(let error):
             self.writeFailed("\(error)", at: now)
             self.endExchange(isFullSync: write.isFullSync, succeeded: false, at: now)
