@@ -7,7 +7,8 @@ extension AuthMethodSettings {
     func checkReadable() throws(IdentityError) {
         for (place, text) in self.publicKeys.enumerated() {
             do throws(CryptographyError) { _ = try KeySet.keys(pem: text) } catch {
-                throw .settings("error parsing public key \(place + 1) of JWTValidationPubKeys: \(error)")
+                let reason = Self.reason(error, reading: text, wanted: "its public key")
+                throw .settings("error parsing public key \(place + 1) of JWTValidationPubKeys: \(reason)")
             }
         }
         if !self.publicKeys.isEmpty { _ = try KeySet(pem: self.publicKeys) }
@@ -24,12 +25,17 @@ extension AuthMethodSettings {
         }
         if !self.authorities.isEmpty {
             do throws(CryptographyError) { _ = try TrustAnchors(pem: self.authorities) } catch {
-                throw .settings("\(failure): \(error)")
+                throw .settings(
+                    "\(failure): \(Self.reason(error, reading: self.authorities, wanted: "the certificate"))")
             }
         }
         if self.kind == .kubernetes, self.reviewer.split(separator: ".").count != 3 {
             throw .settings("Config.ServiceAccountJWT is not a valid JWT: it does not have three parts")
         }
+    }
+
+    private static func reason(_ error: CryptographyError, reading text: String, wanted: String) -> String {
+        text.contains("PRIVATE KEY-----") ? "it contains a private key: give only \(wanted)" : "\(error)"
     }
 
     /// Without a slash at the end. `10.0.0.1:6443` means https.

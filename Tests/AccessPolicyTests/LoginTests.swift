@@ -21,6 +21,7 @@ import Testing
     private func rule(_ type: String, _ name: String, _ selector: String = "", variable: String = "") -> BindingRule {
         var rule = BindingRule()
         (rule.type, rule.name, rule.selector, rule.templateName) = (type, name, selector, variable)
+        rule.id = "b1"
         return rule
     }
 
@@ -110,14 +111,18 @@ import Testing
     func invalidNames() {
         let other = self.rule("service", "web")
         let odd = ProvenIdentity(values: ["a": "Big"])
-        #expect(throws: LoginFailure(500, #"computed "service" bind name for bind target is invalid: "Big""#)) {
+        let invalid = #"computed "service" bind name for bind target is invalid: "Big" (binding rule b1)"#
+        #expect(throws: LoginFailure(500, invalid)) {
             try self.grants([other, self.rule("service", "${value.a}")], of: odd)
         }
-        #expect(throws: LoginFailure(500, #"computed "node" bind name for bind target is invalid: """#)) {
+        let empty =
+            #"computed "node" bind name for bind target is invalid: "" "#
+            + #"(binding rule b1: the login lacks the claim "b" for value.b)"#
+        #expect(throws: LoginFailure(500, empty)) {
             try self.grants([other, self.rule("node", "${value.b}")], of: odd)
         }
         let missing = "cannot compute \"role\" bind name for bind target: 1:5: unknown variable accessed: value.c"
-        #expect(throws: LoginFailure(500, missing)) {
+        #expect(throws: LoginFailure(500, missing + " (binding rule b1)")) {
             try self.grants([other, self.rule("role", "x-${value.c}")], of: odd)
         }
     }

@@ -105,7 +105,9 @@ final class TrustingProviders: IdentityProviders {
         #expect(await self.login().short == #"403 ACL not found: auth method "ci" not found"#)
         await self.method(as: root)
         #expect(await self.login("nonsense").short.hasPrefix("500 error parsing token: "))
-        #expect(await self.login("{}").short == #"500 computed "service" bind name for bind target is invalid: """#)
+        let empty = await self.login("{}").short
+        #expect(empty.hasPrefix(#"500 computed "service" bind name for bind target is invalid: "" (binding rule "#))
+        #expect(empty.hasSuffix(#": the login lacks the claim "a" for value.service)"#))
         let rule = #"{"AuthMethod":"ci","BindType":"role","BindName":"none","Selector":"value.user == kim"}"#
         let id = await self.access.ask("GET", "acl/binding-rules", as: root).body.split(separator: "\"")[3]
         #expect(await self.access.ask("PUT", "acl/binding-rule/\(id)", rule, as: root).status == 200)

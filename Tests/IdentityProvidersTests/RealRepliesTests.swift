@@ -82,6 +82,11 @@ import Testing
             stored.publicKeys = [key, text]
             #expect(await Outside().verifier().refusal(token, stored) == "")
         }
+        let secret = try folder.privateKey("root")
+        #expect(self.problem { $0.publicKeys = [secret] }.hasSuffix("a private key: give only its public key"))
+        #expect(
+            self.problem { ($0.keysURL, $0.authorities) = ("https://id.test", secret) }
+                .hasSuffix("a private key: give only the certificate"))
         let methods: [(String, (inout AuthMethodSettings) -> Void)] = [
             ("JWKSCACert", { $0.keysURL = "https://id.test" }),
             ("OIDCDiscoveryCACert", { ($0.kind, $0.discoveryURL) = (.oidc, "https://id.test") }),

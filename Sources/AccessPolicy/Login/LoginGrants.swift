@@ -21,21 +21,27 @@ public struct LoginGrants: Sendable, Equatable {
             // A kind that only newer versions know gives no right here.
             guard let target = BindingRule.Target(rawValue: rule.type) else { continue }
             let bound: BoundName
-            var lacksClaim = false
+            var missing: String?
             do throws(AccessRecordError) {
                 bound = try BoundName(rule, target) { variable in
-                    if identity.claim(of: variable) == nil { lacksClaim = true }
+                    if identity.claim(of: variable) == nil { missing = missing ?? variable }
                     return identity.value(of: variable, from: method)
                 }
             } catch {
-                throw LoginFailure(500, "cannot compute \"\(rule.type)\" bind name for bind target: \(error.text)")
+                let text = "cannot compute \"\(rule.type)\" bind name for bind target: \(error.text)"
+                throw LoginFailure(500, "\(text) (binding rule \(rule.id))")
             }
             if !bound.isValid {
                 let name = target == .template ? bound.templateName : bound.name
-                throw LoginFailure(500, "computed \"\(rule.type)\" bind name for bind target is invalid: \"\(name)\"")
+                let text = "computed \"\(rule.type)\" bind name for bind target is invalid: \"\(name)\""
+                let reason = missing.map { variable in
+                    let claim = method.claims.first { "value." + $0.value == variable }?.key ?? variable
+                    return ": the login lacks the claim \"\(claim)\" for \(variable)"
+                }
+                throw LoginFailure(500, "\(text) (binding rule \(rule.id)\(reason ?? ""))")
             }
             // Without the claim, `admin${value.team}` would name the role `admin`.
-            if !lacksClaim { self.add(target, bound, registry, datacenter) }
+            if missing == nil { self.add(target, bound, registry, datacenter) }
         }
         if self == LoginGrants() { throw LoginFailure(403, "Permission denied") }
     }
