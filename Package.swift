@@ -130,7 +130,7 @@ let rooms: [Room] = [
         rooms: [
             "Cryptography", "Units", "Pattern", "Filter", "HCL", "Protocol", "Registry", "CatalogFilters",
             "PreparedQueries", "MeshPolicy", "AccessPolicy", "CZlib", "Certificates", "Cluster", "LocalAgent", "WebUI",
-            "Gzip",
+            "Gzip", "WebClient",
         ],
         products: [nioCore, nioPosix, nioHTTP1, nioSSL, nioTLS, logging],
         testRooms: ["Compatibility", "Processes"], testProducts: [product("NIOEmbedded", "swift-nio")]),

@@ -24,6 +24,9 @@ public struct FilterExpression: Sendable {
         }
         self.root = root
     }
+
+    /// The selectors of all comparisons. `"x" in a` counts as `a.x`, because it asks for this key if `a` is a map.
+    public var selectors: [[String]] { self.root.selectors }
 }
 
 indirect enum FilterNode: Sendable {
@@ -31,6 +34,15 @@ indirect enum FilterNode: Sendable {
     case any([FilterNode])
     case not(FilterNode)
     case match(FilterMatch)
+
+    var selectors: [[String]] {
+        switch self {
+        case .all(let nodes), .any(let nodes): nodes.flatMap(\.selectors)
+        case .not(let node): node.selectors
+        case .match(let match):
+            [match.selector + (match.comparison == .isIn || match.comparison == .notIn ? [match.value] : [])]
+        }
+    }
 }
 
 /// One comparison.

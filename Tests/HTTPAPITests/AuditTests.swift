@@ -60,6 +60,30 @@ import Units
         #expect(try self.lines(behind).isEmpty)
     }
 
+    @Test func anIDThatNoRecordHasReachesNeitherTheLogNorTheFile() async throws {
+        let trail = try self.trail("own")
+        let access = AccessDesk(audit: trail)
+        let root = await access.bootstrap()
+        let made = await access.ask("PUT", "acl/token", "{}", as: root)
+        let (secret, accessor) = (made.text("SecretID"), made.text("AccessorID"))
+        let proposals = access.desk.cluster.proposals.count
+        let refusal =
+            "400 a SecretID was given in place of an AccessorID: it belongs to the token with AccessorID \(accessor)"
+        for (method, path, body) in [
+            ("DELETE", "/\(secret)", ""), ("PUT", "/\(secret)", "{}"), ("PUT", "/\(secret)/clone", ""),
+            ("PUT", "", #"{"AccessorID":"\#(secret)"}"#),
+        ] {
+            #expect(await access.ask(method, "acl/token" + path, body, as: root).short == refusal)
+        }
+        let unknown = "5f0d4c53-1d5c-4c0a-9d8e-6a1f0a3c2b12"
+        for kind in ["token", "policy", "role", "binding-rule", "auth-method"] {
+            #expect(await access.ask("DELETE", "acl/\(kind)/\(unknown)", as: root).short == "200 true")
+            #expect(await access.ask("PUT", "acl/\(kind)/\(unknown)", "{}", as: root).status == 500)
+        }
+        #expect(proposals > 0 && access.desk.cluster.proposals.count == proposals)
+        #expect(try self.lines(trail).last == "done PUT /v1/acl/token \(accessor)")
+    }
+
     @Test func refusalsHaveALineWithTheCallerAndNoSecret() async throws {
         let (trail, behind) = (try self.trail("own"), try self.trail("behind"))
         let access = AccessDesk(audit: trail, serverAudit: behind)

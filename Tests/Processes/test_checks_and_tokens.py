@@ -108,6 +108,31 @@ def test_an_agent_neither_replaces_nor_removes_the_catalog_row_of_another_servic
     service = {"ID": "till-1", "Service": "till"}
     server.put("/v1/catalog/register", {"Node": node.name, "SkipNodeUpdate": True, "Service": service})
     taken = node.ask("/v1/agent/service/register", "PUT", {"ID": "TILL-1", "Name": "mine"}, token=token)
+    assert taken.status == 403
+    assert taken.text.startswith("the catalog refused the change, and the agent will try again: Permission denied: ")
     assert "lacks permission 'service:write' on \"till\"" in taken.text
+    assert "TILL-1" in node.get("/v1/agent/services")
     node.put("/v1/agent/service/deregister/TILL-1", token=token)
     assert node.name in [row["Node"] for row in server.get("/v1/catalog/service/till")]
+
+
+def test_commands_neither_take_nor_show_a_secret_in_place_of_an_id(cluster):
+    node, token = cluster.agent(), cluster.token(services=["leaked"])
+    commands = [("token", verb) for verb in ("delete", "read", "update", "clone")]
+    for kind, verb in commands + [(kind, "delete") for kind in ("policy", "role", "binding-rule")]:
+        done = node.serai("acl", kind, verb, "-id", token.secret, check=False)
+        assert done.returncode == 1 and f"No {kind.replace('-', ' ')} has the " in done.stderr
+        assert token.secret[9:] not in done.stdout + done.stderr
+        assert ("acl token read -self" in done.stderr) == (kind == "token")
+    for given, caller in [(token.secret, token), (token.secret[:-1], None)]:
+        done = node.serai("acl", "token", "delete", "-id", given, token=caller, check=False)
+        assert done.returncode == 1 and token.secret[9:-1] not in done.stderr
+    assert node.serai("acl", "auth-method", "delete", "-name", "none", check=False).returncode == 1
+    node.serai("acl", "token", "delete", "-id", token.accessor)
+
+
+def test_commands_show_the_warnings_about_an_auth_method(cluster):
+    cluster.expect("an auth method has a doubtful setting")
+    config = '{"JWKSURL": "https://u:SEKRET@127.0.0.1/keys"}'
+    done = cluster.agent().serai("acl", "auth-method", "create", "-name", "ci", "-type", "jwt", "-config", config)
+    assert done.stderr.startswith("Warning: JWKSURL contains a credential")

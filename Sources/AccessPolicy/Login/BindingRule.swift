@@ -60,6 +60,14 @@ public struct BindingRule: AccessRecord {
         if !bound.isValid { throw AccessRecordError("Invalid Binding Rule: invalid BindName") }
     }
 
+    /// The claims in the selector that the method gives to no login, such as `value.taem`.
+    public func unmappedClaims(in method: AuthMethodSettings) -> [String] {
+        guard method.kind != .kubernetes, let expression = try? FilterExpression(self.selector) else { return [] }
+        let mapped = Set(method.variables + method.listClaims.values.map { "list." + $0 })
+        let used = expression.selectors.filter { $0.count > 1 }.map { "\($0[0]).\($0[1])" }
+        return Set(used).subtracting(mapped).sorted()
+    }
+
     /// A comparison with a claim that the identity lacks never makes the rule match, not even in a negation. False for
     /// everybody if this version can't read the selector.
     func matches(_ identity: ProvenIdentity, from kind: AuthMethodSettings.Kind) -> Bool {

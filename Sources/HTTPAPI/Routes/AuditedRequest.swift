@@ -49,6 +49,9 @@ final class AuditNote: Sendable {
 
     func refuse() { self.state.withLock { $0.change.isRefused = true } }
 
+    /// For a request that has ended before it wrote anything.
+    func keep() { self.state.withLock { $0.change.isUnchanged = true } }
+
     /// For a login: the new token stands for the caller.
     func identify(_ accessor: String, by method: String) {
         self.state.withLock { ($0.change.accessor, $0.change.method) = (accessor, method) }

@@ -29,7 +29,10 @@ package struct AccessClient {
     }
 
     func demand(_ answer: APIResponse, failing: String) throws -> APIResponse {
-        if answer.status == 200 { return answer }
+        if answer.status == 200 {
+            if let warning = answer.headers["x-serai-warning"] { Output.error("Warning: \(warning)") }
+            return answer
+        }
         let text = APIClient.trimmed(answer.text)
         let advice = Self.advice(
             status: answer.status, text: text, hasToken: !(self.client.token ?? "").isEmpty, isLogin: self.isLogin)
@@ -45,7 +48,10 @@ package struct AccessClient {
     func id(_ kind: AccessKind, id: String?, name: String? = nil, failing: String? = nil) async throws -> String {
         let failing = failing ?? "Error determining \(kind.rawValue) ID"
         if kind == .token, id == "anonymous" { return "00000000-0000-0000-0000-000000000002" }
-        if let id, id.utf8.count == 36 { return id }
+        if let id, id.utf8.count == 36 {
+            if try await self.lacks(kind.path(of: id)) { throw CommandFailure("\(failing): \(kind.missing(id))") }
+            return id
+        }
         let answer = try await self.ask(.GET, kind.listPath, failing: failing)
         let all = try AccessObject.parse(answer).elements.map(AccessObject.init(_:))
         do {
@@ -56,6 +62,13 @@ package struct AccessClient {
         }
     }
 
+    /// True if the agent says that there is no such object. A deletion would succeed all the same. Other refusals are
+    /// left to the request that follows.
+    func lacks(_ path: String) async throws -> Bool {
+        let answer = try await self.send(.GET, path)
+        return answer.status == 404 || answer.status == 403 && answer.text.hasPrefix("token does not exist")
+    }
+
     func id(_ kind: AccessKind, _ object: ObjectOptions) async throws -> String {
         if object.isEmpty { throw CommandFailure("Must specify either the -id or -name parameters") }
         return try await self.id(kind, id: object.id, name: object.name)
@@ -63,7 +76,7 @@ package struct AccessClient {
 
     func delete(_ kind: AccessKind, _ id: String) async throws {
         _ = try await self.ask(
-            .DELETE, kind.path(of: id), failing: "Error deleting \(kind.rawValue) \"\(id)\"")
+            .DELETE, kind.path(of: id), failing: "Error deleting \(kind.rawValue) \"\(AccessKind.shortened(id))\"")
         self.showDone(
             "\(kind.rawValue.prefix(1).uppercased())\(kind.rawValue.dropFirst()) \"\(id)\" deleted successfully")
     }
@@ -72,7 +85,7 @@ package struct AccessClient {
     func links(_ kind: AccessKind, ids: [String], names: [String]) async throws -> [AccessObject] {
         var links: [AccessObject] = []
         for id in ids {
-            let failing = "Error resolving \(kind.rawValue) ID \(id)"
+            let failing = "Error resolving \(kind.rawValue) ID \(AccessKind.shortened(id))"
             links.append(AccessObject(["ID": .string(try await self.id(kind, id: id, failing: failing))]))
         }
         return links + names.map { AccessObject(["Name": .string($0)]) }

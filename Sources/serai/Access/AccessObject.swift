@@ -53,11 +53,27 @@ package enum AccessKind: String {
 
     func path(of id: String) -> String { self.path + "/" + PercentEncoding.of(id) }
 
+    /// The beginning of an id that no object is known to have. The user may have given a secret in its place.
+    static func shortened(_ id: String) -> String { id.count > 12 ? id.prefix(8) + "…" : id }
+
+    /// What to try if no object has an id: "", or a further line.
+    private var advice: String {
+        guard self == .token else { return "" }
+        return "\nIf this is a SecretID, write it into a file. Then \(Serai.programName) acl token read -self "
+            + "-token-file FILE shows its AccessorID."
+    }
+
+    func missing(_ id: String) -> String {
+        "No \(self.rawValue) has the \(self.idField) \(Self.shortened(id))" + self.advice
+    }
+
     /// Finds the only object whose id begins with `text`.
     package func id(beginning text: String, of all: [AccessObject]) throws -> String {
         let found = all.map { $0[self.idField] }.filter { $0.lowercased().hasPrefix(text.lowercased()) }
         if found.count == 1 { return found[0] }
-        if found.isEmpty { throw CommandFailure("No such \(self.rawValue) ID with prefix: \(text)") }
+        if found.isEmpty {
+            throw CommandFailure("No such \(self.rawValue) ID with prefix: \(Self.shortened(text))" + self.advice)
+        }
         let shown = found.prefix(3).joined(separator: ", ") + (found.count > 3 ? ", …" : "")
         throw CommandFailure("\(found.count) \(self.rawValue) IDs begin with \(text): \(shown). Give more of the ID.")
     }

@@ -132,7 +132,9 @@ struct APIClient: Sendable {
     }
 
     private func failure(_ method: HTTPVerb, _ path: String, _ error: any Error) -> CommandFailure {
-        CommandFailure("Error querying agent: \(method.rawValue) \(self.base)\(path): \(Self.reason(error))")
+        let tokens = AccessKind.token.path + "/"
+        let shown = path.hasPrefix(tokens) ? tokens + AccessKind.shortened(String(path.dropFirst(tokens.count))) : path
+        return CommandFailure("Error querying agent: \(method.rawValue) \(self.base)\(shown): \(Self.reason(error))")
     }
 
     private static func reason(_ error: any Error) -> String {

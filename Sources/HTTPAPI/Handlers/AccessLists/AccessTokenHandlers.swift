@@ -82,6 +82,7 @@ enum AccessTokenHandlers {
         let secrets = try api.server.tokenSecrets
         let accessor = draft.token.id.isEmpty ? QueryHandlers.newID(api, request) : draft.token.id.lowercased()
         let registry = try await api.view(.default).registry
+        try self.refuseSecret(draft.token.id, in: registry, api)
         var token: AccessToken
         do throws(AccessRecordError) {
             let hash = draft.secret.isEmpty ? "" : secrets.hash(draft.secret)
@@ -104,6 +105,7 @@ enum AccessTokenHandlers {
             throw APIError(400, "Token Accessor ID in URL and payload do not match")
         }
         try checkID(path, of: "token")
+        try self.refuseSecret(path, in: try await api.view(.default).registry, api)
         let secrets = try api.server.tokenSecrets
         let hash = draft.secret.isEmpty ? "" : secrets.hash(draft.secret)
         let now = SystemClock.wallTime()
@@ -127,6 +129,7 @@ enum AccessTokenHandlers {
         if request.body.readableBytes > 0 { description = try AccessTokenDraft(request).token.description }
         try checkID(accessor, of: "token")
         let registry = try await api.view(.default).registry
+        try self.refuseSecret(accessor, in: registry, api)
         let now = SystemClock.wallTime()
         guard let original = registry.accessToken(accessor).value, !original.isExpired(at: now) else {
             throw APIError(403, "ACL not found")
@@ -174,7 +177,18 @@ enum AccessTokenHandlers {
         if accessor == request.caller.accessor {
             throw APIError(500, "Deletion of the request's authorization token is not permitted")
         }
+        try self.refuseSecret(request.restText, in: try await api.view(.default).registry, api)
         return try await api.delete(AccessToken.kind, accessor, request)
+    }
+
+    /// Throws if `id` is a token's secret instead of its public name. Only for callers with `acl:write`: others must not
+    /// learn whether they have guessed a secret.
+    private static func refuseSecret(_ id: String, in registry: Registry, _ api: HTTPAPI) throws(APIError) {
+        if id.isEmpty || registry.accessToken(id).value != nil { return }
+        let hash = try api.server.tokenSecrets.hash(id)
+        guard let token = registry.accessToken(withSecretHash: hash).value else { return }
+        throw APIError(
+            400, "a SecretID was given in place of an AccessorID: it belongs to the token with AccessorID \(token.id)")
     }
 }
 

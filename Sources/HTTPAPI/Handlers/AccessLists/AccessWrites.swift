@@ -27,6 +27,7 @@ extension HTTPAPI {
                 do throws(AccessRecordError) {
                     return .put(try body(registry))
                 } catch {
+                    request.auditNote?.keep()
                     throw .refused(status: 500, text: error.text)
                 }
             }
@@ -51,8 +52,10 @@ extension HTTPAPI {
         }
     }
 
-    /// `true`, also if there is no such document.
+    /// `true`, also if there is no such document. Then the name stays out of the log, because it may be a secret.
     func delete(_ kind: String, _ name: String, _ request: APIRequest) async throws(APIError) -> APIResponse {
+        let registry = try await self.view(.default).registry
+        if registry.document(kind, namedExactly: name).value == nil { return .bool(request, true) }
         _ = try await self.write(request, needs: .write(.acl)) { documents throws(ClusterError) in
             try await documents.delete(kind, name)
         }

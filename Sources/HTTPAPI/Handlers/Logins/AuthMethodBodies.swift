@@ -108,6 +108,7 @@ struct ShownAuthMethod: ProtectedRow {
             shown.method = opened
             return shown
         }
+        if !caller.permits(.write(.acl)) { shown.method.settings = self.method.settings.withRedactedURLs }
         // The secrets of another cluster, whose backup was restored, can't be read.
         let replacement = caller.permits(.write(.acl)) ? "" : "<hidden>"
         if !self.method.settings.clientSecret.isEmpty { shown.method.settings.clientSecret = replacement }

@@ -49,9 +49,11 @@ enum AuthMethodHandlers {
                 do throws(AccessRecordError) {
                     method = try draft.complete(replacing: registry.authMethod(draft.name).value)
                 } catch {
+                    request.auditNote?.keep()
                     throw .refused(status: 500, text: error.text)
                 }
                 do throws(LoginFailure) { try api.identities.check(method.settings) } catch {
+                    request.auditNote?.keep()
                     throw .refused(status: 500, text: "Invalid Auth Method: \(error.text)")
                 }
                 return .put(try method.sealed(secrets).document)
@@ -62,7 +64,10 @@ enum AuthMethodHandlers {
         guard let method = try self.shown(draft.name, api, registry).value?.revealed(api, to: request.caller) else {
             throw .deletedMeanwhile
         }
-        return .json(request, capacity: 1024) { $0.authMethod(method) }
+        // The method may have lost a mapping that its rules use.
+        let rules = registry.bindingRules(of: draft.name).value
+        let warnings = method.method.settings.warnings + rules.flatMap { $0.warnings(for: method.method) }
+        return api.warning(warnings, about: method.method, .json(request, capacity: 1024) { $0.authMethod(method) })
     }
 
     /// The method's binding rules and tokens end with it.
@@ -144,9 +149,11 @@ enum BindingRuleHandlers {
     private static func reply(
         _ id: String, _ api: HTTPAPI, _ request: APIRequest
     ) async throws(APIError) -> APIResponse {
-        let rule = try await api.view(.default).registry.bindingRule(id).value
-        guard let rule else { throw .deletedMeanwhile }
-        return .json(request) { $0.bindingRule(rule) }
+        let registry = try await api.view(.default).registry
+        guard let rule = registry.bindingRule(id).value, let method = registry.authMethod(rule.method).value else {
+            throw .deletedMeanwhile
+        }
+        return api.warning(rule.warnings(for: method), about: method, .json(request) { $0.bindingRule(rule) })
     }
 
     static func delete(_ api: HTTPAPI, _ request: APIRequest) async throws(APIError) -> APIResponse {
