@@ -18,8 +18,7 @@ extension ResponderWork {
     private func prepareQuery(_ name: String, isLocation: Bool) -> PreparedAnswer {
         // If the template can't be filled in, there is no answer.
         guard let stored = try? self.registry.preparedQuery(named: name) else { return PreparedAnswer(isThere: false) }
-        // Deriving the key costs a third of a whole answer.
-        let query = stored.token.isEmpty ? stored : self.asker.server.map { stored.opened($0.tokenSecrets) } ?? stored
+        let query = self.asker.server.map { stored.opened($0.tokenSecrets) } ?? stored
         var work = self
         if !query.token.isEmpty, let caller = self.asker.callers?.known(query.token) { work.asker.caller = caller }
         var instances = work.seen(self.registry.instances(for: query.service, seenBy: work.asker.caller)).value

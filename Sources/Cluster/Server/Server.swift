@@ -17,6 +17,7 @@ public final class Server: Sendable {
     public let nodeID: NodeID
     let settings: ServerSettings
     let authority: CertificateAuthority
+    public let tokenSecrets: TokenSecrets
     let security: TransportSecurity
     let loop: ReplicaLoop
     let storageLoop: StorageLoop
@@ -99,6 +100,7 @@ public final class Server: Sendable {
         self.nodeID = files.nodeID
         self.settings = settings
         self.authority = files.authority
+        self.tokenSecrets = TokenSecrets(files.authority.sealer)
         self.security = security
         self.loop = loop
         self.watches = loop.watches
@@ -177,8 +179,6 @@ extension Server: ServerAccess {
     }
 
     package var sealer: Sealer { self.authority.sealer }
-
-    public var tokenSecrets: TokenSecrets { TokenSecrets(self.authority.sealer) }
 
     public func journal(_ query: JournalQuery) async throws(ClusterError) -> [JournalRow] {
         try await self.journal.rows(query)
