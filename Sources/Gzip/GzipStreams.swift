@@ -44,6 +44,7 @@ package final class GzipWriter: @unchecked Sendable {
 }
 
 /// Decompresses at most `pieceMax` bytes at a time, whatever the compression ratio is.
+/// `@unchecked Sendable`: a reader has one owner, which may move between threads but never makes two calls at once.
 package final class GzipReader: @unchecked Sendable {
     package struct Damaged: Error {}
 
