@@ -38,7 +38,10 @@ package struct AccessTokenFile: Sendable {
     /// Earlier versions stored all slots, with copies of the configuration's tokens. Such a file is written again without
     /// these copies and without empty slots, so that later changes of the configuration count. An empty `default` stays:
     /// the configuration's would give its rights to everybody again.
-    package func read(configured: AccessTokens) throws -> AccessTokenSlots.Chosen {
+    /// - Parameter notRewritten: gets the error if the file can't be written again. The next start tries again.
+    package func read(
+        configured: AccessTokens, notRewritten: (any Error) -> Void = { _ in }
+    ) throws -> AccessTokenSlots.Chosen {
         guard FileManager.default.fileExists(atPath: self.path) else { return [:] }
         let content = try JSONDecoder().decode(Content.self, from: Data(try SecretFile.read(self.path, secret: true)))
         let slots =
@@ -47,8 +50,9 @@ package struct AccessTokenFile: Sendable {
                 content.tokens[$0] != configured[$0] && ($0 == .standard || !content.tokens[$0].isEmpty)
             }
         let chosen = Dictionary(slots.map { ($0, content.tokens[$0]) }) { $1 }
-        // With a full disk, the next start tries again.
-        if content.slots == nil { try? self.write(chosen) }
+        if content.slots == nil {
+            do { try self.write(chosen) } catch { notRewritten(error) }
+        }
         return chosen
     }
 

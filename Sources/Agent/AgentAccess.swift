@@ -76,7 +76,11 @@ final class AgentAccess: Sendable {
         }
         let file = AccessTokenFile(in: configuration.dataDirectory)
         do {
-            let stored = try file.read(configured: configuration.accessTokens)
+            let stored = try file.read(configured: configuration.accessTokens) { error in
+                logger.warning(
+                    "acl-tokens.json can't be updated. Restart when it can be written, before you change tokens in the configuration",
+                    metadata: ["error": "\(error)"])
+            }
             let slots = AccessTokenSlots(configuration.accessTokens, stored: stored, save: { try file.write($0) })
             Self.warn(of: slots, logger)
             return slots

@@ -221,5 +221,12 @@ private let management = #""Policies":[{"Name":"global-management"}]"#
             #expect(await access.ask("GET", "query/\(name)/explain", as: root).body.contains(root))
         }
         #expect(await access.ask("GET", "query", as: root).body.ranges(of: root).count == 2)
+
+        #expect(tokens.takeUnusable().isEmpty)
+        var elsewhere = ReadableQueryTokens()
+        for count in [2, 0] {
+            _ = try elsewhere.sealing(in: try registry(), FakeCluster().tokenSecrets)
+            #expect(elsewhere.takeUnusable().count == count)
+        }
     }
 }

@@ -13,13 +13,18 @@ extension PreparedQuery {
         return query
     }
 
-    /// The query with a readable token. A token that another cluster has sealed becomes one that nobody knows.
+    /// The query with a readable token. A token that another cluster has sealed becomes one that nobody knows. The
+    /// leader's log names such queries (`ReadableQueryTokens.takeUnusable`).
     package func opened(_ secrets: TokenSecrets) -> PreparedQuery {
         guard self.isTokenSealed == true else { return self }
         var query = self
-        query.token = (try? secrets.open(self.token, "the token", context: self.context)) ?? Self.hiddenToken
+        query.token = (try? self.openedToken(secrets)) ?? Self.hiddenToken
         query.isTokenSealed = nil
         return query
+    }
+
+    fileprivate func openedToken(_ secrets: TokenSecrets) throws(ClusterError) -> String {
+        try secrets.open(self.token, "the token of query \(self.id)", context: self.context)
     }
 
     package var hasReadableToken: Bool { !self.token.isEmpty && self.isTokenSealed != true }
@@ -40,7 +45,15 @@ package struct ReadableQueryTokens {
     /// The index of the last sealing or restore. A restored query may have any index.
     private var history: UInt64 = 0
 
+    private var unusable: [String] = []
+
     package init() {}
+
+    /// For each query whose sealed token can't be opened, the reason. `sealing` finds them when they are new or restored.
+    package mutating func takeUnusable() -> [String] {
+        defer { self.unusable = [] }
+        return self.unusable
+    }
 
     /// The command that seals some of them. It leaves out queries that have changed since. Nil if there are none.
     package mutating func sealing(in registry: Registry, _ secrets: TokenSecrets) throws(ClusterError) -> LogCommand? {
@@ -49,13 +62,18 @@ package struct ReadableQueryTokens {
         let index = registry.documentIndex(PreparedQuery.kind)
         if index == self.checked { return nil }
         var command = LogCommand()
+        var unusable: [String] = []
         for document in registry.documents(PreparedQuery.kind).value where document.modifyIndex > self.checked {
-            guard let query = PreparedQuery(document), query.hasReadableToken else { continue }
+            guard let query = PreparedQuery(document) else { continue }
+            if query.isTokenSealed == true {
+                do throws(ClusterError) { _ = try query.openedToken(secrets) } catch { unusable.append("\(error)") }
+            }
+            guard query.hasReadableToken else { continue }
             command.batch.commands.append(DocumentStore.replacing(document, by: try query.sealed(secrets).document))
             if command.batch.commands.count == Self.mostInCommand { break }
         }
         if command.batch.commands.isEmpty {
-            self.checked = index
+            (self.checked, self.unusable) = (index, unusable)
             return nil
         }
         // Only a new body gives the document a new index.

@@ -16,6 +16,11 @@ extension Server {
         while (try? await Task.sleep(nanoseconds: 1_000_000_000)) != nil {
             do {
                 while self.isLeader, try await self.sealSome(&tokens) {}
+                for reason in tokens.takeUnusable() {
+                    self.logger.warning(
+                        "a prepared query has a token that can't be used: write the query again with its token",
+                        metadata: ["reason": "\(reason)"])
+                }
                 guard let index = self.currentView.flatMap({ ReadableQueryTokens.lastSealing(in: $0.registry) }),
                     index != erased
                 else { continue }
