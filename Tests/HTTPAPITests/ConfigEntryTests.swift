@@ -1,3 +1,4 @@
+import Foundation
 import HTTPAPI
 import TestSupport
 import Testing
@@ -22,6 +23,24 @@ import Testing
         let gone = await self.desk.get("/v1/config/service-defaults/web")
         #expect(gone.short == #"404 Config entry not found for "service-defaults" / "web""#)
         #expect(gone["X-Consul-Index"] == "12")
+    }
+
+    @Test func aTokenProviderWithUnreadableKeysOrCertificatesIsRefused() async {
+        func write(_ set: String) async -> String {
+            await self.desk.put("/v1/config", #"{"Kind":"jwt-provider","Name":"p","JSONWebKeySet":\#(set)}"#).short
+        }
+        func local(_ keys: String) -> String { #"{"Local":{"JWKS":"\#(Data(keys.utf8).base64EncodedString())"}}"# }
+        for keys in [
+            "{}", #"{"keys":[]}"#, #"{"keys":[{"kty":"RSA","n":"AQAB"}]}"#, #"{"keys":[{"kty":"oct","k":"?"}]}"#,
+        ] {
+            #expect(await write(local(keys)).hasPrefix("500 JSONWebKeySet.Local.JWKS: "), "\(keys)")
+        }
+        #expect(await write(local(#"{"keys":[{"kty":"new"},{"kty":"oct","k":"AQAB"}]}"#)) == "200 true")
+        for trust in [#""InlineString":"cut off""#, #""InlineBytes":"YQ==""#, #""InlineBytes":"?""#] {
+            let cluster = #"{"TLSCertificates":{"TrustedCA":{\#(trust)}}}"#
+            let answer = await write(#"{"Remote":{"URI":"https://id.test/keys","JWKSCluster":\#(cluster)}}"#)
+            #expect(answer.hasPrefix("500 ") && answer.contains("TrustedCA"), "\(answer)")
+        }
     }
 
     @Test func whatWasReadMayBeWrittenAgainAndChangesNothing() async {

@@ -22,6 +22,7 @@ enum ConfigHandlers {
         do throws(ConfigEntryError) { try entry.validate() } catch { throw APIError(error) }
         // The entry's chain shows the entries of these services, and its proxies get their instances.
         for service in entry.chainedServices.sorted() { try request.require(.read(.service, service)) }
+        try TokenProviderKeys.check(entry)
         let stored = try GatewayCertificates.sealed(entry, api).document
         let registry = try await api.view(.default).registry
         // The caller has seen an older entry. So it must read again, whatever its entry would conflict with.

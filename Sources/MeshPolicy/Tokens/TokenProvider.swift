@@ -53,7 +53,7 @@ public struct TokenProvider: Sendable, Equatable {
 
 extension TokenProvider {
     /// Nil if the entry names no keys.
-    init?(_ entry: ConfigEntry) {
+    package init?(_ entry: ConfigEntry) {
         let fields = entry.fields
         guard let keys = Keys(fields.object("JSONWebKeySet")) else { return nil }
         let locations = fields.list("Locations")
@@ -118,6 +118,14 @@ extension TokenProvider {
     public static func keySet(_ bytes: [UInt8]) -> String? {
         let value = try? HCLDocument.parse(bytes, syntax: .json, file: "keys")
         return value?["keys"] == nil ? nil : String(validating: bytes, as: UTF8.self)
+    }
+
+    /// The type and the numbers of each key in a JSON Web Key Set, by their names. A missing one is "".
+    package static func keys(in set: String) -> [[String: String]] {
+        guard let value = try? HCLDocument.parse(Array(set.utf8), syntax: .json, file: "keys") else { return [] }
+        return EntryFields(value).list("keys").map { key in
+            ["kty", "n", "e", "x", "y", "k"].reduce(into: [:]) { $0[$1] = key.text($1) }
+        }
     }
 
     /// The public keys in a JSON Web Key Set, in a fixed order: proxies get a new configuration only if this text differs. Nil
@@ -195,5 +203,8 @@ extension EntryChecks {
         self.notOffered(
             "EnvironmentVariable", of: certificates.object("TrustedCA"), at: tls + "TrustedCA.",
             "agents ask the provider, not proxies. Use Filename or InlineString")
+        self.demand(
+            decodedText(certificates.object("TrustedCA").text("InlineBytes")) != nil, tls + "TrustedCA.InlineBytes",
+            "must be certificates in PEM, in Base64")
     }
 }
