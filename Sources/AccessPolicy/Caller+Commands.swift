@@ -23,7 +23,7 @@ extension Caller {
         CommandNeeds.of(txn, in: registry).map { self.refusal(of: $0) }
     }
 
-    /// The rights that a node's own registrations need besides its certificate (`CommandNeeds.Standing`).
+    /// The rights that a node's own registrations need besides its certificate (`WriterStanding`).
     public func requireServiceRights(
         for command: LogCommand, in registry: Registry, ofServer: Bool = false
     ) throws(AccessRefusal) {
@@ -32,8 +32,17 @@ extension Caller {
         if let refusal = self.refusal(of: needs) { throw refusal }
     }
 
+    /// The leader's check of a command that a server has accepted. Nil if the caller may still do it.
+    /// - Parameter registry: exactly the state that the command will be applied to.
+    public func lastRefusal(
+        of command: LogCommand, in registry: Registry, as standing: WriterStanding
+    ) -> AccessRefusal? {
+        self.isUnlimited ? nil : self.refusal(of: CommandNeeds.finally(of: command, in: registry, from: standing))
+    }
+
     /// True if stored rows decide whether the caller may send the command. The state must then contain every write that was
-    /// confirmed before. A follower's own state may lack a row, or show it with an earlier owner.
+    /// confirmed before. A follower's own state may lack a row, or show it with an earlier owner. The leader
+    /// must check such a command again (`lastRefusal`).
     public func needsNewestState(for command: LogCommand) -> Bool {
         !self.isUnlimited && command.replacesOwnedRows
             && ![AccessResource.node, .service, .session].allSatisfy { self.permits(.init(.write, $0, .all)) }

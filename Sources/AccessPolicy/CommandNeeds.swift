@@ -1,6 +1,17 @@
+import PreparedQueries
 import Protocol
 import Registry
 import Units
+
+/// What the sender of a write may do without a token.
+public enum WriterStanding: Sendable {
+    /// Nothing.
+    case client
+    /// Writes its own node with the node's checks, reports the results of all checks there, and removes everything there.
+    case agent
+    /// The same, and registers its own services. The token counts only for the rows of others that these replace.
+    case server
+}
 
 /// The rights that a command needs: for each row that it writes, and for the stored row that this one replaces or that it removes.
 /// Stored rows are found by the keys of `Registry.apply`, so nothing that a request says about them counts.
@@ -16,31 +27,31 @@ struct CommandNeeds {
         var missingService: String?
     }
 
-    /// What the sender may do without a token.
-    enum Standing {
-        /// Nothing.
-        case client
-        /// Writes its own node with the node's checks, reports the results of all checks there, and removes everything there.
-        case agent
-        /// The same, and registers its own services. The token counts only for the rows of others that these replace.
-        case server
-    }
-
     private let registry: Registry
-    private let standing: Standing
+    private let standing: WriterStanding
+    /// The command will be applied to exactly this state. A row that is missing now can't be reached, and needs no right.
+    private var isFinal = false
     private var needs: [Need] = []
     /// The folded questions of the present part.
     private var asked: Set<AccessQuestion> = []
     /// The names of the services that earlier parts have written, by node and id.
     private var brought: [[ByteKey]: String] = [:]
 
-    private init(_ registry: Registry, _ standing: Standing) {
+    private init(_ registry: Registry, _ standing: WriterStanding) {
         self.registry = registry
         self.standing = standing
     }
 
-    static func of(_ command: LogCommand, in registry: Registry, from standing: Standing = .client) -> [Need] {
+    static func of(_ command: LogCommand, in registry: Registry, from standing: WriterStanding = .client) -> [Need] {
         var walk = CommandNeeds(registry, standing)
+        walk.add(command)
+        return walk.needs
+    }
+
+    /// For the leader, when a server has accepted the command already.
+    static func finally(of command: LogCommand, in registry: Registry, from standing: WriterStanding) -> [Need] {
+        var walk = CommandNeeds(registry, standing)
+        walk.isFinal = true
         walk.add(command)
         return walk.needs
     }
@@ -68,6 +79,9 @@ struct CommandNeeds {
         case .register(let register): self.add(register)
         case .deregister(let deregister): self.add(deregister)
         case .batch(let batch): for command in batch.commands where !self.isNeedless(command) { self.add(command) }
+        case .documentPut(let put) where self.isFinal && put.kind == PreparedQuery.kind: self.change(query: put.name)
+        case .documentDelete(let delete) where self.isFinal && delete.kind == PreparedQuery.kind:
+            self.change(query: delete.name)
         // These are written by the cluster itself, or by routes that have checked the rights of their kind.
         case .documentPut, .documentDelete, .stateHash, .restoreBegin, .restoreChunk, .restoreCommit,
             .setFeatureLevel, .revokeNode, nil:
@@ -105,6 +119,7 @@ struct CommandNeeds {
         } else if !deregister.checkID.isEmpty {
             owner = self.registry.check(deregister.checkID, onNode: deregister.node)?.needToChange
         }
+        if self.isFinal, owner == nil, !deregister.serviceID.isEmpty || !deregister.checkID.isEmpty { return }
         self.needs.append(Need(question: owner ?? node, otherwise: node))
     }
 
@@ -148,6 +163,9 @@ struct CommandNeeds {
         }
         if let service = self.name(ofService: check.serviceID, onNode: node) {
             self.ask(written: .write(.service, service))
+        } else if self.isFinal, !check.serviceID.isEmpty {
+            // The registry refuses a check without its service.
+            return
         } else if !check.serviceID.isEmpty, self.standing != .client {
             // The node knows the service that the catalog has lost. A denial would hold up the rest of its batch.
             self.ask(written: check.needByItsWords)
@@ -162,12 +180,14 @@ struct CommandNeeds {
 
     private mutating func remove(_ service: LogService, onNode node: String) {
         let name = self.name(ofService: service.rowID, onNode: node)
+        if self.isFinal, name == nil { return }
         self.ask(.write(.service, name ?? (service.name.isEmpty ? service.id : service.name)))
     }
 
     /// Without a stored row, nothing is removed. The request's own words then keep strangers from writing to the log.
     private mutating func remove(_ check: LogCheck) {
         if let stored = self.registry.check(check.id, onNode: check.node) { return self.ask(stored.needToChange) }
+        if self.isFinal { return }
         if check.serviceID.isEmpty { return self.ask(.write(.node, check.node)) }
         let name = self.name(ofService: check.serviceID, onNode: check.node)
         self.ask(name.map { .write(.service, $0) } ?? check.needByItsWords)
@@ -184,6 +204,11 @@ struct CommandNeeds {
         case .node(let name): self.ask(.write(.node, name))
         case .service(let service): self.ask(service.needToChange)
         }
+    }
+
+    private mutating func change(query id: String) {
+        let stored = self.registry.document(PreparedQuery.kind, namedExactly: id).value.flatMap { PreparedQuery($0) }
+        if let need = stored?.need(.write) { self.ask(need) }
     }
 
     private func name(ofService id: String, onNode node: String) -> String? {

@@ -13,8 +13,9 @@ public protocol ServerAccess: ClusterAccess, AnyObject {
     ) async throws(ClusterError) -> LogResult
 
     /// The fast path of `propose` without a task. `completion` is called once on any thread and must return quickly.
+    /// - Parameter author: the leader refuses the write with status 403 if it would reach rows that they may not write.
     func propose(
-        _ command: LogCommand, identity: String, timeout: Nanoseconds, number: RequestNumber?,
+        _ command: LogCommand, identity: String, timeout: Nanoseconds, number: RequestNumber?, by author: WriteAuthor?,
         completion: @escaping @Sendable (Result<LogResult, ClusterError>) -> Void)
 
     /// A state with the required consistency.
@@ -85,6 +86,20 @@ extension ServerAccess {
     }
 }
 
+extension ServerAccess {
+    /// `propose` for a write whose rights the leader must check again.
+    func propose(
+        _ command: LogCommand, identity: String, timeout: Nanoseconds, number: RequestNumber?, by author: WriteAuthor
+    ) async throws(ClusterError) -> LogResult {
+        let result: Result<LogResult, ClusterError> = await withCheckedContinuation { continuation in
+            self.propose(command, identity: identity, timeout: timeout, number: number, by: author) {
+                continuation.resume(returning: $0)
+            }
+        }
+        return try result.get()
+    }
+}
+
 // Default implementations with tasks, for types without fast paths.
 extension ServerAccess {
     /// Types without a state machine can't apply a command twice, so they ignore the number.
@@ -94,8 +109,9 @@ extension ServerAccess {
         try await self.propose(command, identity: identity, timeout: timeout)
     }
 
+    /// Types without a log have no writes under way, so they ignore the author.
     public func propose(
-        _ command: LogCommand, identity: String, timeout: Nanoseconds, number: RequestNumber?,
+        _ command: LogCommand, identity: String, timeout: Nanoseconds, number: RequestNumber?, by author: WriteAuthor?,
         completion: @escaping @Sendable (Result<LogResult, ClusterError>) -> Void
     ) {
         inTask(completion) { () async throws(ClusterError) in

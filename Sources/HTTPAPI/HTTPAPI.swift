@@ -300,9 +300,10 @@ public final class HTTPAPI: Sendable {
     func propose(_ command: LogCommand, _ request: APIRequest) async throws(APIError) -> LogResult {
         try await self.checkWhenReady(command, request)
         let command = request.caller.confined(command)
+        let author = request.caller.needsNewestState(for: command) ? self.author(of: request) : nil
         let result: Result<LogResult, APIError> = await withCheckedContinuation { continuation in
             do throws(APIError) {
-                try self.submit(command, request, nil) { continuation.resume(returning: $0) }
+                try self.submit(command, request, by: author, nil) { continuation.resume(returning: $0) }
             } catch {
                 continuation.resume(returning: .failure(error))
             }
@@ -313,13 +314,13 @@ public final class HTTPAPI: Sendable {
     /// Sends a checked command to the log, for writes with and without a task. Unless this throws, `reply` is called once:
     /// on `loop`, or on any thread if there is none.
     func submit(
-        _ command: LogCommand, _ request: APIRequest, _ loop: (any EventLoop)?,
+        _ command: LogCommand, _ request: APIRequest, by author: WriteAuthor? = nil, _ loop: (any EventLoop)?,
         _ reply: @escaping @Sendable (Result<LogResult, APIError>) -> Void
     ) throws(APIError) {
         let (server, note) = (try self.server, request.auditNote)
         note?.begin(command)
         server.propose(
-            command, identity: request.identity, timeout: self.settings.writeTimeout, number: request.number
+            command, identity: request.identity, timeout: self.settings.writeTimeout, number: request.number, by: author
         ) { result in
             guard let loop else { return reply(Self.outcome(of: result, note)) }
             loop.run { reply(Self.outcome(of: result, note)) }

@@ -119,6 +119,8 @@ public enum RefusalReason: Sendable, Equatable {
     /// dissertation §4.1 and its later correction).
     case termNotCommitted
     case invalid(String)
+    /// The sender may not write this. Only the layer above Raft says so.
+    case forbidden(String)
     case timedOut
 }
 

@@ -6,8 +6,8 @@ import Units
 
 extension Replica {
     mutating func propose(
-        _ envelope: LogEnvelope, token: UInt64, at now: Instant, wallTime: UInt64,
-        into directives: inout [ReplicaDirective]
+        _ envelope: LogEnvelope, if condition: (any ProposalCondition)? = nil, token: UInt64, at now: Instant,
+        wallTime: UInt64, into directives: inout [ReplicaDirective]
     ) {
         guard self.isLeader else {
             directives.append(.refuse(token: token, .notLeader(self.raft.leader), mayApply: false))
@@ -21,6 +21,10 @@ extension Replica {
         }
         if let reason = self.registry.refusal(of: envelope.command) {
             directives.append(.refuse(token: token, .invalid(reason), mayApply: false))
+            return
+        }
+        if let condition, let reason = self.refusal(of: envelope, by: condition) {
+            directives.append(.refuse(token: token, reason, mayApply: false))
             return
         }
         var stamped = envelope

@@ -20,6 +20,7 @@ public struct Replica: Sendable {
     package var proposals = Deque<PendingProposal>()
     /// The envelope of the proposal that Raft is handling right now.
     package var proposing: LogEnvelope?
+    package var foreseen: ForeseenState?
     package var reads = Deque<PendingRead>()
     package var snapshotInProgress = false
     /// A snapshot removes the entries up to here, whatever `trailingLogs` is.
@@ -129,6 +130,8 @@ public struct Replica: Sendable {
             self.raftStep(.diskFull(full), at: now, into: &directives)
         case .propose(let token, let envelope):
             self.propose(envelope, token: token, at: now, wallTime: wallTime, into: &directives)
+        case .proposeIf(let condition, let token, let envelope):
+            self.propose(envelope, if: condition, token: token, at: now, wallTime: wallTime, into: &directives)
         case .read(let token):
             self.raftStep(.readIndex(token: token), at: now, into: &directives)
         case .renewSession(let token, let id):
@@ -167,6 +170,7 @@ public struct Replica: Sendable {
             self.everythingTouched = false
             self.releaseReads(at: now, into: &directives)
             self.snapshotIfDue(into: &directives)
+            self.dropOldForeseenState()
         }
         self.noteReadiness(into: &directives)
     }

@@ -27,6 +27,8 @@ public enum ReplicaInput: Sendable {
 
     /// Replicate a command. The answer is `.answer`, or `.refuse` when this server is not the leader.
     case propose(token: UInt64, envelope: LogEnvelope)
+    /// The same if the condition holds after all entries of the leader's log. Otherwise the refusal is `forbidden`.
+    indirect case proposeIf(any ProposalCondition, token: UInt64, envelope: LogEnvelope)
     /// Answered by `.readable` once this server's registry contains everything that was acknowledged before the request.
     case read(token: UInt64)
     case renewSession(token: UInt64, id: String)

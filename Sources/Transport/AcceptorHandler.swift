@@ -290,7 +290,8 @@ final class AcceptorHandler: ChannelInboundHandler {
         let reply: @Sendable (PeerResponse) -> Void = { replies.finish(call, $0) }
         let isTaken =
             switch request.kind {
-            case .propose(let proposal): handler.propose(proposal.envelope, from: peer, reply: reply)
+            case .propose(let proposal) where request.token.isEmpty:
+                handler.propose(proposal.envelope, from: peer, reply: reply)
             case .http(let http): handler.answer(http, from: peer, on: context.eventLoop, reply: reply)
             default: false
             }

@@ -36,7 +36,7 @@ public protocol PeerHandler: Sendable {
     /// the certificate, and the messages are for this node.
     func received(raft messages: [Raft.Message], from peer: NodeIdentity)
 
-    /// Handles a forwarded write. This is the hot path, so no task is created for it. Returns false if `handle` should
+    /// Handles a forwarded write without a token. This is the hot path, so no task is created for it. Returns false if `handle` should
     /// be called instead. `reply` may be called once, from any thread. Further calls, and calls after the connection
     /// has been lost, have no effect.
     func propose(

@@ -33,6 +33,9 @@ final class FakeCluster: ServerAccess, RequestForwarder {
         var isStarting = false
         /// What this server has applied while it is behind its leader.
         var behind: Registry?
+        /// What reads see while all later writes are still under way.
+        var confirmed: Registry?
+        var lateRefusals = 0
     }
 
     let identity: LocalIdentity
@@ -90,6 +93,11 @@ final class FakeCluster: ServerAccess, RequestForwarder {
         }
         for waiter in woken { waiter.wake.resume() }
     }
+
+    /// Writes from now on count as under way: the leader's log has them, but no read sees them. False confirms them all.
+    func holdWrites(_ holds: Bool = true) { self.state.withLock { $0.confirmed = holds ? $0.registry : nil } }
+    /// How many writes the leader has refused after a server had accepted them.
+    var lateRefusals: Int { self.state.withLock { $0.lateRefusals } }
 
     func viewsAreNew() { self.state.withLock { $0.viewsWereThere = false } }
 
@@ -162,6 +170,22 @@ final class FakeCluster: ServerAccess, RequestForwarder {
         return self.apply(command, by: identity, number: number)
     }
 
+    func propose(
+        _ command: LogCommand, identity: String, timeout: Nanoseconds, number: RequestNumber?, by author: WriteAuthor?,
+        completion: @escaping @Sendable (Result<LogResult, ClusterError>) -> Void
+    ) {
+        Task {
+            var envelope = LogEnvelope()
+            envelope.command = command
+            if let text = author?.refusal(of: envelope, in: self.committed) {
+                self.state.withLock { $0.lateRefusals += 1 }
+                return completion(.failure(.refused(status: 403, text: text)))
+            }
+            do throws(ClusterError) { try self.check() } catch { return completion(.failure(error)) }
+            completion(.success(self.apply(command, by: identity, number: number)))
+        }
+    }
+
     /// A real journal, made for each question.
     func journal(_ query: JournalQuery) async throws(ClusterError) -> [JournalRow] {
         try self.check()
@@ -186,7 +210,8 @@ final class FakeCluster: ServerAccess, RequestForwarder {
                 return ReadView(registry: behind, lastContact: .seconds(3), knownLeader: true)
             }
             return ReadView(
-                registry: state.registry, lastContact: consistency == .stale ? .milliseconds(7) : .zero,
+                registry: state.confirmed ?? state.registry,
+                lastContact: consistency == .stale ? .milliseconds(7) : .zero,
                 knownLeader: true)
         }
     }

@@ -96,6 +96,7 @@ enum Rendering {
         case .diskFull: "disk full"
         case .quarantined: "quarantined"
         case .membershipChangeInProgress: "a change is in progress"
+        case .forbidden(let text): "forbidden: \(text)"
         case .termNotCommitted: "nothing of this term is committed"
         case .invalid: "invalid"
         case .timedOut: "timed out"

@@ -33,16 +33,18 @@ extension Server {
     public func propose(
         _ command: LogCommand, identity: String, token: String, timeout: Nanoseconds
     ) async throws(ClusterError) -> LogResult {
-        if let callers = self.faces.withLock({ $0.callers }) {
-            do throws(CallerFailure) {
-                try await callers.admit(command, token: token, to: self, ofServer: true)
-            } catch {
-                switch error {
-                case .refused(let refusal): throw .refused(status: 403, text: refusal.text)
-                case .unreachable(let error): throw error
-                }
+        guard let callers = self.faces.withLock({ $0.callers }) else {
+            return try await self.propose(command, identity: identity, timeout: timeout)
+        }
+        do throws(CallerFailure) {
+            try await callers.admit(command, token: token, to: self, ofServer: true)
+        } catch {
+            switch error {
+            case .refused(let refusal): throw .refused(status: 403, text: refusal.text)
+            case .unreachable(let error): throw error
             }
         }
-        return try await self.propose(command, identity: identity, timeout: timeout)
+        let author = try await callers.author(.server, token: token, in: self)
+        return try await self.propose(command, identity: identity, timeout: timeout, number: nil, by: author)
     }
 }

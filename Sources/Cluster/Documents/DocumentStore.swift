@@ -26,6 +26,8 @@ public struct DocumentStore: Sendable {
     private static let mostAttempts = 16
     /// Called after each write with its command and result.
     public var onWritten: (@Sendable (LogCommand, LogResult) -> Void)?
+    /// Set if the stored document decides which right a write needs.
+    public var author: WriteAuthor?
 
     /// - Parameters:
     ///   - identity: who writes, for the log; nil: this node.
@@ -163,7 +165,10 @@ public struct DocumentStore: Sendable {
     private func write(_ command: LogCommand) async throws(ClusterError) -> Outcome {
         try await self.prepareServers()
         let result: LogResult
-        if let number = self.number {
+        if let author = self.author {
+            result = try await self.cluster.propose(
+                command, identity: self.identity, timeout: self.writeTimeout, number: self.number, by: author)
+        } else if let number = self.number {
             result = try await self.cluster.propose(
                 command, identity: self.identity, timeout: self.writeTimeout, number: number)
         } else {

@@ -25,6 +25,7 @@ package struct Attempts: Sendable {
             switch reason {
             case .overloaded where !self.mayApply: throw .overloaded(leaderOnly: true)
             case .invalid(let text): throw .refused(status: 400, text: text)
+            case .forbidden(let text): throw .refused(status: 403, text: text)
             case .timedOut: throw .outcomeUnknown("the write was not confirmed in time")
             default: return nil
             }

@@ -34,6 +34,9 @@ enum RefusalWire {
         case .invalid(let why):
             code = Self.invalid
             text = why
+        case .forbidden(let why):
+            code = 403
+            text = why
         case .quarantined, .membershipChangeInProgress, .termNotCommitted: code = Self.other
         }
         return .failure(code, text, notProposed: !mayApply)
@@ -47,6 +50,7 @@ enum RefusalWire {
         case .outcomeUnknown: Self.response(to: .timedOut, mayApply: true)
         case .overloaded: Self.response(to: .overloaded, mayApply: false)
         case .diskFull(let text): .failure(Self.diskFull, text, notProposed: true)
+        case .refused(403, let text): Self.response(to: .forbidden(text), mayApply: false)
         case .refused(_, let text): Self.response(to: .invalid(text), mayApply: false)
         }
     }
@@ -65,6 +69,7 @@ enum RefusalWire {
         case Self.overloaded, 429: .overloaded
         case Self.diskFull: .diskFull
         case Self.timedOut: .timedOut
+        case 403: .forbidden(response.error)
         case Self.invalid, 400..<429: .invalid(response.error)
         default: .lostLeadership
         }

@@ -45,7 +45,7 @@ package struct RequestRouter<Ports: RouterPorts>: Sendable {
 
     package func propose(
         _ command: LogCommand, identity: String, timeout: Nanoseconds, number: RequestNumber?,
-        completion: @escaping @Sendable (Result<LogResult, ClusterError>) -> Void
+        by author: WriteAuthor? = nil, completion: @escaping @Sendable (Result<LogResult, ClusterError>) -> Void
     ) {
         var envelope = LogEnvelope()
         envelope.identity = identity
@@ -55,12 +55,12 @@ package struct RequestRouter<Ports: RouterPorts>: Sendable {
             envelope.client = number.client
             envelope.sequence = number.sequence
             envelope.lowestOutstanding = number.lowestOutstanding
-            return self.replicate(envelope, timeout: timeout, completion: completion)
+            return self.replicate(envelope, by: author, timeout: timeout, completion: completion)
         }
         let requests = self.ports.requests
         let ticket = requests.begin()
         requests.stamp(&envelope, ticket)
-        self.replicate(envelope, timeout: timeout) { result in
+        self.replicate(envelope, by: author, timeout: timeout) { result in
             requests.end(ticket)
             completion(result)
         }
@@ -75,26 +75,28 @@ package struct RequestRouter<Ports: RouterPorts>: Sendable {
     }
 
     /// Retries until the command is applied, always with the same client and sequence numbers.
-    package func replicate(_ envelope: LogEnvelope, timeout: Nanoseconds) async throws(ClusterError) -> LogResult {
-        try await Self.waiting { self.replicate(envelope, timeout: timeout, completion: $0) }
+    package func replicate(
+        _ envelope: LogEnvelope, by author: WriteAuthor? = nil, timeout: Nanoseconds
+    ) async throws(ClusterError) -> LogResult {
+        try await Self.waiting { self.replicate(envelope, by: author, timeout: timeout, completion: $0) }
     }
 
     private func replicate(
-        _ envelope: LogEnvelope, timeout: Nanoseconds,
+        _ envelope: LogEnvelope, by author: WriteAuthor?, timeout: Nanoseconds,
         completion: @escaping @Sendable (Result<LogResult, ClusterError>) -> Void
     ) {
         let attempts = Attempts(now: self.ports.surroundings.now(), timeout: timeout)
-        self.attempt(envelope, deadline: attempts.deadline) { outcome in
+        self.attempt(envelope, by: author, deadline: attempts.deadline) { outcome in
             if case .applied(let result)? = outcome { return completion(.success(result)) }
             self.inTask(completion) { () async throws(ClusterError) in
-                try await self.replicate(envelope, attempts, after: outcome)
+                try await self.replicate(envelope, by: author, attempts, after: outcome)
             }
         }
     }
 
     /// - Parameter outcome: the result of the previous attempt. Nil when there was no leader.
     private func replicate(
-        _ envelope: LogEnvelope, _ attempts: Attempts, after outcome: ProposeOutcome?
+        _ envelope: LogEnvelope, by author: WriteAuthor?, _ attempts: Attempts, after outcome: ProposeOutcome?
     ) async throws(ClusterError) -> LogResult {
         var attempts = attempts
         var outcome = outcome
@@ -107,18 +109,21 @@ package struct RequestRouter<Ports: RouterPorts>: Sendable {
             try await self.pause(&attempts)
             let deadline = attempts.deadline
             outcome = await withCheckedContinuation { continuation in
-                self.attempt(envelope, deadline: deadline) { continuation.resume(returning: $0) }
+                self.attempt(envelope, by: author, deadline: deadline) { continuation.resume(returning: $0) }
             }
         }
     }
 
     /// Makes one attempt, here or at the leader. Nil when no leader is known.
     private func attempt(
-        _ envelope: LogEnvelope, deadline: Instant, completion: @escaping @Sendable (ProposeOutcome?) -> Void
+        _ envelope: LogEnvelope, by author: WriteAuthor?, deadline: Instant,
+        completion: @escaping @Sendable (ProposeOutcome?) -> Void
     ) {
         guard let leader = self.ports.leader else { return completion(nil) }
-        if !leader.isSelf { return self.forward(envelope, to: leader.member, deadline: deadline, completion) }
-        if !self.ports.ask(.propose(envelope, deadline: deadline, reply: completion)) {
+        if !leader.isSelf {
+            return self.forward(envelope, by: author, to: leader.member, deadline: deadline, completion)
+        }
+        if !self.ports.ask(.propose(envelope, by: author, deadline: deadline, reply: completion)) {
             completion(.refused(self.notTaken, mayApply: false))
         }
     }
@@ -127,11 +132,13 @@ package struct RequestRouter<Ports: RouterPorts>: Sendable {
     var notTaken: RefusalReason { self.ports.isRunning ? .overloaded : .notLeader(nil) }
 
     private func forward(
-        _ envelope: LogEnvelope, to member: Member, deadline: Instant,
+        _ envelope: LogEnvelope, by author: WriteAuthor?, to member: Member, deadline: Instant,
         _ completion: @escaping @Sendable (ProposeOutcome?) -> Void
     ) {
         var request = PeerRequest()
         request.propose.envelope = envelope
+        // A leader of an older version ignores it.
+        if let author { request.token = author.token }
         let timeout = deadline.since(self.ports.surroundings.now())
         self.ports.forward(request, to: member, timeout: timeout) { result in
             switch result {
@@ -142,10 +149,12 @@ package struct RequestRouter<Ports: RouterPorts>: Sendable {
     }
 
     /// Executes a write that another server forwarded, with one attempt at this server's replica.
-    package func answer(_ envelope: LogEnvelope, reply: @escaping @Sendable (PeerResponse) -> Void) {
+    package func answer(
+        _ envelope: LogEnvelope, by author: WriteAuthor? = nil, reply: @escaping @Sendable (PeerResponse) -> Void
+    ) {
         let deadline = self.ports.surroundings.now() + .seconds(30)
         let taken = self.ports.ask(
-            .propose(envelope, deadline: deadline) { reply(RefusalWire.response(to: $0)) })
+            .propose(envelope, by: author, deadline: deadline) { reply(RefusalWire.response(to: $0)) })
         if !taken { reply(RefusalWire.response(to: self.notTaken, mayApply: false)) }
     }
 

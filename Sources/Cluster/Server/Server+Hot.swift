@@ -39,11 +39,11 @@ extension Server: RouterPorts {
 // The fast paths for a write and for a state to read from.
 extension Server {
     public func propose(
-        _ command: LogCommand, identity: String, timeout: Nanoseconds, number: RequestNumber?,
+        _ command: LogCommand, identity: String, timeout: Nanoseconds, number: RequestNumber?, by author: WriteAuthor?,
         completion: @escaping @Sendable (Result<LogResult, ClusterError>) -> Void
     ) {
         let (began, kind) = (self.surroundings.now(), WriteTimes.Kind(command))
-        self.router.propose(command, identity: identity, timeout: timeout, number: number) { result in
+        self.router.propose(command, identity: identity, timeout: timeout, number: number, by: author) { result in
             if case .success = result { self.writeTimes.add(kind, since: began, until: self.surroundings.now()) }
             completion(result)
         }

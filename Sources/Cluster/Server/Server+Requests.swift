@@ -70,7 +70,8 @@ extension Server {
             Self.sign(&envelope, as: peer)
             reply = self.timing(envelope.command, reply)
         }
-        self.router.answer(envelope, reply: reply)
+        let isOfAgent = peer.role == .agent || Self.standing(of: envelope, forwardedBy: peer) == .agent
+        self.router.answer(envelope, by: isOfAgent ? .agentWithoutToken : nil, reply: reply)
         return true
     }
 
@@ -95,28 +96,37 @@ extension Server {
         envelope.decidedInTerm = 0
     }
 
-    private static var onlyOwnNode: PeerResponse {
-        .failure(403, "an agent may write only its own node's registrations", notProposed: true)
+    private static func standing(of envelope: LogEnvelope, forwardedBy server: NodeIdentity) -> WriterStanding {
+        WriterStanding(of: envelope, forwardedBy: server.name, id: server.nodeID)
     }
+
+    static let onlyOwnNodeText = "an agent may write only its own node's registrations"
+    private static var onlyOwnNode: PeerResponse { .failure(403, Self.onlyOwnNodeText, notProposed: true) }
 
     private func mayWrite(_ command: LogCommand, _ peer: NodeIdentity) -> Bool {
         Self.mayWrite(command, peer, in: self.loop.published.withLock { $0.registry })
     }
 
-    /// While an agent's name belongs to another machine, the agent can't change or remove that machine's node, services
-    /// or checks. If that machine's agent is gone, a batch that also registers something is allowed, because the
-    /// registration takes over the name.
     package static func mayWrite(
         _ command: LogCommand, _ peer: NodeIdentity, in registry: @autoclosure () -> Registry
     ) -> Bool {
-        guard Self.concernsOwnNode(command, of: peer) else { return false }
+        Self.concernsOwnNode(command, of: peer)
+            && Self.mayUseName(peer.name, id: peer.nodeID, for: command, in: registry())
+    }
+
+    /// While an agent's name belongs to another machine, the agent can't change or remove that machine's node, services
+    /// or checks. If that machine's agent is gone, a batch that also registers something is allowed, because the
+    /// registration takes over the name.
+    static func mayUseName(
+        _ name: String, id: NodeID, for command: LogCommand, in registry: @autoclosure () -> Registry
+    ) -> Bool {
         let parts = Self.parts(of: command)
         // The registry itself refuses a registration that claims the name of a living node for another id.
         if parts.allSatisfy({ Self.claimsName($0) }) { return true }
         let registry = registry()
-        let owner = registry.node(named: peer.name).value?.id ?? ""
-        if owner.isEmpty || owner == peer.nodeID.uuid { return true }
-        let ownerCheck = registry.check(Registry.agentCheckID, onNode: peer.name)
+        let owner = registry.node(named: name).value?.id ?? ""
+        if owner.isEmpty || owner == id.uuid { return true }
+        let ownerCheck = registry.check(Registry.agentCheckID, onNode: name)
         return (ownerCheck?.status ?? .critical) == .critical && !parts.allSatisfy { Self.isRemoval($0) }
             && parts.allSatisfy { Self.isRemoval($0) || Self.claimsName($0) }
     }
@@ -157,6 +167,8 @@ extension Server {
 
     func handle(_ request: PeerRequest, from peer: NodeIdentity) async -> PeerResponse {
         switch request.kind {
+        case .propose(let propose) where peer.role == .server:
+            await self.proposeForServer(propose.envelope, from: peer, token: request.token)
         case .propose(let propose): await self.proposeForAgent(propose.envelope, from: peer, token: request.token)
         case .http(let http): await self.answer(http, within: request.timeoutMs, from: peer)
         case .dns(let dns): await self.answer(dns, from: peer, token: request.token)
@@ -283,26 +295,46 @@ extension Server {
         _ envelope: LogEnvelope, from peer: NodeIdentity, token: String
     ) async -> PeerResponse {
         var envelope = envelope
-        if peer.role == .agent {
-            guard self.mayWrite(envelope.command, peer) else { return Self.onlyOwnNode }
-            do throws(CallerFailure) {
-                try await self.faces.withLock { $0.callers }?.admit(envelope.command, token: token, to: self)
-            } catch .refused(let refusal) {
-                return .failure(403, refusal.text, notProposed: true)
-            } catch {
-                return .failure(503, "this server has no leader", notProposed: true)
-            }
-            Self.sign(&envelope, as: peer)
+        guard self.mayWrite(envelope.command, peer) else { return Self.onlyOwnNode }
+        do throws(CallerFailure) {
+            try await self.faces.withLock { $0.callers }?.admit(envelope.command, token: token, to: self)
+        } catch .refused(let refusal) {
+            return .failure(403, refusal.text, notProposed: true)
+        } catch {
+            return .failure(503, "this server has no leader", notProposed: true)
         }
+        Self.sign(&envelope, as: peer)
         do throws(ClusterError) {
+            let author = try await self.author(.agent, token: token)
             let began = self.surroundings.now()
             var response = PeerResponse()
-            response.result = try await self.router.replicate(envelope, timeout: .seconds(10))
+            response.result = try await self.router.replicate(envelope, by: author, timeout: .seconds(10))
             self.writeTimes.add(WriteTimes.Kind(envelope.command), since: began, until: self.surroundings.now())
             return response
         } catch {
             return RefusalWire.response(to: error)
         }
+    }
+
+    /// Executes a write that another server has forwarded together with its token.
+    private func proposeForServer(
+        _ envelope: LogEnvelope, from peer: NodeIdentity, token: String
+    ) async -> PeerResponse {
+        do throws(ClusterError) {
+            let author = try await self.author(Self.standing(of: envelope, forwardedBy: peer), token: token)
+            return await withCheckedContinuation { continuation in
+                self.router.answer(envelope, by: author) { continuation.resume(returning: $0) }
+            }
+        } catch {
+            return RefusalWire.response(to: error)
+        }
+    }
+
+    private func author(_ standing: WriterStanding, token: String) async throws(ClusterError) -> WriteAuthor? {
+        guard let callers = self.faces.withLock({ $0.callers }) else {
+            return standing == .agent ? .agentWithoutToken : nil
+        }
+        return try await callers.author(standing, token: token, in: self)
     }
 
     private func keepLease(_ keep: PeerLeaseKeep, from peer: NodeIdentity) -> PeerResponse {

@@ -9,7 +9,7 @@ import Units
 package enum LoopItem: Sendable {
     case input(ReplicaInput)
     case messages([Message])
-    case propose(LogEnvelope, deadline: Instant, reply: @Sendable (ProposeOutcome) -> Void)
+    case propose(LogEnvelope, by: WriteAuthor?, deadline: Instant, reply: @Sendable (ProposeOutcome) -> Void)
     case read(deadline: Instant, reply: @Sendable (ReadOutcome) -> Void)
     case renewSession(String, deadline: Instant, reply: @Sendable (RenewOutcome) -> Void)
     case administer(Administration, deadline: Instant, reply: @Sendable (RefusalReason?) -> Void)
@@ -123,8 +123,10 @@ package struct Audience {
     /// such requests.
     package mutating func input(for item: LoopItem) -> ReplicaInput? {
         switch item {
-        case .propose(let envelope, let deadline, let reply):
-            return .propose(token: self.register(.propose(reply), deadline: deadline), envelope: envelope)
+        case .propose(let envelope, let author, let deadline, let reply):
+            let token = self.register(.propose(reply), deadline: deadline)
+            guard let author else { return .propose(token: token, envelope: envelope) }
+            return .proposeIf(author, token: token, envelope: envelope)
         case .read(let deadline, let reply):
             return .read(token: self.register(.read(reply), deadline: deadline))
         case .renewSession(let id, let deadline, let reply):

@@ -130,7 +130,7 @@ final class ReplicaLoop: Sendable {
 
     private static func refuse(_ item: LoopItem) {
         switch item {
-        case .propose(_, _, let reply): reply(.refused(.lostLeadership, mayApply: false))
+        case .propose(_, _, _, let reply): reply(.refused(.lostLeadership, mayApply: false))
         case .read(_, let reply): reply(.refused(.lostLeadership))
         case .renewSession(_, _, let reply): reply(.refused(.lostLeadership))
         case .administer(_, _, let reply): reply(.lostLeadership)

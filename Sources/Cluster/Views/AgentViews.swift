@@ -236,7 +236,7 @@ package final class AgentViews: Sendable {
     private func take(failed response: PeerResponse, of view: AgentView, _ now: Instant) {
         let failure: ClusterError
         switch RefusalWire.reason(of: response) {
-        case .invalid(let text):
+        case .invalid(let text), .forbidden(let text):
             return self.refuse(view, .refused(status: max(400, Int(response.errorCode)), text: text), now)
         // A server that has no leader, is behind or is about to stop may answer soon, or another server will.
         case .overloaded: failure = .overloaded(leaderOnly: false)

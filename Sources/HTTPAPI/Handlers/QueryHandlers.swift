@@ -67,7 +67,9 @@ enum QueryHandlers {
         // the first result again.
         let index: UInt64? = existing == nil ? 0 : nil
         let isDeleted = try await api.write(request, needs: existing?.need(.write)) { documents throws(ClusterError) in
-            try await documents.delete(PreparedQuery.kind, id.lowercased(), ifModifiedAt: index)
+            var documents = documents
+            documents.author = api.author(of: request)
+            return try await documents.delete(PreparedQuery.kind, id.lowercased(), ifModifiedAt: index)
         }
         if !isDeleted { throw .noQuery(id) }
         return .empty
@@ -134,7 +136,8 @@ enum QueryHandlers {
         let secrets = try api.server.tokenSecrets
         do throws(APIError) {
             _ = try await api.write(request, needs: nil) { documents throws(ClusterError) in
-                var stored = query
+                var (stored, documents) = (query, documents)
+                documents.author = api.author(of: request)
                 do throws(ClusterError) {
                     if query.hasReadableToken { try await documents.prepareServers(for: Registry.boundedLevel) }
                     stored = try query.sealed(secrets)

@@ -96,6 +96,11 @@ extension HTTPAPI {
         request.caller.isUnlimited || self.callers.known(request.token) === request.caller
     }
 
+    /// For a write whose rights depend on stored rows, so that the leader checks them again.
+    func author(of request: APIRequest) -> WriteAuthor? {
+        request.caller.isUnlimited ? nil : self.callers.author(request.caller, token: request.token)
+    }
+
     /// Checks whether the caller may do what the command does. All writes of handlers pass here.
     /// - Returns: false if this server has no state yet that could decide it, or if only the newest state can.
     func check(_ command: LogCommand, _ request: APIRequest) throws(APIError) -> Bool {

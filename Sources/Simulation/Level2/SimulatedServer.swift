@@ -219,10 +219,11 @@ extension SimulatedServer: RouterPorts, ServerAccess {
     }
 
     func propose(
-        _ command: LogCommand, identity: String, timeout: Nanoseconds, number: RequestNumber?,
+        _ command: LogCommand, identity: String, timeout: Nanoseconds, number: RequestNumber?, by author: WriteAuthor?,
         completion: @escaping @Sendable (Result<LogResult, ClusterError>) -> Void
     ) {
-        self.router.propose(command, identity: identity, timeout: timeout, number: number, completion: completion)
+        self.router.propose(
+            command, identity: identity, timeout: timeout, number: number, by: author, completion: completion)
     }
 
     func propose(

@@ -79,6 +79,37 @@ struct RowRightsPropertyTests {
         ])
     }
 
+    @Test("The same holds while earlier writes are still under way")
+    func races() async throws {
+        var lateRefusals = 0
+        for seed in 5...8 as ClosedRange<UInt64> {
+            let desk = try await AgentDesk()
+            await desk.agent.stop()
+            let cluster = desk.link.cluster
+            var writes = RandomWrites(seed: seed)
+            let writers = await self.writers(desk, &writes.random)
+            var before = OwnedRows(cluster.committed)
+            for step in 0..<300 {
+                if step % 25 == 0 { cluster.holdWrites() }
+                let (write, writer) = (writes.ofCluster(), writes.random.pick(writers))
+                let (isRoot, index) = (step < 20 || writes.random.chance(40), cluster.committed.appliedIndex)
+                let reply = await desk.ask(
+                    write.method, write.target, write.body, as: isRoot ? desk.root : writer.secret)
+                let after = cluster.committed.appliedIndex == index ? before : OwnedRows(cluster.committed)
+                let trespasses = isRoot ? [] : before.trespasses(to: after, by: writer.rules)
+                try #require(trespasses == [], "seed \(seed), step \(step): \(write)\n\(writer.rules.text)")
+                if write.method == "POST", reply.status == 200 {
+                    writes.ids[write.kind, default: []].append(reply.text("ID"))
+                }
+                writes.ids["session"] = cluster.committed.allSessions().value
+                    .sorted { $0.createIndex < $1.createIndex }.map(\.id)
+                before = after
+            }
+            lateRefusals += cluster.lateRefusals
+        }
+        #expect(lateRefusals >= 5)
+    }
+
     /// Rows on the agent's node that it has not registered.
     private static let byHand = """
         {"Node":"s1","Address":"10.0.0.1","SkipNodeUpdate":true,"Service":{"ID":"Y","Service":"vault"},
