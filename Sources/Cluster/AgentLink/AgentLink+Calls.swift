@@ -45,16 +45,11 @@ extension AgentLink: ClusterAccess, RequestForwarder {
             if let (pool, server) = self.takeServer() {
                 let remaining = attempts.deadline.since(SystemClock.now())
                 let outcome: ProposeOutcome
-                var denial: String?
                 do throws(TransportError) {
-                    let response = try await pool.call(request, to: server, timeout: remaining)
-                    if response.errorCode == 403 { denial = response.error }
-                    outcome = RefusalWire.outcome(of: response)
+                    outcome = RefusalWire.outcome(of: try await pool.call(request, to: server, timeout: remaining))
                 } catch {
                     outcome = .refused(.lostLeadership, mayApply: !error.surelyNotSent)
                 }
-                // An outcome has no status, but the local agent must tell a missing right from an invalid command.
-                if let denial { throw .refused(status: 403, text: denial) }
                 if let result = try attempts.judge(outcome) { return result }
             }
             try await self.pause(&attempts)

@@ -70,7 +70,7 @@ struct RowRightsTests {
         let db = #"{"Node":"s1","SkipNodeUpdate":true,"Service":{"ID":"db-1","Service":"db"}}"#
         #expect(await desk.put("catalog/register", db, as: desk.root).status == 200)
         let taken = await desk.put("agent/service/register", #"{"ID":"DB-1","Name":"web"}"#, as: web)
-        #expect(taken.status == 500 && taken.body.contains("service:write"))
+        #expect(taken.status == 403 && taken.body.contains("service:write"))
         #expect(await desk.put("agent/service/deregister/DB-1", as: web).status == 200)
         #expect(await desk.agent.state().services.isEmpty)
         #expect(desk.link.registry.services(onNode: "s1").map(\.name) == ["db"])
