@@ -71,7 +71,7 @@ extension Server {
             reply = self.timing(envelope.command, reply)
         }
         let isOfAgent = peer.role == .agent || Self.standing(of: envelope, forwardedBy: peer) == .agent
-        self.router.answer(envelope, by: isOfAgent ? .agentWithoutToken : nil, reply: reply)
+        self.router.answer(envelope, by: isOfAgent ? Self.agentWithoutToken(envelope.command) : nil, reply: reply)
         return true
     }
 
@@ -98,6 +98,11 @@ extension Server {
 
     private static func standing(of envelope: LogEnvelope, forwardedBy server: NodeIdentity) -> WriterStanding {
         WriterStanding(of: envelope, forwardedBy: server.name, id: server.nodeID)
+    }
+
+    /// Nil for the usual registrations, which the registry checks by itself. The leader then need not apply them twice.
+    private static func agentWithoutToken(_ command: LogCommand) -> WriteAuthor? {
+        Self.parts(of: command).allSatisfy { Self.claimsName($0) } ? nil : .agentWithoutToken
     }
 
     static let onlyOwnNodeText = "an agent may write only its own node's registrations"
@@ -305,7 +310,7 @@ extension Server {
         }
         Self.sign(&envelope, as: peer)
         do throws(ClusterError) {
-            let author = try await self.author(.agent, token: token)
+            let author = try await self.author(.agent, of: envelope.command, token: token)
             let began = self.surroundings.now()
             var response = PeerResponse()
             response.result = try await self.router.replicate(envelope, by: author, timeout: .seconds(10))
@@ -321,7 +326,8 @@ extension Server {
         _ envelope: LogEnvelope, from peer: NodeIdentity, token: String
     ) async -> PeerResponse {
         do throws(ClusterError) {
-            let author = try await self.author(Self.standing(of: envelope, forwardedBy: peer), token: token)
+            let standing = Self.standing(of: envelope, forwardedBy: peer)
+            let author = try await self.author(standing, of: envelope.command, token: token)
             return await withCheckedContinuation { continuation in
                 self.router.answer(envelope, by: author) { continuation.resume(returning: $0) }
             }
@@ -330,9 +336,11 @@ extension Server {
         }
     }
 
-    private func author(_ standing: WriterStanding, token: String) async throws(ClusterError) -> WriteAuthor? {
+    private func author(
+        _ standing: WriterStanding, of command: LogCommand, token: String
+    ) async throws(ClusterError) -> WriteAuthor? {
         guard let callers = self.faces.withLock({ $0.callers }) else {
-            return standing == .agent ? .agentWithoutToken : nil
+            return standing == .agent ? Self.agentWithoutToken(command) : nil
         }
         return try await callers.author(standing, token: token, in: self)
     }
