@@ -118,17 +118,21 @@ def test_an_agent_neither_replaces_nor_removes_the_catalog_row_of_another_servic
 
 def test_commands_neither_take_nor_show_a_secret_in_place_of_an_id(cluster):
     node, token = cluster.agent(), cluster.token(services=["leaked"])
-    commands = [("token", verb) for verb in ("delete", "read", "update", "clone")]
-    for kind, verb in commands + [(kind, "delete") for kind in ("policy", "role", "binding-rule")]:
-        done = node.serai("acl", kind, verb, "-id", token.secret, check=False)
-        assert done.returncode == 1 and f"No {kind.replace('-', ' ')} has the " in done.stderr
-        assert token.secret[9:] not in done.stdout + done.stderr
-        assert ("acl token read -self" in done.stderr) == (kind == "token")
+    for verb in ("delete", "read", "update", "clone"):
+        done = node.serai("acl", "token", verb, "-id", token.secret, check=False)
+        assert done.returncode == 1 and token.secret[9:] not in done.stdout + done.stderr
+        assert (token.accessor if verb == "delete" else "acl token read -self") in done.stderr
+    # Scripts repeat deletions.
+    for kind in ("policy", "role", "binding-rule"):
+        done = node.serai("acl", kind, "delete", "-id", token.secret)
+        assert f"Nothing was deleted. No {kind.replace('-', ' ')} has the " in done.stderr
+        assert done.stdout == "" and token.secret[9:] not in done.stderr
     for given, caller in [(token.secret, token), (token.secret[:-1], None)]:
         done = node.serai("acl", "token", "delete", "-id", given, token=caller, check=False)
         assert done.returncode == 1 and token.secret[9:-1] not in done.stderr
-    assert node.serai("acl", "auth-method", "delete", "-name", "none", check=False).returncode == 1
-    node.serai("acl", "token", "delete", "-id", token.accessor)
+    assert "Nothing was deleted" in node.serai("acl", "auth-method", "delete", "-name", "none").stderr
+    assert "deleted successfully" in node.serai("acl", "token", "delete", "-id", token.accessor).stdout
+    assert "Nothing was deleted" in node.serai("acl", "token", "delete", "-id", token.accessor).stderr
 
 
 def test_commands_show_the_warnings_about_an_auth_method(cluster):

@@ -6,9 +6,13 @@ package struct AccessClient {
     private let client: APIClient
     private let isJSON: Bool
     private let isLogin: Bool
+    private let isDeletion: Bool
 
-    /// - Parameter sendsToken: false for a login, so that a lost file with an old token is no obstacle.
-    init(_ api: APIOptions, sendsToken: Bool = true) throws {
+    /// - Parameters:
+    ///   - sendsToken: false for a login, so that a lost file with an old token is no obstacle.
+    ///   - isDeletion: true if a whole id that nothing has is no error. Scripts repeat deletions, as Consul allows.
+    init(_ api: APIOptions, sendsToken: Bool = true, isDeletion: Bool = false) throws {
+        self.isDeletion = isDeletion
         self.client = try api.client(sendsToken: sendsToken)
         self.isJSON = api.format == .json
         self.isLogin = !sendsToken
@@ -49,7 +53,9 @@ package struct AccessClient {
         let failing = failing ?? "Error determining \(kind.rawValue) ID"
         if kind == .token, id == "anonymous" { return "00000000-0000-0000-0000-000000000002" }
         if let id, id.utf8.count == 36 {
-            if try await self.lacks(kind.path(of: id)) { throw CommandFailure("\(failing): \(kind.missing(id))") }
+            if !self.isDeletion, try await self.lacks(kind.path(of: id)) {
+                throw CommandFailure("\(failing): \(kind.missing(id))")
+            }
             return id
         }
         let answer = try await self.ask(.GET, kind.listPath, failing: failing)
@@ -75,8 +81,10 @@ package struct AccessClient {
     }
 
     func delete(_ kind: AccessKind, _ id: String) async throws {
+        let isMissing: Bool = try await self.lacks(kind.path(of: id))
         _ = try await self.ask(
             .DELETE, kind.path(of: id), failing: "Error deleting \(kind.rawValue) \"\(AccessKind.shortened(id))\"")
+        if isMissing { return self.showNothingDeleted(kind.missing(id)) }
         self.showDone(
             "\(kind.rawValue.prefix(1).uppercased())\(kind.rawValue.dropFirst()) \"\(id)\" deleted successfully")
     }
@@ -105,6 +113,11 @@ package struct AccessClient {
 
     /// The answer to a command that has no object to show.
     func showDone(_ text: String) { Output.line(self.isJSON ? "true" : text) }
+
+    func showNothingDeleted(_ reason: String) {
+        Output.error("Warning: Nothing was deleted. \(reason)")
+        if self.isJSON { Output.line("true") }
+    }
 
     /// Says what to do about a refusal. Nil when the agent's text says it all.
     package static func advice(status: Int, text: String, hasToken: Bool, isLogin: Bool = false) -> String? {

@@ -156,11 +156,10 @@ struct ACLAuthMethodDelete: AsyncParsableCommand {
     func run() async throws {
         guard let name, !name.isEmpty else { throw CommandFailure("Must specify the -name parameter") }
         let client = try AccessClient(self.api)
-        if try await client.lacks(AuthMethodPath.of(name)) {
-            throw CommandFailure("Error deleting auth method: No auth method has the name \(name)")
-        }
+        let isMissing: Bool = try await client.lacks(AuthMethodPath.of(name))
         _ = try await client.ask(
             .DELETE, AuthMethodPath.of(name), failing: "Error deleting auth method \"\(name)\"")
+        if isMissing { return client.showNothingDeleted("No auth method has the name \(name)") }
         client.showDone("Auth method \"\(name)\" deleted successfully")
     }
 }

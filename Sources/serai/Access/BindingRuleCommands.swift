@@ -118,7 +118,7 @@ struct ACLBindingRuleDelete: AsyncParsableCommand {
     @OptionGroup var rule: BindingRuleID
 
     func run() async throws {
-        let client = try AccessClient(self.api)
+        let client = try AccessClient(self.api, isDeletion: true)
         let id = try await self.rule.find(client, orElse: "Must specify the -id parameter")
         try await client.delete(.bindingRule, id)
     }

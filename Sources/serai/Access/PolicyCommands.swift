@@ -98,7 +98,7 @@ struct ACLPolicyDelete: AsyncParsableCommand {
     @OptionGroup var object: ObjectOptions
 
     func run() async throws {
-        let client = try AccessClient(self.api)
+        let client = try AccessClient(self.api, isDeletion: true)
         try await client.delete(.policy, try await client.id(.policy, self.object))
     }
 }

@@ -83,7 +83,7 @@ struct ACLRoleDelete: AsyncParsableCommand {
     @OptionGroup var object: ObjectOptions
 
     func run() async throws {
-        let client = try AccessClient(self.api)
+        let client = try AccessClient(self.api, isDeletion: true)
         try await client.delete(.role, try await client.id(.role, self.object))
     }
 }

@@ -212,7 +212,7 @@ struct ACLTokenDelete: AsyncParsableCommand {
     @OptionGroup var token: TokenOptions
 
     func run() async throws {
-        let client = try AccessClient(self.api)
+        let client = try AccessClient(self.api, isDeletion: true)
         let id = try await self.token.find(client, orElse: "Must specify the -id parameter")
         try await client.delete(.token, id)
     }
