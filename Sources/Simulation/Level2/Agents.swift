@@ -1,3 +1,4 @@
+import AccessPolicy
 import Cluster
 import LocalAgent
 import Protocol
@@ -224,7 +225,9 @@ final class Agents: @unchecked Sendable {
             return answer(question.command == nil ? .notRead : .written(.failure(.noLeader)))
         }
         if let command = question.command {
-            server.propose(command, identity: name, timeout: .seconds(10), number: question.number) {
+            // With an author, the leader also applies its open proposals to a copy of its state.
+            let author: WriteAuthor = WriteAuthor(.client, token: "", caller: .everybody)
+            server.propose(command, identity: name, timeout: .seconds(10), number: question.number, by: author) {
                 if !server.isOver { answer(.written($0)) }
             }
         } else {

@@ -144,7 +144,7 @@ final class Revocations: @unchecked Sendable {
         let slot = self.world.someServer(&self.random)
         guard let server = (self.world.nodes[slot] as? ReplicaNode)?.server, !server.isOver else { return }
         self.world.record(.request, slot: slot, UInt64(token), isPolicy ? 1 : 0, isMore ? 1 : 0, note: "rights")
-        server.propose(command, identity: "access", timeout: .seconds(5), number: nil) { _ in }
+        server.propose(command, identity: "access", timeout: .seconds(5), number: nil, by: nil) { _ in }
     }
 
     /// Each server decides by exactly the state that it has.
