@@ -457,7 +457,8 @@ def agent(server: Server, n: int) -> Iterator[Row]:
     yield Row("end the node's maintenance", JOB, "PUT /v1/agent/maintenance?enable=false", prepares=True)
 
 
-AREAS = [keys, catalog, dns, mesh, access, agent]
+Area = Callable[[Server, int], Iterator[Row]]
+AREAS: list[Area] = [keys, catalog, dns, mesh, access, agent]
 
 #: The routes without a row, as regular expressions, and why they have none.
 WITHOUT_ROW = {
@@ -467,7 +468,7 @@ WITHOUT_ROW = {
     r"\S+ /v1/(agent/connect/(ca/.*|xds)|connect/ca/.*|internal/connect/.*|internal/ui/certificates/\*)"
     r"|\S+ /v1/acl/(bootstrap|replication|templated-polic.*)|GET /v1/internal/acl/(caller|index)": "of a fixed size",
     r"GET /v1/(event/list|internal/events)|\S+ /v1/internal/(traffic|acl/(uses|dry-run))": "from bounded tables",
-    r"\S+ /v1/(agent/connect/(authorize|rules/\*)|acl/oidc/.*|internal/acl/(authorize|explain))"
+    r"\S+ /v1/(agent/connect/(authorize|rules/\*)|acl/oidc/.*|internal/acl/(authorize|explain|outdated))"
     r"|GET /v1/internal/ui/(login|oidc-auth)-methods|POST /v1/discovery-chain/\*": "the same queries as other rows",
     r"PUT /v1/snapshot": "replaces the state of the other rows; Benchmarks/discovery measures large states",
 }
