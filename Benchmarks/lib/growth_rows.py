@@ -114,7 +114,8 @@ def keys(server: Server, n: int) -> Iterator[Row]:
     yield Row("sessions", LIST, "GET /v1/session/list")
     yield Row("destroy a session", SAME, "PUT /v1/session/destroy/{id}", ids=sessions)
     yield Row("destroy a session with many keys", JOB, "PUT /v1/session/destroy/{id}", ids=holders)
-    yield Row("journal", SAME, "GET /v1/operator/journal?limit=10")
+    # The newest rows may be summaries, which the token can't see. The server would then read further pages.
+    yield Row("journal", SAME, "GET /v1/operator/journal?limit=10&before=50")
     yield Row("fire an event", SAME, "PUT /v1/event/fire/deploy{k}")
 
 
