@@ -56,6 +56,23 @@ import Units
         #expect(recovery.findings.contains { $0.contains("frame 20") })
     }
 
+    /// The limit in docs/consistency.md. A power failure before the sync leaves the same bytes.
+    @Test(arguments: [false, true])
+    func aLostSectorOfTheLastTransactionLooksLikeATornWriteUntilThePromiseIsWritten(promised: Bool) throws {
+        let disk = freshDisk()
+        let (log, _) = try open(disk)
+        try log.commit([batch(entries(1...20, term: 1), hard: vote(1))])
+        let start = UInt64(32 + log.walPages * 4120)
+        try log.commit([batch(entries(21...21, term: 1))])
+        if promised { try log.writePromise() }
+        disk.crash(seed: 1, .loseAll)
+        try disk.write("/n1/raft.db-wal", at: start, [UInt8](repeating: 0, count: 512))
+        let (again, recovery) = try open(disk)
+        #expect(again.lastIndex == LogIndex(20))
+        #expect(recovery.restored.quarantinedUntil == (promised ? LogIndex(21) : nil))
+        withExtendedLifetime(log) {}
+    }
+
     @Test func anyFlippedBitInTheHeaderOfTheWriteAheadLogIsNoticed() throws {
         let disk = try self.disk(checkpointed: false, promised: false)
         let image = disk.image()

@@ -116,6 +116,36 @@ extension ReplicaNode {
         }
     }
 
+    /// Flips a bit in the log's files. In the write-ahead log, this also invalidates everything after it.
+    func loseTail(entries: Int) {
+        if self.world.nodeRandom.chance(0.3), self.damageSnapshot() { return }
+        let (database, log) = ("\(Self.directory)/raft.db", "\(Self.directory)/raft.db-wal")
+        for (path, end) in [(log, self.endOfSettledFrames(in: log)), (database, try? self.disk.size(database))] {
+            guard let end, end > 4096 else { continue }
+            let offset: UInt64 = self.world.nodeRandom.within(32...end - 1)
+            let flipped: Bool = self.disk.flipBit(path, at: offset, bit: self.world.nodeRandom.below(8))
+            self.invariants.damaged(slot: self.slot)
+            self.world.record(.amnesia, slot: self.slot, offset, end, flipped ? 1 : 0, note: "bit flipped")
+            return
+        }
+    }
+
+    /// Where the last two transactions of the write-ahead log begin. Damage in the last one looks like a torn write, and so
+    /// does damage in the header of the frame before it. Only the file `promise` reveals it, up to a second later. The
+    /// file's size says nothing here, because zeros follow the frames.
+    private func endOfSettledFrames(in path: String) -> UInt64? {
+        let (headerBytes, frameBytes): (Int, Int) = (32, 24 + 4096)
+        guard let bytes = try? self.disk.read(path, at: 0, count: headerBytes + self.committedFrames * frameBytes)
+        else { return nil }
+        var ends: [Int] = []
+        for start in stride(from: headerBytes, through: bytes.count - frameBytes, by: frameBytes) {
+            // A frame has the salts of the file's header. Its second word is not zero if it ends a transaction.
+            guard bytes[start + 8..<start + 16] == bytes[16..<24] else { break }
+            if bytes[start + 4..<start + 8].contains(where: { $0 != 0 }) { ends.append(start + frameBytes) }
+        }
+        return ends.dropLast(2).last.map { UInt64($0) }
+    }
+
     /// Flips a bit in a snapshot. Usually it is the snapshot that the next start loads. The bit is in a byte that is
     /// not zero, because a small database contains many zeros that nobody reads. Returns false if there is no snapshot.
     func damageSnapshot() -> Bool {

@@ -31,6 +31,8 @@ final class ReplicaNode: SimulatedNode {
     var compactThrough = LogIndex.zero
     var diskTrouble = DiskTrouble()
     var backup: Backup?
+    /// How many frames of the write-ahead log the last process knew as committed.
+    var committedFrames: Int = 0
     var plan = CrashPlan()
     /// The timers and tasks of the process, if it has any.
     var time: ServerTime?
@@ -168,6 +170,7 @@ final class ReplicaNode: SimulatedNode {
         self.endProcess()
         self.replica = nil
         let mode = self.crashDisk()
+        self.committedFrames = self.storage?.walPages ?? 0
         self.storage = nil
         self.snapshots = nil
         self.invariants.vanished(slot: self.slot)
@@ -196,23 +199,6 @@ final class ReplicaNode: SimulatedNode {
         self.backup = nil
         self.invariants.wiped(slot: self.slot, newID: newID)
         self.world.record(.wiped, slot: self.slot, newID.rawValue)
-    }
-
-    /// Flips a bit in the log's files. In the write-ahead log, this may also invalidate everything after it. The last
-    /// transaction is not damaged. There, damage can't be distinguished from a write that the crash interrupted, until
-    /// the file `promise` is written, which happens within a second.
-    func loseTail(entries: Int) {
-        if self.world.nodeRandom.chance(0.3), self.damageSnapshot() { return }
-        let lastTransaction: UInt64 = 12 * 4120
-        for (name, spared) in [("raft.db-wal", lastTransaction), ("raft.db", 0)] {
-            let path = "\(Self.directory)/\(name)"
-            guard let size = try? self.disk.size(path), size > 4096 + spared else { continue }
-            let offset = self.world.nodeRandom.within(32...size - spared - 1)
-            let flipped = self.disk.flipBit(path, at: offset, bit: self.world.nodeRandom.below(8))
-            self.invariants.damaged(slot: self.slot)
-            self.world.record(.amnesia, slot: self.slot, offset, size, flipped ? 1 : 0, note: "bit flipped")
-            return
-        }
     }
 
     // MARK: - Inputs
