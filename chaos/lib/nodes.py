@@ -333,9 +333,10 @@ class Cluster:
         address = max(votes, key=votes.get)
         return next((node for node in self.servers if node.address == address), None)
 
-    def wait_for_leader(self, seconds=60):
+    def wait_for_leader(self, seconds=60, meanwhile=lambda: None):
         end = time.monotonic() + seconds
         while time.monotonic() < end:
+            meanwhile()
             leader = self.leader()
             if leader and leader.is_running:
                 return leader

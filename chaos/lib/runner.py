@@ -7,6 +7,7 @@ import pathlib
 import random
 import re
 import shutil
+import signal
 import sqlite3
 import subprocess
 import sys
@@ -118,12 +119,21 @@ class Run:
             self.race()
         for node in self.cluster.nodes.values():
             node.start()
-        self.cluster.wait_for_leader()
+        self.cluster.wait_for_leader(meanwhile=self.expect_started)
         self.wait_for_voters()
+        self.expect_started()
         if self.is_production:
             self.client_token = production.create_tokens(self.cluster.servers[0])
         self.register_clients()
         self.fill(self.scenario.preload)
+
+    def expect_started(self):
+        """Ends the run if a node has died before the first fault."""
+        for node in self.cluster.nodes.values():
+            if node.starts and not node.is_running:
+                code = node.process.returncode
+                how = signal.Signals(-code).name if code < 0 else f"exit status {code}"
+                raise Invalid(f"{node.name} ended at its start with {how}: {self.last_words(node)}")
 
     def register_clients(self):
         """Registers a node for the sessions of the clients. If it were lost, the sessions would end."""
@@ -147,7 +157,7 @@ class Run:
                     node.wipe()
                 time.sleep(self.random.uniform(0, 0.9))
         unlucky.start()
-        self.cluster.wait_for_leader()
+        self.cluster.wait_for_leader(meanwhile=self.expect_started)
         self.wait_for_voters()
         end, leaders = time.monotonic() + SETTLED, {None}
         while time.monotonic() < end and (len(leaders) > 1 or not all(leaders)):

@@ -66,7 +66,7 @@ static void give_up(const char *what) {
     _exit(86);
 }
 
-__attribute__((constructor)) static void start(void) {
+static void find_real_functions(void) {
     real_write = dlsym(RTLD_NEXT, "write");
     real_pwrite = dlsym(RTLD_NEXT, "pwrite64");
     real_writev = dlsym(RTLD_NEXT, "writev");
@@ -78,13 +78,19 @@ __attribute__((constructor)) static void start(void) {
     real_ftruncate = dlsym(RTLD_NEXT, "ftruncate64");
     real_renameat2 = dlsym(RTLD_NEXT, "renameat2");
     real_unlinkat = dlsym(RTLD_NEXT, "unlinkat");
+}
+
+// The constructor of another library may run first, and open a file.
+#define REAL(name) (real_##name ? real_##name : (find_real_functions(), real_##name))
+
+__attribute__((constructor)) static void start(void) {
     const char *where = getenv("POWERCUT_DIR"), *into = getenv("POWERCUT_JOURNAL");
     if (!where || !into) return;
     if (!realpath(where, directory)) give_up(where);
     directory_length = strlen(directory);
     if (snprintf(graveyard, sizeof graveyard, "%s.graveyard", directory) >= (int)sizeof graveyard) give_up(directory);
     mkdir(graveyard, 0700);
-    journal = real_openat(AT_FDCWD, into, O_RDWR | O_CREAT | O_TRUNC | O_APPEND | O_CLOEXEC, 0600);
+    journal = REAL(openat)(AT_FDCWD, into, O_RDWR | O_CREAT | O_TRUNC | O_APPEND | O_CLOEXEC, 0600);
     if (journal < 0) give_up(into);
 }
 
@@ -128,7 +134,7 @@ static void note(struct head head, const struct iovec *before, const struct iove
     if (after && pieces == 1 && after->iov_len) { head.after = after->iov_len; all[count++] = *after; }
     size_t whole = 0;
     for (int i = 0; i < count; i++) whole += all[i].iov_len;
-    if (real_writev(journal, all, count) != (ssize_t)whole) give_up("the journal can't be written");
+    if (REAL(writev)(journal, all, count) != (ssize_t)whole) give_up("the journal can't be written");
     mark_dirty(head.inode);
 }
 
@@ -141,7 +147,7 @@ static void note_sync(char kind, uint64_t inode, uint64_t number) {
         return;
     }
     struct head head = {.kind = kind, .number = last_number, .inode = inode, .offset = number};
-    if (real_write(journal, &head, sizeof head) != sizeof head) give_up("the journal can't be written");
+    if (REAL(write)(journal, &head, sizeof head) != sizeof head) give_up("the journal can't be written");
 }
 
 // Notes that `length` bytes at `offset` are about to change; `after` is nil for a truncation.
@@ -159,7 +165,7 @@ static void note_change(int descriptor, uint64_t offset, const void *after, size
         // A descriptor that is open for writing alone can't be read: its file can.
         char link[64];
         snprintf(link, sizeof link, "/proc/self/fd/%d", descriptor);
-        int reader = real_openat(AT_FDCWD, link, O_RDONLY | O_CLOEXEC);
+        int reader = REAL(openat)(AT_FDCWD, link, O_RDONLY | O_CLOEXEC);
         if (reader < 0 || !before.iov_base) give_up("a file can't be read before it is written");
         size_t done = 0;
         while (done < before.iov_len) {
@@ -167,7 +173,7 @@ static void note_change(int descriptor, uint64_t offset, const void *after, size
             if (got <= 0) give_up("a file can't be read before it is written");
             done += (size_t)got;
         }
-        real_close(reader);
+        REAL(close)(reader);
     }
     struct iovec comes = {(void *)after, length};
     note(head, &before, after ? &comes : NULL, 1);
@@ -225,14 +231,14 @@ static int open_noting(int at, const char *path, int flags, mode_t mode) {
         struct stat64 status;
         if (inode) is_new = lstat64(whole, &status) != 0;
         if (inode && !is_new && (flags & O_TRUNC) && S_ISREG(status.st_mode) && status.st_size > 0) {
-            int existing = real_openat(AT_FDCWD, whole, O_RDWR | O_CLOEXEC);
-            if (existing >= 0) { note_change(existing, 0, NULL, 0); real_close(existing); }
+            int existing = REAL(openat)(AT_FDCWD, whole, O_RDWR | O_CLOEXEC);
+            if (existing >= 0) { note_change(existing, 0, NULL, 0); REAL(close)(existing); }
         }
-        descriptor = real_openat(at, path, flags, mode);
+        descriptor = REAL(openat)(at, path, flags, mode);
         if (descriptor >= 0 && is_new) note_names('C', inode, whole, "", "");
         pthread_mutex_unlock(&lock);
     } else {
-        descriptor = real_openat(at, path, flags, mode);
+        descriptor = REAL(openat)(at, path, flags, mode);
     }
     int reason = errno;
     track(descriptor);
@@ -251,14 +257,14 @@ int creat(const char *path, mode_t mode) { return open_noting(AT_FDCWD, path, O_
 
 int close(int descriptor) {
     if (descriptor >= 0 && descriptor < MOST_DESCRIPTORS) tracked[descriptor] = 0;
-    return real_close(descriptor);
+    return REAL(close)(descriptor);
 }
 
 ssize_t pwrite64(int descriptor, const void *bytes, size_t length, off64_t offset) {
-    if (!is_file(descriptor)) return real_pwrite(descriptor, bytes, length, offset);
+    if (!is_file(descriptor)) return REAL(pwrite)(descriptor, bytes, length, offset);
     pthread_mutex_lock(&lock);
     note_change(descriptor, (uint64_t)offset, bytes, length);
-    ssize_t done = real_pwrite(descriptor, bytes, length, offset);
+    ssize_t done = REAL(pwrite)(descriptor, bytes, length, offset);
     pthread_mutex_unlock(&lock);
     return done;
 }
@@ -271,10 +277,10 @@ static off64_t position(int descriptor) {
 }
 
 ssize_t write(int descriptor, const void *bytes, size_t length) {
-    if (!is_file(descriptor)) return real_write(descriptor, bytes, length);
+    if (!is_file(descriptor)) return REAL(write)(descriptor, bytes, length);
     pthread_mutex_lock(&lock);
     note_change(descriptor, (uint64_t)position(descriptor), bytes, length);
-    ssize_t done = real_write(descriptor, bytes, length);
+    ssize_t done = REAL(write)(descriptor, bytes, length);
     pthread_mutex_unlock(&lock);
     return done;
 }
@@ -284,8 +290,8 @@ static ssize_t write_pieces(int descriptor, const struct iovec *pieces, int coun
     ssize_t whole = 0;
     for (int i = 0; i < count; i++) {
         note_change(descriptor, (uint64_t)(offset + whole), pieces[i].iov_base, pieces[i].iov_len);
-        ssize_t done = moves ? real_write(descriptor, pieces[i].iov_base, pieces[i].iov_len)
-                             : real_pwrite(descriptor, pieces[i].iov_base, pieces[i].iov_len, offset + whole);
+        ssize_t done = moves ? REAL(write)(descriptor, pieces[i].iov_base, pieces[i].iov_len)
+                             : REAL(pwrite)(descriptor, pieces[i].iov_base, pieces[i].iov_len, offset + whole);
         if (done < 0) { if (!whole) whole = -1; break; }
         whole += done;
         if ((size_t)done < pieces[i].iov_len) break;
@@ -294,20 +300,20 @@ static ssize_t write_pieces(int descriptor, const struct iovec *pieces, int coun
     return whole;
 }
 ssize_t writev(int descriptor, const struct iovec *pieces, int count) {
-    if (!is_file(descriptor)) return real_writev(descriptor, pieces, count);
+    if (!is_file(descriptor)) return REAL(writev)(descriptor, pieces, count);
     return write_pieces(descriptor, pieces, count, position(descriptor), 1);
 }
 ssize_t pwritev64(int descriptor, const struct iovec *pieces, int count, off64_t offset) {
-    if (!is_file(descriptor)) return real_pwritev(descriptor, pieces, count, offset);
+    if (!is_file(descriptor)) return REAL(pwritev)(descriptor, pieces, count, offset);
     return write_pieces(descriptor, pieces, count, offset, 0);
 }
 ssize_t pwritev(int descriptor, const struct iovec *pieces, int count, off_t offset) { return pwritev64(descriptor, pieces, count, offset); }
 
 int ftruncate64(int descriptor, off64_t length) {
-    if (!is_file(descriptor)) return real_ftruncate(descriptor, length);
+    if (!is_file(descriptor)) return REAL(ftruncate)(descriptor, length);
     pthread_mutex_lock(&lock);
     note_change(descriptor, (uint64_t)length, NULL, 0);
-    int done = real_ftruncate(descriptor, length);
+    int done = REAL(ftruncate)(descriptor, length);
     pthread_mutex_unlock(&lock);
     return done;
 }
@@ -329,16 +335,16 @@ static int sync_noting(int descriptor, int (*call)(int)) {
     }
     return done;
 }
-int fsync(int descriptor) { return sync_noting(descriptor, real_fsync); }
-int fdatasync(int descriptor) { return sync_noting(descriptor, real_fdatasync); }
+int fsync(int descriptor) { return sync_noting(descriptor, REAL(fsync)); }
+int fdatasync(int descriptor) { return sync_noting(descriptor, REAL(fdatasync)); }
 
 int renameat2(int from_at, const char *from, int to_at, const char *to, unsigned flags) {
     char parent[PATH_MAX], first[PATH_MAX], second[PATH_MAX], kept[PATH_MAX];
-    if (journal < 0) return real_renameat2(from_at, from, to_at, to, flags);
+    if (journal < 0) return REAL(renameat2)(from_at, from, to_at, to, flags);
     pthread_mutex_lock(&lock);
     uint64_t inode = inode_of_parent(from_at, from, parent, first), other = inode_of_parent(to_at, to, parent, second);
     if (inode && other) keep(second, kept);
-    int done = real_renameat2(from_at, from, to_at, to, flags);
+    int done = REAL(renameat2)(from_at, from, to_at, to, flags);
     if (done == 0 && inode && other) note_names('R', other, first, second, kept);
     pthread_mutex_unlock(&lock);
     return done;
@@ -348,11 +354,11 @@ int renameat(int from_at, const char *from, int to_at, const char *to) { return 
 
 int unlinkat(int at, const char *path, int flags) {
     char parent[PATH_MAX], whole[PATH_MAX], kept[PATH_MAX];
-    if (journal < 0 || (flags & AT_REMOVEDIR)) return real_unlinkat(at, path, flags);
+    if (journal < 0 || (flags & AT_REMOVEDIR)) return REAL(unlinkat)(at, path, flags);
     pthread_mutex_lock(&lock);
     uint64_t inode = inode_of_parent(at, path, parent, whole);
     if (inode) keep(whole, kept);
-    int done = real_unlinkat(at, path, flags);
+    int done = REAL(unlinkat)(at, path, flags);
     if (done == 0 && inode && kept[0]) note_names('U', inode, whole, "", kept);
     pthread_mutex_unlock(&lock);
     return done;
