@@ -149,15 +149,30 @@ extension Server {
                 agents.coordinates = agents.coordinates.filter { heard[$0.key] != nil }
                 return agents.lastSeen.keys.sorted()
             }
-            guard !names.isEmpty, let leader = self.leader else { continue }
+            guard let leader = self.leader else { continue }
             if leader.isSelf {
-                _ = self.loop.ask(.input(.leasesHeld(names: names)))
+                if !names.isEmpty { _ = self.loop.ask(.input(.leasesHeld(names: names))) }
             } else {
-                var request = PeerRequest()
-                request.leaseReport.names = names
-                _ = try? await self.pool.call(request, to: leader.member.address, timeout: .seconds(1))
+                await self.report(leases: names, to: leader.member)
             }
         }
+    }
+
+    /// An empty report is sent, too. A server must know that it can't reach the leader before an agent relies on it.
+    private func report(leases names: [String], to leader: Member) async {
+        var request = PeerRequest()
+        request.leaseReport.names = names
+        let began: Instant = SystemClock.now()
+        let isAnswered: Bool = await self.pool.ask(request, of: leader.address, timeout: .seconds(1)) != nil
+        let (now, isStillLeader): (Instant, Bool) = (SystemClock.now(), self.leader?.member.id == leader.id)
+        let isNews: Bool = self.agents.withLock { agents in
+            agents.reports.sent(to: leader.id, at: began, isAnswered: isAnswered)
+            return isStillLeader && agents.reports.takeNews(of: leader.id, at: now)
+        }
+        guard isNews, !Task.isCancelled else { return }
+        self.logger.warning(
+            "this server can't call the leader: it sends its agents to other servers. Check the firewall between the two",
+            metadata: ["leader": "\(leader.name)", "address": "\(leader.address)"])
     }
 }
 

@@ -205,7 +205,7 @@ extension Server {
         switch request.kind {
         case .sessionRenew(let renew): return await self.router.answerRenewal(of: renew.id)
         case .leaseReport(let report):
-            _ = self.loop.ask(.input(.leasesHeld(names: report.names)))
+            if !report.names.isEmpty { _ = self.loop.ask(.input(.leasesHeld(names: report.names))) }
             return Self.acknowledged
         case .joinCluster(let join): return await self.admit(join.member.member, from: peer)
         case .raftAdmin(let admin): return await self.administer(admin)
@@ -366,6 +366,10 @@ extension Server {
             return agents.isDismissing
         }
         if isDismissed { return .failure(503, "this server is stopping") }
+        let leader: NodeID? = self.leader?.member.id
+        if self.agents.withLock({ $0.reports.isCutOff(from: leader, at: now) }) {
+            return .failure(503, "this server can't call the leader")
+        }
         var acknowledged = Self.acknowledged
         if let written { acknowledged.ack.coordinate = written.message }
         if owner != peer.nodeID.uuid { acknowledged.errorCode = AgentLink.unknownNode }

@@ -63,6 +63,7 @@ public final class Server: Sendable {
         var coordinates: [String: Coordinate] = [:]
         /// True when this server is about to stop. Agents are then sent to other servers.
         var isDismissing = false
+        var reports: LeaseReports = LeaseReports()
     }
 
     struct Life {
