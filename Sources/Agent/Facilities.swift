@@ -78,6 +78,7 @@ final class Facilities: AgentFacilities {
     private func members(of server: Server, wide: Bool) async -> [Member] {
         guard let view = try? await server.view(.stale, timeout: .seconds(2)) else { return [] }
         let registry = view.registry
+        let lost: Set<String> = view.knownLeader ? [] : await Self.unreachableServers(of: server)
         var members: [Member] = []
         for node in registry.allNodes().value {
             guard let health = registry.checks(onNode: node.name).value.first(where: { $0.id == Registry.agentCheckID })
@@ -86,10 +87,17 @@ final class Facilities: AgentFacilities {
             if wide, service == nil { continue }
             members.append(
                 self.member(
-                    (node.name, node.address, node.datacenter, node.id), isAlive: health.status != .critical,
+                    (node.name, node.address, node.datacenter, node.id),
+                    isAlive: health.status != .critical && !lost.contains(node.id),
                     serverPort: service?.port, wide: wide))
         }
         return members.sorted { $0.name < $1.name }
+    }
+
+    /// The ids of the servers to which this one has had no connection for 3 s. Without a leader, the catalog can't show them.
+    private static func unreachableServers(of server: Server) async -> Set<String> {
+        let status = await server.localRaftStatus()
+        return Set(status.progress.filter { $0.lastContactMs >= 3000 }.map { NodeID($0.id).uuid })
     }
 
     private func member(

@@ -137,9 +137,11 @@ package final class AgentViews: Sendable {
             let asOf = content.asking == nil ? content.confirmedAt : max(content.confirmedAt, heardAt)
             let age = now.since(asOf)
             let isHeard = age < .seconds(5)
+            // A server renews a lease only while it has a leader.
+            let hasLeader: Bool = content.knownLeader || heardAt > content.confirmedAt
             let state = ReadView(
                 shown, lastContact: age + (isHeard ? content.serverContact : .zero),
-                knownLeader: isHeard && content.knownLeader)
+                knownLeader: isHeard && hasLeader)
             return .success(TopicView(view: state, wasThere: true, unconfirmed: age))
         }
         return try found.get()

@@ -170,9 +170,14 @@ enum AgentHandlers {
             request.caller.permits(
                 .read(.node, $0.name.hasSuffix(suffix) ? String($0.name.dropLast(suffix.count)) : $0.name))
         }
-        return .json(request, capacity: members.count * 400) { writer in
+        var response: APIResponse = .json(request, capacity: members.count * 400) { writer in
             writer.array(members.filtered(by: filter)) { $0.member($1) }
         }
+        // Only a leader notices that a member is gone.
+        if let view = try? api.server.currentView, !view.knownLeader {
+            response.mark = ReadMark(index: nil, knownLeader: false, lastContact: view.lastContact)
+        }
+        return response
     }
 
     static func join(_ api: HTTPAPI, _ request: APIRequest) async throws(APIError) -> APIResponse {

@@ -55,9 +55,11 @@ struct APIClient: Sendable {
             request.timeout = timeout
             let response = try await client.send(request)
             let collected = try await response.body.collect(upTo: Self.bodyMax)
-            return APIResponse(
+            let answer: APIResponse = APIResponse(
                 status: response.status.code, headers: Self.headers(response),
                 body: Array(collected.readableBytesView))
+            LeaderWarning.show(for: answer)
+            return answer
         } catch {
             throw self.failure(method, path, error)
         }
