@@ -97,6 +97,7 @@ final class Facilities: AgentFacilities {
     /// The ids of the servers to which this one has had no connection for 3 s. Without a leader, the catalog can't show them.
     private static func unreachableServers(of server: Server) async -> Set<String> {
         let status = await server.localRaftStatus()
+        guard status.leader == 0 else { return [] }
         return Set(status.progress.filter { $0.lastContactMs >= 3000 }.map { NodeID($0.id).uuid })
     }
 

@@ -8,20 +8,28 @@ struct LeaseReportsTests {
 
     private func at(_ seconds: UInt64) -> Instant { .start + .seconds(seconds) }
 
-    @Test func aFollowerIsCutOffAfterThreeSecondsAndUntilAReportArrives() {
+    @Test func aFollowerIsCutOffAfterThreeSecondsAndUntilAnAnswerArrives() {
         var reports = LeaseReports()
-        for second: UInt64 in 10...12 { reports.sent(to: self.leader, at: self.at(second), isAnswered: false) }
+        for second: UInt64 in 10...12 { reports.sent(to: self.leader, at: self.at(second)) }
         #expect(!reports.isCutOff(from: self.leader, at: self.at(12)))
         #expect(reports.isCutOff(from: self.leader, at: self.at(13)))
-        reports.sent(to: self.leader, at: self.at(14), isAnswered: true)
+        let news = [13, 14].map { reports.takeNews(of: self.leader, at: self.at($0)) }
+        #expect(news == [true, false])
+        reports.answered(by: self.leader)
         #expect(!reports.isCutOff(from: self.leader, at: self.at(20)))
     }
 
-    @Test func failuresWithAnEarlierLeaderDoNotCount() {
+    @Test func aFollowerThatStoodStillIsNotCutOff() {
         var reports = LeaseReports()
-        reports.sent(to: self.leader, at: self.at(10), isAnswered: false)
+        for second: UInt64 in [10, 30] { reports.sent(to: self.leader, at: self.at(second)) }
+        #expect(!reports.isCutOff(from: self.leader, at: self.at(30)))
+    }
+
+    @Test func reportsToAnEarlierLeaderDoNotCount() {
+        var reports = LeaseReports()
+        for second: UInt64 in 10...15 { reports.sent(to: self.leader, at: self.at(second)) }
         #expect(!reports.isCutOff(from: self.next, at: self.at(20)))
-        reports.sent(to: self.next, at: self.at(20), isAnswered: false)
-        #expect(!reports.isCutOff(from: self.next, at: self.at(22)))
+        reports.sent(to: self.next, at: self.at(20))
+        #expect(!reports.isCutOff(from: self.next, at: self.at(23)))
     }
 }

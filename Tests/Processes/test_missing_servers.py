@@ -25,9 +25,10 @@ def test_agents_leave_a_follower_that_hears_the_leader_but_cannot_call_it(cluste
     agent.put("/v1/agent/service/register", {"Name": "web"}, token=cluster.service_token("web"))
 
     def roles():
-        if (leader := cluster.leader()) is server_of(cluster, agent):
+        server, leader = server_of(cluster, agent), cluster.leader()
+        if server is leader:
             leader.ask("/v1/operator/raft/transfer-leader", "POST")
-        return server_of(cluster, agent), leader
+        return server, leader
 
     follower, leader = eventually(roles, lambda both: both[0] is not both[1])
     rule = f"ip daddr {leader.host} tcp dport {leader.port('server')} drop"
@@ -36,8 +37,11 @@ def test_agents_leave_a_follower_that_hears_the_leader_but_cannot_call_it(cluste
         run("nft", f"add table ip cut; {chain}; add rule ip cut out {rule}")
     try:
         # A lease lasts 10 s.
-        stays(lambda: leader.get("/v1/health/service/web?passing"), what="web is healthy", seconds=14)
-        assert agent.put("/v1/kv/written", "yes") is True
+        stays(lambda: leader.get("/v1/health/service/web?passing&stale"), what="web is healthy", seconds=14)
+        eventually(lambda: agent.ask("/v1/kv/written", "PUT", "yes").ok)
+        # After an election, the cut no longer matters.
+        if cluster.leader() is leader:
+            eventually(lambda: follower.logged("can't call the leader") and server_of(cluster, agent) is not follower)
     finally:
         with follower.inside():
             run("nft", "delete table ip cut")

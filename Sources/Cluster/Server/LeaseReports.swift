@@ -5,30 +5,41 @@ import Units
 package struct LeaseReports: Sendable {
     /// A lease lasts 10 s. After this time an agent needs up to 2 s to ask again, and its next server 1 s to report.
     private static let patience: Nanoseconds = .seconds(3)
+    /// The time alone would also pass while this process stands still.
+    private static let fewestReports: Int = 3
 
-    private var failure: (leader: NodeID, since: Instant, isLogged: Bool)?
+    /// The reports since the last answer.
+    private struct Silence {
+        let leader: NodeID
+        let since: Instant
+        var reports: Int = 0
+        var isLogged: Bool = false
+    }
+
+    private var silence: Silence?
 
     package init() {}
 
-    /// - Parameter began: when the report was sent.
-    package mutating func sent(to leader: NodeID, at began: Instant, isAnswered: Bool) {
-        if isAnswered {
-            self.failure = nil
-        } else if self.failure?.leader != leader {
-            self.failure = (leader, began, false)
-        }
+    package mutating func sent(to leader: NodeID, at now: Instant) {
+        if self.silence?.leader != leader { self.silence = Silence(leader: leader, since: now) }
+        self.silence?.reports += 1
     }
 
-    /// A new leader gives all agents a full lease, so failures with the one before don't count.
+    /// A late answer counts, too. Otherwise all agents would go to a leader that is slow already.
+    package mutating func answered(by leader: NodeID) {
+        if self.silence?.leader == leader { self.silence = nil }
+    }
+
+    /// A new leader gives all agents a full lease, so reports to the one before don't count.
     package func isCutOff(from leader: NodeID?, at now: Instant) -> Bool {
-        guard let failure = self.failure, failure.leader == leader else { return false }
-        return now.since(failure.since) >= Self.patience
+        guard let silence = self.silence, silence.leader == leader else { return false }
+        return silence.reports >= Self.fewestReports && now.since(silence.since) >= Self.patience
     }
 
     /// True once for each time that this server is cut off.
     package mutating func takeNews(of leader: NodeID, at now: Instant) -> Bool {
-        guard self.isCutOff(from: leader, at: now), self.failure?.isLogged == false else { return false }
-        self.failure?.isLogged = true
+        guard self.isCutOff(from: leader, at: now), self.silence?.isLogged == false else { return false }
+        self.silence?.isLogged = true
         return true
     }
 }

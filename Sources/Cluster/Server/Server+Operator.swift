@@ -149,30 +149,33 @@ extension Server {
                 agents.coordinates = agents.coordinates.filter { heard[$0.key] != nil }
                 return agents.lastSeen.keys.sorted()
             }
-            guard let leader = self.leader else { continue }
-            if leader.isSelf {
-                if !names.isEmpty { _ = self.loop.ask(.input(.leasesHeld(names: names))) }
-            } else {
-                await self.report(leases: names, to: leader.member)
+            let leader: (member: Member, isSelf: Bool)? = self.leader
+            if let leader, !leader.isSelf {
+                self.report(leases: names, to: leader.member, at: now)
+                continue
             }
+            self.agents.withLock { $0.reports = LeaseReports() }
+            if leader != nil, !names.isEmpty { _ = self.loop.ask(.input(.leasesHeld(names: names))) }
         }
     }
 
     /// An empty report is sent, too. A server must know that it can't reach the leader before an agent relies on it.
-    private func report(leases names: [String], to leader: Member) async {
-        var request = PeerRequest()
-        request.leaseReport.names = names
-        let began: Instant = SystemClock.now()
-        let isAnswered: Bool = await self.pool.ask(request, of: leader.address, timeout: .seconds(1)) != nil
-        let (now, isStillLeader): (Instant, Bool) = (SystemClock.now(), self.leader?.member.id == leader.id)
+    private func report(leases names: [String], to leader: Member, at now: Instant) {
         let isNews: Bool = self.agents.withLock { agents in
-            agents.reports.sent(to: leader.id, at: began, isAnswered: isAnswered)
-            return isStillLeader && agents.reports.takeNews(of: leader.id, at: now)
+            agents.reports.sent(to: leader.id, at: now)
+            return agents.reports.takeNews(of: leader.id, at: now)
         }
-        guard isNews, !Task.isCancelled else { return }
-        self.logger.warning(
-            "this server can't call the leader: it sends its agents to other servers. Check the firewall between the two",
-            metadata: ["leader": "\(leader.name)", "address": "\(leader.address)"])
+        if isNews {
+            self.logger.warning(
+                "this server can't call the leader: it sends its agents to other servers. Check the firewall, and the leader's load",
+                metadata: ["leader": "\(leader.name)", "address": "\(leader.address)"])
+        }
+        Task {
+            var request = PeerRequest()
+            request.leaseReport.names = names
+            guard await self.pool.ask(request, of: leader.address, timeout: .seconds(5)) != nil else { return }
+            self.agents.withLock { $0.reports.answered(by: leader.id) }
+        }
     }
 }
 

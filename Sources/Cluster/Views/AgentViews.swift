@@ -137,10 +137,12 @@ package final class AgentViews: Sendable {
             let asOf = content.asking == nil ? content.confirmedAt : max(content.confirmedAt, heardAt)
             let age = now.since(asOf)
             let isHeard = age < .seconds(5)
-            // A server renews a lease only while it has a leader.
-            let hasLeader: Bool = content.knownLeader || heardAt > content.confirmedAt
+            // A server renews a lease only if it has heard from a leader within 3 s.
+            let isRenewed: Bool = heardAt > content.confirmedAt
+            let hasLeader: Bool = content.knownLeader || isRenewed
+            let contact: Nanoseconds = isRenewed ? min(content.serverContact, .seconds(3)) : content.serverContact
             let state = ReadView(
-                shown, lastContact: age + (isHeard ? content.serverContact : .zero),
+                shown, lastContact: age + (isHeard ? contact : .zero),
                 knownLeader: isHeard && hasLeader)
             return .success(TopicView(view: state, wasThere: true, unconfirmed: age))
         }

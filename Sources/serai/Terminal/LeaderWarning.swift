@@ -14,7 +14,7 @@ package enum LeaderWarning {
         guard status == 200 || milliseconds > 0 else { return nil }
         let age: String = GoDuration.format(.seconds(max(1, UInt64(milliseconds) / 1000)))
         return "Warning: The cluster has no leader, or this agent reaches none. This answer is \(age) old.\n"
-            + "\(Serai.programName) operator raft list-peers shows which servers are missing."
+            + "On a server, \(Serai.programName) operator raft list-peers shows which servers are missing."
     }
 
     /// Prints it once in a command, to standard error.
