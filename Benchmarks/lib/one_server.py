@@ -43,12 +43,13 @@ def question(kind: str, name: str) -> bytes:
 class Server:
     """One server until the end of a `with` block. It has its own connection for each thread."""
 
-    def __init__(self, folder: str, has_access: bool, is_counted: bool = False) -> None:
+    def __init__(self, folder: str, has_access: bool, is_counted: bool = False, has_xds: bool = True) -> None:
         self.folder, self.has_access, self.is_counted = pathlib.Path(folder), has_access, is_counted
+        self.has_xds = has_xds
         self.token, self.threads, self.dumps = "", threading.local(), 0
 
     def __enter__(self) -> Self:
-        ports = {"http": PORT, "dns": PORT + 100, "grpc": PORT + 2, "server": PORT - 200}
+        ports = {"http": PORT, "dns": PORT + 100, "grpc": PORT + 2 if self.has_xds else -1, "server": PORT - 200}
         access = {"enabled": self.has_access, "default_policy": "deny"}
         settings: dict[str, Any] = {"ports": ports, "log_level": "INFO", "acl": access}
         if self.is_counted:  # valgrind makes the server fifty times slower
