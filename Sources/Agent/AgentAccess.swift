@@ -12,7 +12,7 @@ final class AgentAccess: Sendable {
     let slots: AccessTokenSlots
     private let keeper: AccessUseKeeper?
     /// Nil on a server.
-    private let proxyRights: ProxyRightsFile?
+    private let storage: (file: StoredRightsFile, callers: AgentCallers)?
     private let writing = Mutex<Task<Void, Never>?>(nil)
     private let run = Mutex<Task<Void, Never>?>(nil)
     private let work: @Sendable () async -> Void
@@ -25,24 +25,25 @@ final class AgentAccess: Sendable {
         switch role {
         case .server where !configuration.access.isEnabled:
             self.callers = OpenDoors(uses: keeper?.uses)
-            self.proxyRights = nil
+            self.storage = nil
             self.work = {}
         case .server(let server):
             self.callers = ServerCallers(
                 server, settings: configuration.access, slots: slots, uses: keeper?.uses,
                 firstSecret: configuration.initialManagementToken, clock: { SystemClock.wallTime() })
-            self.proxyRights = nil
+            self.storage = nil
             server.take(self.callers)
             let secret = configuration.initialManagementToken
             self.work = { if !secret.isEmpty { await Self.createFirstToken(secret, server, logger) } }
         case .agent(let link):
-            let file = ProxyRightsFile(configuration, logger)
-            self.proxyRights = file
+            let file = StoredRightsFile(configuration, logger)
             let callers = AgentCallers(
                 forwarder: link, node: link.identity.nodeName, settings: configuration.access, slots: slots,
-                uses: keeper?.uses, stored: file.callers, servers: AccessModeFile.follow(link, configuration, logger),
+                uses: keeper?.uses, stored: file.read(), servers: AccessModeFile.follow(link, configuration, logger),
                 clock: { SystemClock.wallTime() })
+            link.observe { callers.take($0) }
             self.callers = callers
+            self.storage = (file, callers)
             self.work = { await callers.follow() }
         }
     }
@@ -107,13 +108,13 @@ final class AgentAccess: Sendable {
 
     func start(_ agent: LocalAgent) {
         self.run.withLock { $0 = Task { [work = self.work] in await work() } }
-        if let file = self.proxyRights { self.writing.withLock { $0 = Task { await file.write() } } }
+        if let (file, callers) = self.storage { self.writing.withLock { $0 = Task { await file.write(callers) } } }
         self.keeper?.start(agent, self.callers)
     }
 
     func stop() async {
         self.run.withLock { $0 }?.cancel()
-        self.proxyRights?.callers.finish()
+        self.storage?.callers.finishStoring()
         await self.writing.withLock { $0 }?.value
         await self.keeper?.stop()
     }

@@ -17,7 +17,7 @@ public struct ReadView: Sendable {
     private let state: SharedRegistry
     /// A copy. It costs about a thousand instructions, so frequent requests use `reading`.
     public var registry: Registry { self.state.registry }
-    /// The time since this server's last contact with a leader. Zero on the leader.
+    /// The time since this server last had everything that a leader had committed. Zero on the leader.
     public var lastContact: Nanoseconds
     public var knownLeader: Bool
 
@@ -177,8 +177,8 @@ public protocol ClusterAccess: Sendable {
     ) async throws(ClusterError) -> LogResult
 
     /// A state that contains at least the rows of one topic, however old it is. A server uses its own state. A client
-    /// agent follows the topic from the first request on. Throws the reason if this process can't get such a state. The
-    /// applied index never decreases from one call to the next.
+    /// agent follows the topic from the first request on. Throws the reason if this process can't get such a state. Within
+    /// one history, the applied index never decreases from one call to the next.
     func view(of topic: ViewTopic, timeout: Nanoseconds) async throws(ClusterError) -> TopicView
 
     /// Returns when the topic may have changed since the state with the applied index `index`, or when the time is over.

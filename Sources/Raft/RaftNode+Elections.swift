@@ -39,8 +39,12 @@ extension RaftNode {
     private mutating func leaveRole(at now: Instant) {
         if case .leader(let leader) = self.state {
             self.dismiss(leader)
-            // Until now, this server was the leader itself, so the age of its data counts from this moment.
             self.lastLeaderContact = now
+            // Another leader may have committed entries since a majority has last answered.
+            let heard: [Instant] = self.configuration.voters
+                .map { voter in leader.peers.first { $0.id == voter.id }?.progress.lastContact ?? now }.sorted()
+            self.caughtUpAt = heard.isEmpty ? now : heard[(heard.count - 1) / 2]
+            self.awaitedCommit = nil
         }
         if case .follower = self.state { return }
     }

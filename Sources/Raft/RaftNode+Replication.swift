@@ -170,6 +170,7 @@ extension RaftNode {
 
     mutating func receiveAppend(_ append: Message.Append, from peer: NodeID, at now: Instant) {
         self.heard(from: peer, at: now)
+        defer { self.noteProgress(towards: append.commit, at: now) }
         if append.knowsQuarantine { self.healQuarantine(by: append.commit) }
         // While a snapshot is being loaded, the server appends nothing but still answers the heartbeats that accompany
         // the snapshot.
@@ -222,6 +223,16 @@ extension RaftNode {
                     readPosition: append.readPosition, sequence: 0, applied: self.appliedIndex,
                     quarantined: self.isQuarantined)),
             to: peer, after: .hardState)
+    }
+
+    /// Under steady writes a follower may always be a little behind, so it counts by the last commit index that it has reached.
+    private mutating func noteProgress(towards commit: LogIndex, at now: Instant) {
+        if let awaited = self.awaitedCommit {
+            if self.commitIndex < awaited.index { return }
+            self.caughtUpAt = max(self.caughtUpAt, awaited.heard)
+        }
+        if self.commitIndex >= commit { self.caughtUpAt = now }
+        self.awaitedCommit = self.commitIndex < commit ? (commit, now) : nil
     }
 
     /// The leader of this term is alive.

@@ -71,6 +71,11 @@ public struct RaftNode: Sendable {
 
     var electionDeadline: Instant
     public internal(set) var lastLeaderContact: Instant
+    /// The last moment of which this server has all commits, as far as a leader has told. A follower can hear its leader and
+    /// still fall behind, for example with a full disk. Not kept up while this server leads.
+    public internal(set) var caughtUpAt: Instant
+    /// The oldest commit index of a leader that this server has not reached, and when it has heard of it.
+    var awaitedCommit: (index: LogIndex, heard: Instant)?
     var nextContext: UInt64
     /// The directives of the current call.
     var out: [Directive] = []
@@ -98,6 +103,7 @@ public struct RaftNode: Sendable {
         self.electionDeadline = now
         self.lastLeaderContact = now
         self.nextContext = 0
+        self.caughtUpAt = now
         self.nextContext = self.random.next() >> 1
         self.electionDeadline = now + self.randomElectionTimeout()
     }

@@ -88,7 +88,6 @@ public enum Simulation {
         if world.invariants.leaderChanges != changes {
             return stuck("I21", "\(world.invariants.leaderChanges - changes) elections in a healthy cluster")
         }
-        world.revocations.checkEnd()
         return Self.checkSessions(world)
     }
 

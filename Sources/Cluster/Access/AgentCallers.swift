@@ -1,4 +1,5 @@
 import AccessPolicy
+import Protocol
 import Synchronization
 import Units
 
@@ -6,7 +7,6 @@ import Units
 /// of tokens, policies or roles. `KnownCallers` decides; this class has the clock and the connection to the servers.
 public final class AgentCallers: CallerDirectory {
     private let forwarder: any RequestForwarder
-    private let settings: AccessSettings
     private let servers: ServersAccessMode
     public let slots: AccessTokenSlots
     public let uses: AccessUses?
@@ -15,13 +15,17 @@ public final class AgentCallers: CallerDirectory {
     private let clock: @Sendable () -> UInt64
     private let state: Mutex<KnownCallers>
     private let recovery: Caller
-    /// Nil unless the down policy extends the rights that are known.
-    private let stored: StoredCallers?
+    private let storeNotice: AsyncStream<Void>.Continuation
+    /// Has an element when `stored` must be written again.
+    package let storeChanges: AsyncStream<Void>
+    private let checkNotice: AsyncStream<Void>.Continuation
+    private let checks: AsyncStream<Void>
+    /// The wait for the next change at a server.
+    private let following: Mutex<Task<Void, Never>?> = Mutex(nil)
 
     /// The sleep of `nextChange`.
     private let sleep = Mutex<Task<Void, Never>?>(nil)
 
-    private static let askingTime = Nanoseconds.seconds(3)
     private static let followingTime = Nanoseconds.seconds(60)
 
     /// - Parameters:
@@ -33,14 +37,14 @@ public final class AgentCallers: CallerDirectory {
         now: @escaping @Sendable () -> Instant = { SystemClock.now() }, clock: @escaping @Sendable () -> UInt64
     ) {
         self.forwarder = forwarder
-        self.settings = settings
         self.servers = servers ?? .init(own: AccessMode(settings), stored: nil, hasServer: { true }, changed: { _ in })
         self.slots = slots
         self.uses = uses
-        self.stored = [.extendCache, .asyncCache].contains(settings.downPolicy) ? stored : nil
+        (self.storeChanges, self.storeNotice) = AsyncStream.makeStream(bufferingPolicy: .bufferingNewest(1))
+        (self.checks, self.checkNotice) = AsyncStream.makeStream(bufferingPolicy: .bufferingNewest(1))
         self.now = now
         self.clock = clock
-        self.state = Mutex(KnownCallers(settings: settings))
+        self.state = Mutex(KnownCallers(settings: settings, stored: stored))
         self.recovery = .recovery(ofNode: node)
     }
 
@@ -61,57 +65,73 @@ public final class AgentCallers: CallerDirectory {
     public func find(_ token: String, from sender: TokenSender) async throws(CallerFailure) -> Caller {
         if let caller = self.known(token) { return caller }
         let secret = self.used(token)
-        do throws(CallerFailure) {
-            // The servers count unknown tokens. This node's own token does not count for its clients.
-            return try await self.ask(about: secret, client: token.isEmpty ? "" : sender.address)
-        } catch {
-            switch error {
-            case .refused: self.stored?.remove(secret)
-            // A cancelled question says nothing about the servers.
-            case .unreachable where Task.isCancelled: break
-            case .unreachable: if let caller = self.stored?.caller(of: secret, at: self.clock()) { return caller }
+        // The servers count unknown tokens. This node's own token does not count for its clients.
+        let client: String = token.isEmpty ? "" : sender.address
+        switch try self.change({ state, moment throws(CallerFailure) in try state.find(secret, at: moment) }) {
+        case .known(let caller, nil): return caller
+        case .known(let caller, let question?):
+            Task.detached {
+                let answer: Result<Caller, ClusterError> = await self.ask(question, about: secret, client: client)
+                self.change { $0.refreshed(question, answer, at: $1) }
             }
-            throw error
+            return caller
+        case .ask(let question):
+            let answer: Result<Caller, ClusterError> = await self.ask(question, about: secret, client: client)
+            // A client that goes away says nothing about the servers.
+            if case .failure(let error) = answer, Task.isCancelled {
+                self.state.withLock { $0.abandon(question) }
+                throw .unreachable(error)
+            }
+            return try self.change { state, moment throws(CallerFailure) in
+                try state.answered(question, answer, at: moment)
+            }
         }
     }
 
     public func store(_ token: String) {
-        let (secret, moment) = (self.used(token), self.moment)
-        // Under the lock, so that rights are not stored after they were forgotten.
-        self.state.withLock { state in
-            guard let stored, let last = state.last(TokenMark(secret)) else { return }
-            let age = min(moment.now.since(last.asked).rawValue, moment.wallTime)
-            stored.add(last.caller, of: secret, confirmed: moment.wallTime - age)
+        let secret: String = self.used(token)
+        self.change { $0.prefer(secret, at: $1) }
+    }
+
+    package func take(_ event: LinkEvent) {
+        self.change { state, _ in state.take(event) }
+        // It waits for an index of the old history.
+        if event == .newHistory { self.following.withLock { $0 }?.cancel() }
+    }
+
+    /// Nil unless the down policy extends the rights that are known.
+    package var stored: StoredCallers? { self.state.withLock { $0.stored } }
+
+    /// Ends `storeChanges`, after the element that it may still have.
+    package func finishStoring() { self.storeNotice.finish() }
+
+    /// Calls the value, and tells those who wait for its changes.
+    private func change<Value: Sendable, Failure: Error>(
+        _ body: (inout KnownCallers, KnownCallers.Moment) throws(Failure) -> Value
+    ) throws(Failure) -> Value {
+        let moment: KnownCallers.Moment = self.moment
+        return try self.state.withLock { state throws(Failure) in
+            let (epoch, version): (UInt64, UInt64?) = (state.epoch, state.stored?.version)
+            defer {
+                if state.stored?.version != version { self.storeNotice.yield() }
+                if state.epoch != epoch {
+                    self.sleep.withLock { $0 }?.cancel()
+                    self.checkNotice.yield()
+                }
+            }
+            return try body(&state, moment)
         }
     }
 
-    private func ask(about secret: String, client: String) async throws(CallerFailure) -> Caller {
-        let (mark, began) = (TokenMark(secret), self.moment)
-        let question: KnownCallers.Question
-        switch try self.state.withLock({ state throws(CallerFailure) in try state.find(mark, at: began) }) {
-        case .known(let caller): return caller
-        case .ask(let asked): question = asked
-        }
-        let answer: Result<Caller, ClusterError>
-        var proof: TokenProof?
+    private func ask(
+        _ question: KnownCallers.Question, about secret: String, client: String
+    ) async -> Result<Caller, ClusterError> {
+        let request: PeerHTTPRequest = CallerQuestions.rights(of: secret, since: question.since, client: client)
         do throws(ClusterError) {
-            let request = CallerQuestions.rights(of: secret, since: question.since, client: client)
-            let reply = try await self.forwarder.forward(request, timeout: Self.askingTime)
-            let caller = try CallerQuestions.caller(in: reply)
-            proof = TokenProof(caller, secretHash: TokenProof.hash(ofSecret: secret))
-            answer = .success(caller)
+            let reply: PeerHTTPResponse = try await self.forwarder.forward(request, timeout: KnownCallers.askingTime)
+            return .success(try CallerQuestions.caller(in: reply))
         } catch {
-            // A client that goes away says nothing about the servers.
-            if Task.isCancelled { throw .unreachable(error) }
-            answer = .failure(error)
-        }
-        let moment = self.moment
-        return try self.state.withLock { state throws(CallerFailure) in
-            if case .success(let caller) = answer {
-                self.stored?.update(
-                    caller, of: secret, confirmed: began.wallTime, isNewest: question.epoch == state.epoch)
-            }
-            return try state.answered(question, answer, proof: proof, asked: began.now, at: moment)
+            return .failure(error)
         }
     }
 
@@ -129,61 +149,45 @@ public final class AgentCallers: CallerDirectory {
     /// Follows the changes of tokens, policies and roles, so that a revoked token ends here as soon as on the servers.
     /// Runs until its task is cancelled.
     public func follow() async {
-        let changes = AsyncStream.makeStream(of: UInt64.self, bufferingPolicy: .bufferingNewest(1))
-        async let _ = self.forgetOutdated(after: changes.stream)
-        var index: UInt64 = 0
+        async let _ = self.checkTokens()
         while !Task.isCancelled {
-            let request = CallerQuestions.change(after: index, wait: Self.followingTime)
-            let time = Self.followingTime + .seconds(15)
-            let followed = try? await self.servers.follow(request, by: self.forwarder, timeout: time)
-            // With another mode, all tokens have other rights.
-            if followed?.hasChanged == true { index = 0 }
-            guard let next = followed.flatMap({ CallerQuestions.index(in: $0.answer) }) else {
-                do { try await Task.sleep(nanoseconds: 1_000_000_000) } catch { return }
-                continue
+            // Under the lock, so that a new history either comes before the question or cancels it.
+            let task: Task<Void, Never> = self.following.withLock { following in
+                let task: Task<Void, Never> = Task { await self.awaitChange() }
+                following = task
+                return task
             }
-            if next != index {
-                self.state.withLock { $0.changed(to: next) }
-                self.sleep.withLock { $0 }?.cancel()
-                changes.continuation.yield(next)
+            await withTaskCancellationHandler {
+                await task.value
+            } onCancel: {
+                task.cancel()
             }
-            index = next
         }
     }
 
-    /// A token may end while no client uses it here. Its old rights would count again when the servers are lost. So after
-    /// each change, a server is asked about all tokens in memory and on the disk.
-    private func forgetOutdated(after changes: AsyncStream<UInt64>) async {
-        var checked: UInt64 = 0
-        for await index in changes {
-            // A lower index may belong to another history of the cluster.
-            while await !self.forgetOutdated(since: index, rightAt: index > checked ? checked : 0, &checked) {
+    private func awaitChange() async {
+        let inquiry: KnownCallers.Inquiry = self.state.withLock { $0.nextChange(wait: Self.followingTime) }
+        let time: Nanoseconds = Self.followingTime + .seconds(15)
+        if let (answer, isNewMode) = try? await self.servers.follow(inquiry.request, by: self.forwarder, timeout: time),
+            self.change({ state, _ in state.heard(inquiry, answer, isNewMode: isNewMode) })
+        {
+            return
+        }
+        try? await Task.sleep(nanoseconds: 1_000_000_000)
+    }
+
+    private func checkTokens() async {
+        for await _ in self.checks {
+            while let inquiry = self.state.withLock({ $0.nextCheck() }) {
+                if let answer = try? await self.forwarder.forward(inquiry.request, timeout: KnownCallers.askingTime),
+                    self.change({ state, _ in state.checked(inquiry, answer) })
+                {
+                    continue
+                }
                 do { try await Task.sleep(nanoseconds: 1_000_000_000) } catch { return }
             }
             // Many logins lead to one question.
             do { try await Task.sleep(nanoseconds: 100_000_000) } catch { return }
         }
-    }
-
-    /// - Parameter checked: set to `index` when a server has checked all tokens.
-    /// - Returns: false if it must be tried again.
-    private func forgetOutdated(since index: UInt64, rightAt: UInt64, _ checked: inout UInt64) async -> Bool {
-        var rest = Array(Set(self.state.withLock { $0.proofs } + (self.stored?.proofs ?? [])))[...]
-        while !rest.isEmpty {
-            let some = Array(rest.prefix(TokenProof.mostInQuestion))
-            rest = rest.dropFirst(some.count)
-            let question = CallerQuestions.outdated(some, since: index, rightAt: rightAt)
-            guard let answer = try? await self.forwarder.forward(question, timeout: Self.askingTime) else {
-                return false
-            }
-            // The server has no access control, or an older version without this question.
-            if [401, 404].contains(answer.status) { return true }
-            guard answer.status == 200, let outdated = TokenProof.list([UInt8](answer.body)) else { return false }
-            if outdated.isEmpty { continue }
-            self.state.withLock { $0.forget(Set(outdated)) }
-            self.stored?.forget(Set(outdated))
-        }
-        checked = index
-        return true
     }
 }

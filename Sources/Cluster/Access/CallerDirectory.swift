@@ -28,7 +28,8 @@ public protocol CallerDirectory: AnyObject, Sendable {
     /// - Parameter sender: unknown tokens count for its address. After too many, the refusal is `tooManyUnknownTokens`.
     func find(_ token: String, from sender: TokenSender) async throws(CallerFailure) -> Caller
 
-    /// Stores the rights that `find` has just returned for a token, for a start of this node while no server answers.
+    /// Says that a proxy uses the token that `find` has just accepted. Its rights have precedence among those that are stored
+    /// for a start of this node while no server answers.
     func store(_ token: String)
 
     /// Returns when tokens, policies or roles may have changed, or when the time is over.

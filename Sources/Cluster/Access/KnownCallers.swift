@@ -1,8 +1,9 @@
 import AccessPolicy
+import Protocol
 import Units
 
-/// Keeps the rights of tokens on a client agent, and decides when a server must be asked. This value has no clock and no
-/// network, so the simulator runs it, too.
+/// Keeps the rights of tokens on a client agent. It decides when a server is asked, and whether a request waits for that. This
+/// value has no clock and no network, so the simulator runs it, too.
 package struct KnownCallers: Sendable {
     /// The time of a call.
     package struct Moment: Sendable {
@@ -16,141 +17,249 @@ package struct KnownCallers: Sendable {
         }
     }
 
-    /// A question to a server about the rights of one token.
+    /// A question to a server about the rights of one token. It must end with `answered`, `refreshed` or `abandon`.
     package struct Question: Sendable {
-        package let token: TokenMark
         /// The server's answer must include the change of access lists with this index.
         package let since: UInt64
+        let token: TokenMark
+        let hash: String
+        let number: UInt64
         let epoch: UInt64
+        let asked: Moment
     }
 
     package enum Finding: Sendable {
-        case known(Caller)
-        /// `answered` must be called with the result.
+        /// - Parameter refresh: must be asked in the background.
+        case known(Caller, refresh: Question? = nil)
+        /// The request must wait for the answer.
         case ask(Question)
     }
 
-    private struct Entry {
+    struct Entry {
         var caller: Caller
-        /// When a server was asked.
-        var asked: Instant
-        /// From then on, a server must be asked again.
-        var goodUntil: Instant
-        /// The state of the access lists that the answer includes.
-        var epoch: UInt64
         /// Nil for rights that no server has told.
         var proof: TokenProof?
+        /// When a server was asked, and the epoch whose changes the answer includes. Nil for rights from the disk or by the
+        /// down policy.
+        var told: (asked: Instant, epoch: UInt64)?
+        /// Until then, the rights can count while no server answers.
+        var extendsUntil: Instant
+        /// Until then and within this epoch, requests use the rights without a further look.
+        var good: (until: Instant, epoch: UInt64)
     }
 
-    private let settings: AccessSettings
-    private var entries = RecentTable<TokenMark, Entry>(limit: 8_192)
-    /// Increases with every change that the servers report.
-    private(set) var epoch: UInt64 = 0
-    /// The index of the newest change that the servers have reported.
-    private var newest: UInt64 = 0
-    /// When no server could be reached for the last time.
-    private var lost: Instant?
-    /// Why no server answered then.
-    private var loss = ClusterError.noServers
+    /// The questions about one token that are under way.
+    private struct Open {
+        var count: Int = 0
+        var isRefreshing: Bool = false
+        /// The last answer, nil for a refusal, and the last question that was asked before it came.
+        var last: (proof: TokenProof?, overlapsThrough: UInt64)?
+    }
 
+    private enum Reach { case server, searching, away }
+
+    package static let askingTime: Nanoseconds = .seconds(3)
     /// After a failure, requests use the rights that are known, and don't wait for a server, for this long.
     private static let pauseAfterLoss = Nanoseconds.seconds(2)
 
-    package init(settings: AccessSettings) { self.settings = settings }
+    private let settings: AccessSettings
+    var entries: RecentTable<TokenMark, Entry> = RecentTable(limit: 8_192)
+    /// Nil unless the down policy extends the rights that are known.
+    package internal(set) var stored: StoredCallers?
+    var changes: Changes = Changes()
+    /// When a question had no answer, and why. Nil since a server has answered.
+    var loss: (at: Instant, error: ClusterError)?
+    private var reach: Reach = .server
+    private var open: [TokenMark: Open] = [:]
+    private var lastNumber: UInt64 = 0
 
-    /// The servers report the last change of tokens, policies and roles.
-    package mutating func changed(to index: UInt64) {
-        self.epoch += 1
-        self.newest = max(self.newest, index)
+    package init(settings: AccessSettings, stored: StoredCallers? = nil) {
+        self.settings = settings
+        self.stored = settings.downPolicy.extends ? stored : nil
     }
 
-    /// All that this agent would go on with if the servers were lost now.
-    var proofs: [TokenProof] { self.entries.values.compactMap(\.proof) }
+    /// Increases whenever rights may have changed.
+    package var epoch: UInt64 { self.changes.epoch }
 
-    /// A server has said that these tokens have ended or have other rights.
-    mutating func forget(_ proofs: Set<TokenProof>) {
-        self.entries.removeAll { $0.proof.map(proofs.contains) ?? false }
+    package mutating func take(_ event: LinkEvent) {
+        switch event {
+        case .using: (self.reach, self.loss) = (.server, nil)
+        case .lost: self.reach = .searching
+        case .away: self.reach = .away
+        case .renewed: break
+        case .newHistory:
+            self.entries.removeAll { _ in true }
+            self.forget(Set(self.stored?.proofs ?? []))
+            self.changes = Changes(after: self.changes)
+        }
     }
 
-    /// The token's caller, if no server needs to be asked.
+    // MARK: - Requests
+
+    /// The token's caller, if there is nothing to decide.
     package mutating func known(_ token: TokenMark, at moment: Moment) -> Caller? {
-        guard let entry = self.entries[token], entry.epoch == self.epoch, moment.now < entry.goodUntil,
+        guard let entry = self.entries[token], entry.good.epoch == self.epoch, moment.now < entry.good.until,
             !entry.caller.isExpired(at: moment.wallTime)
         else { return nil }
         return entry.caller
     }
 
-    /// The last rights that are known, however old they are, and when a server was asked for them.
-    mutating func last(_ token: TokenMark) -> (caller: Caller, asked: Instant)? {
-        self.entries[token].map { ($0.caller, $0.asked) }
-    }
-
-    package mutating func find(_ token: TokenMark, at moment: Moment) throws(CallerFailure) -> Finding {
+    package mutating func find(_ secret: String, at moment: Moment) throws(CallerFailure) -> Finding {
+        let token: TokenMark = TokenMark(secret)
         if let caller = self.known(token, at: moment) { return .known(caller) }
-        if let lost = self.lost, moment.now.since(lost) < Self.pauseAfterLoss {
-            return .known(try self.withoutServers(token, self.loss, at: moment))
+        let hash: String = TokenProof.hash(ofSecret: secret)
+        let pause: ClusterError? = self.loss.flatMap { moment.now.since($0.at) < Self.pauseAfterLoss ? $0.error : nil }
+        if let caller = self.useAgain(token, at: moment) {
+            guard self.reach == .server, pause == nil, self.open[token]?.isRefreshing != true else {
+                return .known(caller)
+            }
+            let question: Question = self.question(token, hash, at: moment)
+            self.open[token]?.isRefreshing = true
+            return .known(caller, refresh: question)
         }
-        return .ask(Question(token: token, since: self.newest, epoch: self.epoch))
+        if pause != nil || self.reach == .away, let caller = self.withoutServers(token, hash, at: moment) {
+            return .known(caller)
+        }
+        if let pause { throw .unreachable(pause) }
+        // Nothing else can answer, and a server may be back in time.
+        return .ask(self.question(token, hash, at: moment))
     }
 
-    /// A server has answered, or none could be reached.
-    /// - Parameter asked: when the question was sent.
-    package mutating func answered(
-        _ question: Question, _ answer: Result<Caller, ClusterError>, proof: TokenProof? = nil, asked: Instant,
-        at moment: Moment
-    ) throws(CallerFailure) -> Caller {
-        switch answer {
-        case .success(let caller):
-            self.lost = nil
-            self.keep(caller, proof, for: question, asked)
-            return caller
-        // The servers don't use access control yet. This agent asks again after the token's time.
-        case .failure(.refused(status: 401, _)):
-            self.lost = nil
-            self.keep(.everybody, TokenProof(.everybody, secretHash: ""), for: question, asked)
-            return .everybody
-        case .failure(.refused(let status, let text))
-        where status == 403 || text == AccessRefusal.tooManyUnknownTokens.text:
-            self.lost = nil
-            self.entries[question.token] = nil
-            throw .refused(AccessRefusal(text))
-        case .failure(let error):
-            (self.lost, self.loss) = (moment.now, error)
-            return try self.withoutServers(question.token, error, at: moment)
+    /// Rights of which no change is known count until the token's time is over. They count longer only while a server has not
+    /// answered. A token in steady use is asked for before its time ends, so its requests never wait.
+    private mutating func useAgain(_ token: TokenMark, at moment: Moment) -> Caller? {
+        guard var entry = self.entries[token], let told = entry.told, told.epoch == self.epoch,
+            !entry.caller.isExpired(at: moment.wallTime)
+        else { return nil }
+        var end: Instant = told.asked + self.settings.tokenTTL
+        let isUnanswered: Bool = self.reach != .server || self.loss != nil || self.open[token]?.isRefreshing == true
+        if self.settings.downPolicy == .asyncCache || (self.settings.downPolicy.extends && isUnanswered) {
+            end = max(end, entry.extendsUntil)
         }
-    }
-
-    /// Rights that have changed since the question are good for the request that has asked, and for no other.
-    private mutating func keep(_ caller: Caller, _ proof: TokenProof?, for question: Question, _ asked: Instant) {
-        if question.epoch == self.epoch {
-            self.entries[question.token] = Entry(
-                caller: caller, asked: asked, goodUntil: asked + self.settings.tokenTTL, epoch: self.epoch, proof: proof
-            )
-        } else if let known = self.entries[question.token], known.asked <= asked, known.proof != proof {
-            // The agent has learnt that its earlier rights are wrong.
-            self.entries[question.token] = nil
-        }
+        guard moment.now < end else { return nil }
+        entry.good = (min(end, moment.now + .seconds(1)), self.epoch)
+        self.entries[token] = entry
+        return entry.caller
     }
 
     /// The rights of a token that can't be asked for now, as `down_policy` says.
-    private mutating func withoutServers(
-        _ token: TokenMark, _ error: ClusterError, at moment: Moment
-    ) throws(CallerFailure) -> Caller {
-        // Good until the servers are looked for again.
-        let end = (self.lost ?? moment.now) + Self.pauseAfterLoss
-        var entry = Entry(caller: .nobody, asked: moment.now, goodUntil: end, epoch: self.epoch)
+    private mutating func withoutServers(_ token: TokenMark, _ hash: String, at moment: Moment) -> Caller? {
+        var entry: Entry = Entry(
+            caller: .nobody, extendsUntil: .start, good: (moment.now + Self.pauseAfterLoss, self.epoch))
         switch self.settings.downPolicy {
         case .deny: break
         case .allow: entry.caller = Self.unrestricted
         case .extendCache, .asyncCache:
-            guard let known = self.entries[token], moment.now.since(known.asked) < self.settings.longestExtension,
-                !known.caller.isExpired(at: moment.wallTime)
-            else { throw .unreachable(error) }
-            (entry.caller, entry.asked, entry.proof) = (known.caller, known.asked, known.proof)
+            if let known = self.entries[token] {
+                guard moment.now < known.extendsUntil, !known.caller.isExpired(at: moment.wallTime) else { return nil }
+                (entry.caller, entry.proof, entry.told, entry.extendsUntil) =
+                    (known.caller, known.proof, known.told, known.extendsUntil)
+            } else {
+                guard let stored = self.stored?.caller(hash, at: moment.wallTime) else { return nil }
+                (entry.caller, entry.proof, entry.extendsUntil) = (
+                    stored.caller, stored.proof, moment.now + stored.rest
+                )
+            }
+            entry.good.until = min(entry.good.until, entry.extendsUntil)
         }
         self.entries[token] = entry
         return entry.caller
     }
 
     private static let unrestricted = Caller(.anonymous, rights: AccessRights([], defaultPolicy: .allow))
+
+    /// A proxy uses this token. Its stored rights don't give way to those of other clients.
+    package mutating func prefer(_ secret: String, at moment: Moment) {
+        let hash: String = TokenProof.hash(ofSecret: secret)
+        guard self.stored?.isOfProxy(hash) == false, let entry = self.entries[TokenMark(secret)], let told = entry.told,
+            let proof = entry.proof
+        else { return }
+        let age: UInt64 = min(moment.now.since(told.asked).rawValue, moment.wallTime)
+        self.stored?.put(entry.caller, proof, hash, confirmed: moment.wallTime - age, isOfProxy: true)
+    }
+
+    // MARK: - Answers
+
+    private mutating func question(_ token: TokenMark, _ hash: String, at moment: Moment) -> Question {
+        self.lastNumber += 1
+        self.open[token, default: Open()].count += 1
+        return Question(
+            since: self.changes.newest, token: token, hash: hash, number: self.lastNumber, epoch: self.epoch,
+            asked: moment)
+    }
+
+    /// Nobody waits for the answer anymore.
+    package mutating func abandon(_ question: Question) {
+        self.open[question.token]?.count -= 1
+        if self.open[question.token]?.count == 0 { self.open[question.token] = nil }
+    }
+
+    /// A server has answered the question of a waiting request, or none could be reached.
+    package mutating func answered(
+        _ question: Question, _ answer: Result<Caller, ClusterError>, at moment: Moment
+    ) throws(CallerFailure) -> Caller {
+        switch self.learn(question, answer, at: moment) {
+        case .success(let caller): return caller
+        case .failure(.unreachable(let error)):
+            guard let caller = self.withoutServers(question.token, question.hash, at: moment) else {
+                throw .unreachable(error)
+            }
+            return caller
+        case .failure(let failure): throw failure
+        }
+    }
+
+    /// The same for a question in the background.
+    package mutating func refreshed(_ question: Question, _ answer: Result<Caller, ClusterError>, at moment: Moment) {
+        self.open[question.token]?.isRefreshing = false
+        _ = self.learn(question, answer, at: moment)
+    }
+
+    private mutating func learn(
+        _ question: Question, _ answer: Result<Caller, ClusterError>, at moment: Moment
+    ) -> Result<Caller, CallerFailure> {
+        defer { self.abandon(question) }
+        let result: Result<Caller, CallerFailure>
+        switch answer {
+        case .success(let caller): result = .success(caller)
+        // The servers don't use access control yet. This agent asks again after the token's time.
+        case .failure(.refused(status: 401, _)): result = .success(.everybody)
+        case .failure(.refused(let status, let text))
+        where status == 403 || text == AccessRefusal.tooManyUnknownTokens.text:
+            result = .failure(.refused(AccessRefusal(text)))
+        case .failure(let error):
+            self.loss = (moment.now, error)
+            return .failure(.unreachable(error))
+        }
+        self.loss = nil
+        self.keep(try? result.get(), for: question)
+        return result
+    }
+
+    /// An answer is kept only if it is surely the newest. It is not if rights have changed since the question, or if another
+    /// answer has overtaken it. Then it is good for its own request, and it ends other rights that the agent has kept.
+    /// - Parameter caller: nil for a refusal.
+    private mutating func keep(_ caller: Caller?, for question: Question) {
+        let (token, hash): (TokenMark, String) = (question.token, question.hash)
+        let proof: TokenProof? = caller.map { TokenProof($0, secretHash: hash) }
+        let last: (proof: TokenProof?, overlapsThrough: UInt64)? = self.open[token]?.last
+        let isOvertaken: Bool = question.number <= last?.overlapsThrough ?? 0
+        if !isOvertaken || last?.proof != proof { self.open[token]?.last = (proof, self.lastNumber) }
+        guard let caller, let proof, !isOvertaken, question.epoch == self.epoch else {
+            if proof == nil || self.entries[token]?.proof != proof { self.entries[token] = nil }
+            if self.stored?.proof(hash) != proof { self.stored?.remove(hash) }
+            return
+        }
+        let asked: Instant = question.asked.now
+        self.entries[token] = Entry(
+            caller: caller, proof: proof, told: (asked, self.epoch),
+            extendsUntil: asked + self.settings.longestExtension,
+            good: (asked + Nanoseconds(self.settings.tokenTTL.rawValue / 4 * 3), self.epoch))
+        self.stored?.put(caller, proof, hash, confirmed: question.asked.wallTime)
+    }
+}
+
+extension AccessSettings.DownPolicy {
+    /// True if known rights go on while no server answers.
+    fileprivate var extends: Bool { self == .extendCache || self == .asyncCache }
 }

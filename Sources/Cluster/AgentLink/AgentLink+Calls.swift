@@ -136,6 +136,8 @@ extension AgentLink: ClusterAccess, RequestForwarder {
     public func forward(
         dns packet: [UInt8], overTCP: Bool, client: [UInt8], token: String
     ) async throws(ClusterError) -> [UInt8] {
+        // A resolver that gets a failure at once can ask another name server in time.
+        if self.state.withLock({ $0.core.isAway }) { throw self.withoutServer }
         var call = PeerRequest()
         call.token = token
         call.dns.packet = .init(packet)
@@ -197,10 +199,14 @@ extension AgentLink: ClusterAccess, RequestForwarder {
     }
 
     public var coordinate: Coordinate? { self.surveyor.coordinate }
-    public var isInCatalog: Bool { self.state.withLock { $0.isInCatalog } }
+    public var isInCatalog: Bool { self.state.withLock { $0.core.isInCatalog } }
 
     public func view(of topic: ViewTopic, timeout: Nanoseconds) async throws(ClusterError) -> TopicView {
-        try await self.views.view(of: topic, timeout: timeout)
+        do throws(ClusterError) {
+            return try await self.views.view(of: topic, timeout: timeout)
+        } catch .noServers {
+            throw self.withoutServer
+        }
     }
 
     public func waitForChange(
@@ -261,7 +267,7 @@ extension AgentLink: ClusterAccess, RequestForwarder {
     }
 
     /// The servers that this agent knows.
-    public var serverAddresses: [String] { self.state.withLock { $0.candidates.addresses.sorted() } }
+    public var serverAddresses: [String] { self.state.withLock { $0.core.candidates.addresses.sorted() } }
     /// The number of calls to servers since the start, without those that keep the lease.
     public var callCount: UInt64 { self.state.withLock { $0.calls } }
     /// The address of the server in use, or "".

@@ -23,33 +23,30 @@ public final class AgentLink: Sendable {
     /// Nil after `stop`.
     private let lock: Mutex<HeldLock?>
     private let key: NodeKey
-    private let nodeID: NodeID
+    let nodeID: NodeID
+    /// Each input answers a directive or reports the end of a connection, so there are few.
+    let inputs: (stream: AsyncStream<Input>, continuation: AsyncStream<Input>.Continuation) =
+        AsyncStream.makeStream(of: Input.self)
+    let upkeep: (stream: AsyncStream<Upkeep>, continuation: AsyncStream<Upkeep>.Continuation) =
+        AsyncStream.makeStream(of: Upkeep.self, bufferingPolicy: .bufferingNewest(1))
+
+    typealias Upkeep = (server: String, learnsServers: Bool)
 
     struct State {
         /// The parts that need a certificate. Nil until the agent has one.
         var wire: Wire?
-        /// The server in use. Nil during a search.
-        var server: String?
+        var core: LinkCore
         var calls: UInt64 = 0
-        var candidates: ServerCandidates
         var tasks: [Task<Void, Never>] = []
+        /// It is not cancelled, because it must write the views a last time.
+        var saving: Task<Void, Never>?
         var isStopping = false
-        /// True if the node was in the catalog according to the server's last answer to a lease.
-        var isInCatalog = true
-        /// A server whose connection was lost, until the next search begins.
-        var lost: String?
-        /// Ends early if the connection is lost.
-        var pause: Task<Void, Never>?
-        /// The time since when no server was usable. Nil while the server in use works.
-        var searchBegan: Instant?
-        /// By address: why the last attempt to use a server was refused. Empty while a server is in use.
-        var refusals: [String: String] = [:]
-        /// Why the last attempt to use a server failed.
-        var lastFailure = "no address of a server is known"
-        /// True if the log says that the running search takes long.
-        var isSearchReported = false
+        var renewalTimes: RenewalTimes = RenewalTimes()
         /// The addresses in the file of known servers.
         var written: [String] = []
+
+        /// The server in use.
+        var server: String? { self.isStopping ? nil : self.core.server }
     }
 
     struct Wire: Sendable {
@@ -57,15 +54,9 @@ public final class AgentLink: Sendable {
         var pool: PeerPool
     }
 
-    /// The interval for renewing the lease, and the timeout for the server's answer.
-    static let leaseInterval = Nanoseconds.seconds(2)
-    static let leaseTimeout = Nanoseconds.seconds(2)
-    /// The server accepts the lease but answers with this code, without an error text, if the node is not in the catalog.
-    static let unknownNode: UInt32 = 404
-
     private init(
-        _ settings: AgentLinkSettings, _ files: AgentFiles, thread: BlockingThread, group: any EventLoopGroup,
-        logger: Logger
+        _ settings: AgentLinkSettings, _ files: AgentFiles, saved: SavedViews?, thread: BlockingThread,
+        group: any EventLoopGroup, logger: Logger
     ) {
         self.identity = LocalIdentity(
             nodeName: settings.nodeName, nodeUUID: files.nodeID.uuid, datacenter: settings.datacenter, role: .agent,
@@ -75,14 +66,16 @@ public final class AgentLink: Sendable {
         self.group = group
         self.logger = logger
         self.requests = RequestTracker(client: .random(in: 1 ... .max))
-        self.views = AgentViews(settings.views, group: group, logger: logger)
+        self.views = AgentViews(settings.views, saved: saved, group: group, logger: logger)
         self.files = thread
         self.lock = Mutex(files.lock)
         self.key = files.key
         self.nodeID = files.nodeID
         var candidates = ServerCandidates(given: settings.join.shuffled())
         candidates.learn(files.servers.shuffled())
-        self.state = Mutex(State(candidates: candidates, written: files.servers))
+        let core: LinkCore = LinkCore(
+            candidates: candidates, position: saved?.position ?? HistoryPosition(), seed: .random(in: .min ... .max))
+        self.state = Mutex(State(core: core, written: files.servers))
     }
 
     /// Reads the data directory and continues in the background: it requests a certificate if there is none, and
@@ -94,12 +87,15 @@ public final class AgentLink: Sendable {
         let thread = BlockingThread(name: "serai-files")
         do {
             let files = try await thread.run { try AgentFiles.open(settings) }
-            let link = AgentLink(settings, files, thread: thread, group: group, logger: logger)
+            let file: ViewsFile = ViewsFile(in: settings.dataDirectory, key: files.key)
+            let saved: SavedViews? = try await thread.run { file.read(logger) }
+            let link = AgentLink(settings, files, saved: saved, thread: thread, group: group, logger: logger)
             if let credentials = files.credentials { try link.use(credentials) }
             link.views.start { [weak link] request, timeout async throws(ClusterError) in
                 guard let link else { throw .shuttingDown }
                 return try await link.ask(request, timeout: timeout)
             }
+            link.state.withLock { $0.saving = Task { await link.saveViews(in: file) } }
             link.keep(Task { await link.run() })
             link.keep(Task { await link.survey() })
             if settings.joinTime != nil { link.keep(Task { await link.endWithoutServer() }) }
@@ -115,7 +111,6 @@ public final class AgentLink: Sendable {
     public func stop() async {
         let (tasks, wire) = self.state.withLock { state in
             state.isStopping = true
-            state.server = nil
             defer { state.tasks = [] }
             return (state.tasks, state.wire)
         }
@@ -123,6 +118,7 @@ public final class AgentLink: Sendable {
         self.views.stop()
         wire?.pool.shutdown()
         for task in tasks { await task.value }
+        await self.state.withLock { $0.saving }?.value
         self.files.close()
         self.lock.withLock { $0 = nil }
     }
@@ -152,7 +148,9 @@ public final class AgentLink: Sendable {
                 security: security, local: local, group: self.group, settings: self.settings.transport,
                 logger: self.logger,
                 events: { [weak self] event in
-                    if case .down(let address, _, let reason) = event { self?.lost(address, reason) }
+                    if case .down(let address, _, let reason) = event {
+                        self?.inputs.continuation.yield(.lost(address, reason: reason))
+                    }
                 })
             self.state.withLock { $0.wire = Wire(security: security, pool: pool) }
         } catch {
@@ -166,7 +164,7 @@ public final class AgentLink: Sendable {
         var (told, attempts) = ("", 0)
         while !Task.isCancelled, self.state.withLock({ $0.wire == nil }) {
             guard self.settings.joinToken != nil else { return self.settings.fatal(self.settings.tokenLack) }
-            let candidates = self.state.withLock { $0.candidates.addresses }
+            let candidates = self.state.withLock { $0.core.candidates.addresses }
             do {
                 let places = await Places.of(candidates)
                 if let name = places.unknown.first, places.found.isEmpty {
@@ -200,7 +198,7 @@ public final class AgentLink: Sendable {
         self.logger.notice("joined the cluster", metadata: ["as": "\(joined.credentials.identity)"])
     }
 
-    private func renew(_ wire: Wire, at server: String) async {
+    func renew(_ wire: Wire, at server: String) async {
         do {
             var request = PeerRequest()
             request.signCertificate.csrDer = .init(
@@ -235,132 +233,44 @@ public final class AgentLink: Sendable {
 
     // MARK: - The server in use
 
-    private func lost(_ address: String, _ reason: String) {
-        let wasInUse = self.state.withLock { state in
-            guard state.server == address else { return false }
-            state.server = nil
-            state.lost = address
-            state.pause?.cancel()
-            return true
-        }
-        if wasInUse {
-            self.logger.info(
-                "lost the connection to the server", metadata: ["address": "\(address)", "reason": "\(reason)"])
-        }
-    }
-
-    /// Keeps the lease, renews the certificate, and searches for another server when the current one can't be used.
     private func run() async {
         if self.state.withLock({ $0.wire == nil }) { await self.joinCluster() }
-        var rounds: UInt64 = 0
-        var times = RenewalTimes()
-        var refusal = ""
-        while !Task.isCancelled {
-            guard let wire = self.state.withLock({ $0.wire }) else { return }
-            if let warning = times.warning(wire.security.credentials, now: .now()) { self.logger.warning("\(warning)") }
-            guard let server = self.state.withLock({ $0.server }) else {
-                await self.findServer(wire)
-                rounds = 0
-                continue
-            }
-            switch await self.keepLease(wire, at: server) {
-            case .kept:
-                refusal = ""
-                self.state.withLock { $0.searchBegan = nil }
-                self.views.heard(at: SystemClock.now())
-                // When one server has failed, others may follow, so the list of servers is updated more often at first.
-                if rounds < 15 || rounds.isMultiple(of: 3) { await self.learnServers(wire, from: server) }
-                rounds += 1
-                let credentials = wire.security.credentials
-                let names = ServedNames(
-                    of: credentials.identity, datacenter: self.settings.datacenter,
-                    addresses: self.settings.servedAddresses)
-                if times.attemptIsDue(credentials, names: names, now: .now()) { await self.renew(wire, at: server) }
-                await self.pauseBetweenLeases()
-            case .refused(let reason):
-                // This happens in each round while no server has a leader.
-                self.logger.log(
-                    level: refusal == reason ? .debug : .info, "looking for another server",
-                    metadata: ["address": "\(server)", "reason": "\(reason)"])
-                refusal = reason
-                await self.findServer(wire, insteadOf: server)
-                rounds = 0
-            case .silent:
-                self.drop(server, wire)
-            }
-        }
-    }
-
-    /// Waits 2 s, or until the connection is lost.
-    private func pauseBetweenLeases() async {
-        let pause = Task<Void, Never> { try? await Task.sleep(nanoseconds: Self.leaseInterval.rawValue) }
-        self.state.withLock { state in
-            state.pause = pause
-            if state.lost != nil { pause.cancel() }
-        }
-        await withTaskCancellationHandler {
-            await pause.value
-        } onCancel: {
-            pause.cancel()
-        }
-    }
-
-    enum Lease {
-        case kept
-        /// The server answers but can't be used, for this reason. For example, it has no leader or is about to stop.
-        case refused(String)
-        case silent
-    }
-
-    func keepLease(_ wire: Wire, at server: String) async -> Lease {
-        var request = PeerRequest()
-        request.leaseKeep.node = self.settings.nodeName
-        request.leaseKeep.nodeID = self.nodeID.rawValue
-        if let coordinate = self.surveyor.coordinate { request.leaseKeep.coordinate = coordinate.message }
-        let response: PeerResponse
-        do throws(TransportError) {
-            response = try await wire.pool.call(request, to: server, timeout: Self.leaseTimeout)
-        } catch {
-            if !Task.isCancelled { self.state.withLock { $0.lastFailure = "\(error)" } }
-            switch error {
-            case .refused(_, let reason): self.note(refusal: reason, at: server)
-            case .unreachable: self.note(refusal: nil, at: server)
-            default: break
-            }
-            return .silent
-        }
-        self.note(refusal: response.errorCode == 403 ? response.error : nil, at: server)
-        if !response.error.isEmpty {
-            self.state.withLock { $0.lastFailure = "\(server): \(response.error)" }
-            return .refused(response.error)
-        }
-        self.state.withLock { state in
-            state.isInCatalog = response.errorCode != Self.unknownNode
-            state.refusals = [:]
-            state.isSearchReported = false
-        }
-        if self.settings.hasCoordinates {
-            self.surveyor.begin(at: response.ack.hasCoordinate ? Coordinate(response.ack.coordinate) : nil)
-        }
-        return .kept
-    }
-
-    /// - Parameter refusal: nil if the server has not refused this agent.
-    private func note(refusal: String?, at server: String) {
-        let before = self.state.withLock { state in
-            defer { state.refusals[server] = refusal }
-            return state.refusals[server]
-        }
-        guard let refusal, refusal != before else { return }
-        self.logger.warning(
-            "the connection to a server is refused: this agent can't use it",
-            metadata: ["address": "\(server)", "reason": "\(refusal)"])
+        guard let wire = self.state.withLock({ $0.wire }) else { return }
+        self.keep(Task { await self.maintain(wire) })
+        await self.keepLease(wire)
     }
 
     /// Why no server is in use.
-    var withoutServer: ClusterError {
-        guard let refusal = self.state.withLock({ $0.refusals.min { $0.key < $1.key } }) else { return .noServers }
-        return .notAccepted("The connection to the server at \(refusal.key) is refused: \(refusal.value)")
+    var withoutServer: ClusterError { self.state.withLock { $0.core.withoutServer } }
+
+    /// Writes the views whenever they ask for it, until they stop. Encoding takes at most a twentieth of the time.
+    private func saveViews(in file: ViewsFile) async {
+        var complaint: String?
+        for await _ in self.views.saves {
+            let (saved, wallTime): (SavedViews, UInt64) = (self.views.save(), SystemClock.wallTime())
+            let before: String? = complaint
+            var work: Nanoseconds = .zero
+            do {
+                (work, complaint) = try await self.files.run {
+                    let began: Instant = SystemClock.now()
+                    let (bytes, omitted): ([UInt8], [ViewTopic]) = try saved.encoded(at: wallTime)
+                    let work: Nanoseconds = SystemClock.now().since(began)
+                    try file.write(bytes)
+                    return (work, omitted.isEmpty ? nil : "they are too large")
+                }
+            } catch {
+                complaint = "\(error)"
+            }
+            if let complaint, complaint != before {
+                self.logger.warning(
+                    "not all views can be saved: they would be missing after a restart without servers",
+                    metadata: ["file": "\(file.path)", "reason": "\(complaint)"])
+            }
+            let end: Instant = SystemClock.now() + max(.milliseconds(100), Nanoseconds(work.rawValue * 20))
+            while SystemClock.now() < end, !self.state.withLock({ $0.isStopping }) {
+                try? await Task.sleep(nanoseconds: 100_000_000)
+            }
+        }
     }
 
     /// Measures the distances to the servers at intervals. Runs until cancelled.
@@ -368,7 +278,7 @@ public final class AgentLink: Sendable {
         while !Task.isCancelled {
             do { try await Task.sleep(nanoseconds: self.surveyor.rest.rawValue) } catch { return }
             let (wire, servers) = self.state.withLock { state in
-                (state.server == nil ? nil : state.wire, state.candidates.addresses)
+                (state.server == nil ? nil : state.wire, state.core.candidates.addresses)
             }
             guard let wire, let server = self.surveyor.next(of: servers) else { continue }
             // The connection stays open if requests use it.

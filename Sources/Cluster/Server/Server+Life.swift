@@ -103,6 +103,7 @@ extension Server {
             throw .network("\(error)")
         }
         self.keep(Task { await self.reportLeases() })
+        self.keep(Task { await self.nameHistories() })
         self.keep(Task { await self.renewCertificate() })
         self.keep(Task { await self.removeOverdueServices() })
         self.keep(Task { await self.removeExpiredTokens() })
@@ -141,6 +142,7 @@ extension Server {
                 self.begin(log)
                 if try await self.isFilled(within: Self.blankTime) {
                     await self.raiseFeatureLevelOfNewCluster()
+                    if self.isLeader { await self.agentService.nameHistory() }
                     return
                 }
                 // The server that sent messages to this one has lost its disk since. While the log is empty, this
@@ -332,11 +334,7 @@ extension Server {
         // An agent renews its lease every 2 s.
         let end = SystemClock.now() + .milliseconds(2500)
         while SystemClock.now() < end {
-            let now = SystemClock.now()
-            let isServing = self.agents.withLock { agents in
-                agents.lastSeen.contains { now.since($0.value) < .seconds(5) }
-            }
-            if !isServing { break }
+            if self.agents.withLock({ $0.alive(at: SystemClock.now()).isEmpty }) { break }
             try? await Task.sleep(nanoseconds: 20_000_000)
         }
         // This is time to answer the agents' last requests.

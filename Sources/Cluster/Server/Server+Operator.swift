@@ -133,50 +133,6 @@ extension Server {
             if !taken { continuation.resume(returning: self.router.notTaken) }
         }
     }
-
-    // MARK: - Leases
-
-    /// Once a second, tells the leader which agents have contacted this server within the last 5 s. Runs until cancelled.
-    /// It also counts the seconds for the history of writes.
-    func reportLeases() async {
-        while !Task.isCancelled {
-            do { try await EverySecond.shared.next() } catch { return }
-            self.writeHistory.withLock { $0.tick(self.storageTimes.quantile(0.99)) }
-            let now = SystemClock.now()
-            let names = self.agents.withLock { agents -> [String] in
-                agents.lastSeen = agents.lastSeen.filter { now.since($0.value) < .seconds(5) }
-                let heard = agents.lastSeen
-                agents.coordinates = agents.coordinates.filter { heard[$0.key] != nil }
-                return agents.lastSeen.keys.sorted()
-            }
-            let leader: (member: Member, isSelf: Bool)? = self.leader
-            if let leader, !leader.isSelf {
-                self.report(leases: names, to: leader.member, at: now)
-                continue
-            }
-            self.agents.withLock { $0.reports = LeaseReports() }
-            if leader != nil, !names.isEmpty { _ = self.loop.ask(.input(.leasesHeld(names: names))) }
-        }
-    }
-
-    /// An empty report is sent, too. A server must know that it can't reach the leader before an agent relies on it.
-    private func report(leases names: [String], to leader: Member, at now: Instant) {
-        let isNews: Bool = self.agents.withLock { agents in
-            agents.reports.sent(to: leader.id, at: now)
-            return agents.reports.takeNews(of: leader.id, at: now)
-        }
-        if isNews {
-            self.logger.warning(
-                "this server can't call the leader: it sends its agents to other servers. Check the firewall, and the leader's load",
-                metadata: ["leader": "\(leader.name)", "address": "\(leader.address)"])
-        }
-        Task {
-            var request = PeerRequest()
-            request.leaseReport.names = names
-            guard await self.pool.ask(request, of: leader.address, timeout: .seconds(5)) != nil else { return }
-            self.agents.withLock { $0.reports.answered(by: leader.id) }
-        }
-    }
 }
 
 // MARK: - For the agent around this server

@@ -177,11 +177,11 @@ extension Server {
         case .propose(let propose): await self.proposeForAgent(propose.envelope, from: peer, token: request.token)
         case .http(let http): await self.answer(http, within: request.timeoutMs, from: peer)
         case .dns(let dns): await self.answer(dns, from: peer, token: request.token)
-        case .leaseKeep(let keep): self.keepLease(keep, from: peer)
+        case .leaseKeep(let keep): await self.keepLease(keep, from: peer)
         case .status: await self.answerStatus()
         case .signCertificate(let request): self.sign(request, for: peer)
         case .nodeCatalog(let request): await self.answer(request)
-        case .view(let request): await self.answer(request)
+        case .view(let request): await self.agentService.answer(request)
         case .outputs(let report): self.note(report, from: peer)
         case .sessionRenew, .leaseReport, .joinCluster, .raftAdmin, .probe, .prepare:
             peer.role == .server
@@ -205,7 +205,7 @@ extension Server {
         switch request.kind {
         case .sessionRenew(let renew): return await self.router.answerRenewal(of: renew.id)
         case .leaseReport(let report):
-            if !report.names.isEmpty { _ = self.loop.ask(.input(.leasesHeld(names: report.names))) }
+            self.agentService.take(leasesOf: report.names)
             return Self.acknowledged
         case .joinCluster(let join): return await self.admit(join.member.member, from: peer)
         case .raftAdmin(let admin): return await self.administer(admin)
@@ -345,42 +345,9 @@ extension Server {
         return try await callers.author(standing, token: token, in: self)
     }
 
-    private func keepLease(_ keep: PeerLeaseKeep, from peer: NodeIdentity) -> PeerResponse {
+    private func keepLease(_ keep: PeerLeaseKeep, from peer: NodeIdentity) async -> PeerResponse {
         guard keep.node == peer.name else { return .failure(403, "a node may renew only its own lease") }
-        let now = SystemClock.now()
-        // While the name still belongs to an earlier incarnation of the node, the lease is not renewed and expires.
-        let (owner, written) = self.loop.published.withLock { published in
-            (
-                published.registry.node(named: keep.node).value?.id ?? "",
-                keep.hasCoordinate ? nil : published.registry.coordinate(ofNode: keep.node).value
-            )
-        }
-        let isDismissed = self.agents.withLock { agents in
-            if agents.isDismissing {
-                agents.lastSeen[keep.node] = nil
-            } else if owner.isEmpty || owner == peer.nodeID.uuid {
-                agents.lastSeen[keep.node] = now
-                let coordinate = Coordinate(keep.coordinate)
-                if coordinate.isSensible { agents.coordinates[keep.node] = coordinate }
-            }
-            return agents.isDismissing
-        }
-        if isDismissed { return .failure(503, "this server is stopping") }
-        let leader: NodeID? = self.leader?.member.id
-        if self.agents.withLock({ $0.reports.isCutOff(from: leader, at: now) }) {
-            return .failure(503, "this server can't call the leader")
-        }
-        var acknowledged = Self.acknowledged
-        if let written { acknowledged.ack.coordinate = written.message }
-        if owner != peer.nodeID.uuid { acknowledged.errorCode = AgentLink.unknownNode }
-        return self.loop.published.withLock { published in
-            // An agent leaves a server that has had no leader for 3 s.
-            let isRunning = self.loop.isRunning && published.halted == nil
-            if isRunning, published.isLeader || now.since(published.lastLeaderContact) < .seconds(3) {
-                return acknowledged
-            }
-            return .failure(503, "this server has no leader")
-        }
+        return await self.agentService.answer(keep, from: peer.nodeID)
     }
 
     private func admit(_ member: Member, from peer: NodeIdentity) async -> PeerResponse {

@@ -30,7 +30,7 @@ public final class Server: Sendable {
     let stability = Mutex(ServerStability())
     let forwarded = ForwardedWrites<PeerConnection>()
     package let watches: WatchHub
-    let views = ViewBoard()
+    package let board: ViewBoard = ViewBoard()
     let outputBoard = OutputBoard(life: .random(in: 1 ... .max))
     let surveyor = Surveyor(.process)
     let logger: Logger
@@ -54,16 +54,6 @@ public final class Server: Sendable {
         var dns: DNSFace?
         /// Nil while access control is off.
         var callers: (any CallerDirectory)?
-    }
-
-    /// The agents whose lease is kept at this server: by name, with the time of their last message.
-    struct AgentLeases {
-        var lastSeen: [String: Instant] = [:]
-        /// The network coordinates that the agents report.
-        var coordinates: [String: Coordinate] = [:]
-        /// True when this server is about to stop. Agents are then sent to other servers.
-        var isDismissing = false
-        var reports: LeaseReports = LeaseReports()
     }
 
     struct Life {

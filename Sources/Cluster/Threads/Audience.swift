@@ -43,6 +43,7 @@ package struct Published: Sendable {
     var vote: NodeID?
     package var configuration = Configuration.empty
     var lastLeaderContact = Instant.start
+    var caughtUpAt: Instant = .start
     /// Why the server stopped. Nil while it runs.
     var halted: String?
 
@@ -61,7 +62,7 @@ package struct Published: Sendable {
         if mustBeReady, !self.isReady { return nil }
         if self.halted != nil { return nil }
         return ReadView(
-            self.state, lastContact: self.isLeader ? .zero : now.since(self.lastLeaderContact),
+            self.state, lastContact: self.isLeader ? .zero : now.since(self.caughtUpAt),
             knownLeader: self.leader != nil)
     }
 
@@ -76,6 +77,7 @@ package struct Published: Sendable {
         self.vote = replica.raft.vote
         self.configuration = replica.raft.configuration
         self.lastLeaderContact = replica.raft.lastLeaderContact
+        self.caughtUpAt = replica.raft.caughtUpAt
     }
 }
 

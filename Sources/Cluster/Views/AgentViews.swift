@@ -24,8 +24,8 @@ public struct ViewSettings: Sendable, Equatable {
 
 /// A state that contains at least the rows of one topic.
 public struct TopicView: Sendable {
-    /// On a client agent, `lastContact` is the time since it last heard from a server, plus the time since that server
-    /// last heard from a leader.
+    /// On a client agent, `lastContact` is the time since a server last confirmed the rows, plus the age of that server's
+    /// own state.
     public var view: ReadView
     /// True if the state was already here, so that no server had to be asked.
     public var wasThere: Bool
@@ -40,81 +40,79 @@ public struct TopicView: Sendable {
     }
 }
 
-/// An agent's views, one for each requested topic. The server sends differences whenever something changes. The views
-/// answer without a server, too, and say how old they are.
+/// The shell around `KnownViews`: it has the clock, sends the questions, and lets readers wait.
 package final class AgentViews: Sendable {
     /// Asks the current server. Throws `noServers` if there is none.
     package typealias Ask = @Sendable (PeerRequest, Nanoseconds) async throws(ClusterError) -> PeerResponse
 
-    private let settings: ViewSettings
-    private let group: any EventLoopGroup
-    private let logger: Logger
-    private let state = Mutex(State())
-
     private struct State {
-        var views: [ViewTopic: AgentView] = [:]
+        var known: KnownViews
         var ask: Ask?
-        /// When the current server last renewed the lease. The connection certainly existed at that time.
-        var heardAt = Instant.start
-        var isStopping = false
+        var questions: [UInt64: Task<Void, Never>] = [:]
+        var saveTimer: Task<Void, Never>?
+        /// Counts the changes of all views. It stands for the index in `hub`.
+        var changes: LogIndex = .zero
+        var isStopping: Bool = false
     }
 
-    package init(_ settings: ViewSettings, group: any EventLoopGroup, logger: Logger) {
+    private let settings: ViewSettings
+    private let logger: Logger
+    private let hub: WatchHub
+    private let state: Mutex<State>
+    private let saveNotice: AsyncStream<Void>.Continuation
+    /// Has an element when the result of `save` must be written. It ends with `stop`.
+    package let saves: AsyncStream<Void>
+
+    package init(_ settings: ViewSettings, saved: SavedViews? = nil, group: any EventLoopGroup, logger: Logger) {
         self.settings = settings
-        self.group = group
         self.logger = logger
+        self.hub = WatchHub(eventLoop: group.next())
+        let known: KnownViews? = saved.map { KnownViews(settings, restoring: $0, at: SystemClock.now()) }
+        self.state = Mutex(State(known: known ?? KnownViews(settings)))
+        (self.saves, self.saveNotice) = AsyncStream.makeStream(of: Void.self, bufferingPolicy: .bufferingNewest(1))
     }
 
     package func start(_ ask: @escaping Ask) { self.state.withLock { $0.ask = ask } }
 
     package func stop() {
-        let views = self.state.withLock { state in
+        self.state.withLock { state in
             state.isStopping = true
-            defer { state.views = [:] }
-            return Array(state.views.values)
+            if state.known.hasUnsaved { self.saveNotice.yield() }
+            for task in state.questions.values { task.cancel() }
+            state.saveTimer?.cancel()
+            state.changes = state.changes.next
+            self.hub.publish([], at: state.changes, everything: true)
         }
-        for view in views { view.close() }
+        self.saveNotice.finish()
     }
 
-    /// Called when the server has renewed the lease.
-    package func heard(at now: Instant) { self.state.withLock { $0.heardAt = now } }
-
-    /// Called when another server is in use. Cancels the running requests, and the views repeat them at the new server.
-    package func serverChanged() {
-        let views = self.state.withLock { Array($0.views.values) }
-        for view in views { view.serverChanged() }
-    }
+    package func take(_ event: LinkEvent) { self.change { $0.take(event, at: $1) } }
+    package func save() -> SavedViews { self.change { $0.save(at: $1) }.value }
 
     /// The number of views, and the size of their rows in bytes.
-    package var size: (views: Int, bytes: Int) {
-        let views = self.state.withLock { Array($0.views.values) }
-        return (views.count, views.reduce(0) { $0 + $1.bytes })
-    }
-
-    // MARK: - Reading
+    package var size: (views: Int, bytes: Int) { self.state.withLock { $0.known.size } }
 
     /// The topic's newest state. The first request for a topic waits for the rows. It throws if they don't arrive soon,
-    /// and at once if the topic can't be followed.
+    /// and at once if the topic can't be followed or the servers are away.
     package func view(of topic: ViewTopic, timeout: Nanoseconds) async throws(ClusterError) -> TopicView {
-        let began = SystemClock.now()
-        let (view, isNew) = try self.find(topic, now: began)
-        if var found = try self.look(at: view, now: began) {
-            found.wasThere = !isNew
-            return found
-        }
-        let deadline = began + min(timeout, self.settings.firstTime)
+        var left: Nanoseconds = min(timeout, self.settings.firstTime)
+        var deadline: Instant?
         while true {
-            let left = deadline.since(SystemClock.now())
-            if left == .zero { throw view.content.withLock { $0.failure } }
-            guard await view.wait(after: .zero, timeout: left) else { throw .overloaded(leaderOnly: false) }
-            if Task.isCancelled { throw .shuttingDown }
-            if var found = try self.look(at: view, now: SystemClock.now()) {
-                found.wasThere = false
-                return found
+            let (finding, changes): (KnownViews.Finding, LogIndex?) = self.change {
+                $0.look(at: topic, canWait: left > .zero, at: $1)
             }
-            // After a refusal, waiting callers are woken at once, but there may be no rows for a while. The pause
-            // prevents a busy loop.
-            try? await Task.sleep(nanoseconds: 20_000_000)
+            guard let changes else { throw .shuttingDown }
+            switch finding {
+            case .found(var found):
+                found.wasThere = deadline == nil
+                return found
+            case .failed(let error): throw error
+            case .pending: break
+            }
+            let end: Instant = deadline ?? SystemClock.now() + left
+            try await self.wait(for: topic, after: changes, timeout: left)
+            if Task.isCancelled { throw .shuttingDown }
+            (deadline, left) = (end, end.since(SystemClock.now()))
         }
     }
 
@@ -122,185 +120,69 @@ package final class AgentViews: Sendable {
     package func waitForChange(
         of topic: ViewTopic, after index: LogIndex, timeout: Nanoseconds
     ) async throws(ClusterError) {
-        let view = try self.find(topic, now: SystemClock.now()).view
-        guard await view.wait(after: index, timeout: timeout) else { throw .overloaded(leaderOnly: false) }
+        let (isUnchanged, changes): (Bool, LogIndex?) = self.change { $0.isUnchanged(topic, since: index, at: $1) }
+        guard let changes else { throw .shuttingDown }
+        if isUnchanged { try await self.wait(for: topic, after: changes, timeout: timeout) }
     }
 
-    /// Nil as long as there are no rows.
-    private func look(at view: AgentView, now: Instant) throws(ClusterError) -> TopicView? {
-        let heardAt = self.state.withLock { $0.heardAt }
-        let found: Result<TopicView?, ClusterError> = view.content.withLock { content in
-            content.lastUse = now
-            if let refusal = content.refusal, refusal.until > now { return .failure(refusal.error) }
-            guard let shown = content.shown else { return .success(nil) }
-            // While a request is running, the server would have reported any change.
-            let asOf = content.asking == nil ? content.confirmedAt : max(content.confirmedAt, heardAt)
-            let age = now.since(asOf)
-            let isHeard = age < .seconds(5)
-            // A server renews a lease only if it has heard from a leader within 3 s.
-            let isRenewed: Bool = heardAt > content.confirmedAt
-            let hasLeader: Bool = content.knownLeader || isRenewed
-            let contact: Nanoseconds = isRenewed ? min(content.serverContact, .seconds(3)) : content.serverContact
-            let state = ReadView(
-                shown, lastContact: age + (isHeard ? contact : .zero),
-                knownLeader: isHeard && hasLeader)
-            return .success(TopicView(view: state, wasThere: true, unconfirmed: age))
-        }
-        return try found.get()
-    }
-
-    private func find(_ topic: ViewTopic, now: Instant) throws(ClusterError) -> (view: AgentView, isNew: Bool) {
-        let (view, isNew, isStopping) = self.state.withLock { state in
-            if let known = state.views[topic] { return (known, false, state.isStopping) }
-            let view = AgentView(topic, on: self.group.next(), now: now)
-            if !state.isStopping { state.views[topic] = view }
-            return (view, true, state.isStopping)
-        }
-        if isStopping { throw .shuttingDown }
-        if isNew {
-            let task = Task { await self.follow(view) }
-            view.content.withLock { $0.task = task }
-            self.makeRoom()
-        }
-        return (view, isNew)
-    }
-
-    // MARK: - Following
-
-    private func follow(_ view: AgentView) async {
-        var failures: UInt64 = 0
-        while !Task.isCancelled {
-            // The view may have been removed, perhaps even before it knew its task.
-            guard self.state.withLock({ $0.views[view.topic] === view }) else { return }
-            if self.giveUpIfIdle(view) { return }
-            guard let ask = self.state.withLock({ $0.ask }) else { return }
-            let question = view.question(wait: self.settings.wait)
-            let timeout = self.settings.wait + .seconds(10)
-            let asking = Task { () -> Result<PeerResponse, ClusterError> in
-                do throws(ClusterError) { return .success(try await ask(question, timeout)) } catch {
-                    return .failure(error)
-                }
-            }
-            view.content.withLock { $0.asking = asking }
-            let result = await withTaskCancellationHandler {
-                await asking.value
-            } onCancel: {
-                asking.cancel()
-            }
-            let heardAt = self.state.withLock { $0.heardAt }
-            view.content.withLock { content in
-                content.asking = nil
-                // Until the last lease renewal, the server would have reported any change.
-                content.confirmedAt = max(content.confirmedAt, heardAt)
-            }
-            if self.take(result, of: view) {
-                failures = 0
-            } else {
-                // Without this pause, the server would build a view that is too large, and refuse it, for every request.
-                while !Task.isCancelled, let until = view.content.withLock({ $0.refusal?.until }),
-                    until > SystemClock.now()
-                {
-                    try? await Task.sleep(nanoseconds: min(until.since(SystemClock.now()), .seconds(1)).rawValue)
-                }
-                failures += 1
-                // The pause grows from 50 ms to 1 s.
-                try? await Task.sleep(nanoseconds: min(failures * 50, 1000) * 1_000_000)
-            }
+    private func wait(for topic: ViewTopic, after changes: LogIndex, timeout: Nanoseconds) async throws(ClusterError) {
+        let watch: WatchKey = WatchKey(table: .kv, key: Self.key(of: topic))
+        guard await self.hub.wait(for: [watch], after: changes, timeout: timeout) else {
+            throw .overloaded(leaderOnly: false)
         }
     }
 
-    /// Returns false if the next request has to wait a little.
-    private func take(_ result: Result<PeerResponse, ClusterError>, of view: AgentView) -> Bool {
-        let now = SystemClock.now()
-        switch result {
-        case .failure(let error):
-            view.content.withLock { $0.failure = if case .notAccepted = error { error } else { .noServers } }
-            return false
-        case .success(let response):
-            if !response.error.isEmpty {
-                if response.errorCode == 400, view.askForSubstitute() { return true }
-                self.take(failed: response, of: view, now)
-                return false
-            }
-            guard case .view(let answer) = response.kind else {
-                self.refuse(view, .refused(status: 500, text: "the server's answer can't be read"), now)
-                return false
-            }
-            if view.take(answer, now: now) == .mismatch {
-                let mismatches = view.content.withLock { $0.mismatches }
-                if mismatches < 2 { return true }
-                self.refuse(view, .refused(status: 500, text: "the rows from the server don't match its checksum"), now)
-                return false
-            }
-            if !answer.difference.isEmpty { self.makeRoom() }
-            return true
+    private static func key(of topic: ViewTopic) -> ByteKey { ByteKey([UInt8(topic.kind)] + topic.key) }
+
+    /// Calls the value and follows its directives.
+    /// - Returns: the result, and the number of changes so far; nil after `stop`.
+    @discardableResult
+    private func change<Value: Sendable>(
+        _ body: (inout KnownViews, Instant) -> Value
+    ) -> (value: Value, changes: LogIndex?) {
+        self.state.withLock { state in
+            let value: Value = body(&state.known, SystemClock.now())
+            for directive in state.known.takeDirectives() where !state.isStopping { self.obey(directive, &state) }
+            return (value, state.isStopping ? nil : state.changes)
         }
     }
 
-    private func take(failed response: PeerResponse, of view: AgentView, _ now: Instant) {
-        let failure: ClusterError
-        switch RefusalWire.reason(of: response) {
-        case .invalid(let text), .forbidden(let text):
-            return self.refuse(view, .refused(status: max(400, Int(response.errorCode)), text: text), now)
-        // A server that has no leader, is behind or is about to stop may answer soon, or another server will.
-        case .overloaded: failure = .overloaded(leaderOnly: false)
-        case .notLeader: failure = .noLeader
-        default: failure = .outcomeUnknown(response.error)
-        }
-        view.content.withLock { $0.failure = failure }
-    }
-
-    private func refuse(_ view: AgentView, _ error: ClusterError, _ now: Instant) {
-        let isNew = view.content.withLock { content in
-            let isNew = content.refusal?.error != error
-            content.refusal = (error, now + self.settings.refusalTime)
-            content.failure = error
-            content.shown = nil
-            content.rows = PartialRegistry()
-            content.digest = []
-            return isNew
-        }
-        if isNew {
+    private func obey(_ directive: KnownViews.Directive, _ state: inout State) {
+        switch directive {
+        case .ask(let question):
+            // The task of a reader must not pass on its priority or its values.
+            if let ask = state.ask {
+                state.questions[question.number] = Task.detached { await self.send(question, ask) }
+            }
+        case .cancel(let number): state.questions.removeValue(forKey: number)?.cancel()
+        case .changed(let topic):
+            state.changes = state.changes.next
+            self.hub.publish([Touch(table: .kv, key: Self.key(of: topic))], at: state.changes, everything: false)
+        case .refused(let topic, let error):
             // With access control, servers answer all reads of keys themselves.
-            let isNormal = if case .keys = view.topic { true } else { false }
             self.logger.log(
-                level: isNormal ? .debug : .warning,
+                level: topic.isOfKeys ? .debug : .warning,
                 "a server refuses to send a view: reads go to the servers, and proxies that need it get no changes",
-                metadata: ["view": "\(view.topic.text)", "reason": "\(error)"])
+                metadata: ["view": "\(topic.text)", "reason": "\(error)"])
+        case .save(let time):
+            state.saveTimer?.cancel()
+            state.saveTimer = Task.detached { [notice = self.saveNotice] in
+                if (try? await Task.sleep(nanoseconds: time.rawValue)) != nil { notice.yield() }
+            }
         }
-        // Callers that wait for the first rows get the refusal at once.
-        view.wakeAll()
     }
 
-    private func giveUpIfIdle(_ view: AgentView) -> Bool {
-        let now = SystemClock.now()
-        let isIdle = self.state.withLock { state in
-            guard now.since(view.content.withLock({ $0.lastUse })) > self.settings.idleTime else { return false }
-            state.views[view.topic] = nil
-            return true
+    private func send(_ question: ViewQuestion, _ ask: Ask) async {
+        if question.pause > .zero { try? await Task.sleep(nanoseconds: question.pause.rawValue) }
+        if Task.isCancelled { return }
+        let result: Result<PeerResponse, ClusterError>
+        do throws(ClusterError) {
+            result = .success(try await ask(question.request, question.timeout))
+        } catch {
+            result = .failure(error)
         }
-        if isIdle { view.close() }
-        return isIdle
-    }
-
-    /// Removes the least recently used views until the rest is within the limits. The most recently used one stays,
-    /// whatever its size. Otherwise each use would request it again.
-    private func makeRoom() {
-        let dropped = self.state.withLock { state -> [AgentView] in
-            var bytes = state.views.values.reduce(0) { $0 + $1.bytes }
-            var dropped: [AgentView] = []
-            guard bytes > self.settings.bytesMax.rawValue || state.views.count > self.settings.viewsMax else {
-                return []
-            }
-            let byUse = state.views.values.map { ($0, $0.content.withLock { $0.lastUse }) }.sorted { $0.1 < $1.1 }
-            for (view, _) in byUse.dropLast() {
-                if bytes <= self.settings.bytesMax.rawValue, state.views.count <= self.settings.viewsMax { break }
-                state.views[view.topic] = nil
-                bytes -= view.bytes
-                dropped.append(view)
-            }
-            return dropped
-        }
-        for view in dropped { view.close() }
+        let reply: ViewQuestion.Reply = question.read(result)
+        self.state.withLock { $0.questions[question.number] = nil }
+        self.change { $0.answered(question, reply, at: $1) }
     }
 }

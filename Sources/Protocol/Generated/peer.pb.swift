@@ -844,6 +844,14 @@ public nonisolated struct PeerAck: Sendable {
   /// Clears the value of `coordinate`. Subsequent reads from it will return its default value.
   public mutating func clearCoordinate() {self._coordinate = nil}
 
+  /// To a lease: the server's state. Older servers leave these out.
+  public var history: UInt64 = 0
+
+  public var applied: UInt64 = 0
+
+  /// since the state was last known to be the leader's
+  public var lastContactNs: UInt64 = 0
+
   public var unknownFields = SwiftProtobuf.UnknownStorage()
 
   public init() {}
@@ -1012,6 +1020,9 @@ public nonisolated struct PeerLeaseKeep: Sendable {
   public var hasCoordinate: Bool {self._coordinate != nil}
   /// Clears the value of `coordinate`. Subsequent reads from it will return its default value.
   public mutating func clearCoordinate() {self._coordinate = nil}
+
+  /// the agent is about to use this server, which must catch up with the leader before it agrees
+  public var isFirst: Bool = false
 
   public var unknownFields = SwiftProtobuf.UnknownStorage()
 
@@ -1423,7 +1434,7 @@ public nonisolated struct PeerNodeCatalog: Sendable {
 }
 
 /// Answered as soon as the topic differs from what the agent has, or when the time is over. A server that has applied less
-/// than the agent has seen waits until it has caught up.
+/// than the agent has seen catches up with the leader. If it still has less, it sends all rows of its own history.
 public nonisolated struct PeerViewRequest: Sendable {
   // SwiftProtobuf.Message conformance is added in an extension below. See the
   // `Message` and `Message+*Additions` files in the SwiftProtobuf library for
@@ -1465,10 +1476,13 @@ public nonisolated struct PeerViewAnswer: Sendable {
 
   public var applied: UInt64 = 0
 
-  /// since the server last heard from a leader
+  /// since the state was last known to be the leader's
   public var lastContactNs: UInt64 = 0
 
   public var knownLeader: Bool = false
+
+  /// from the request's arrival until the state was read
+  public var heldNs: UInt64 = 0
 
   public var unknownFields = SwiftProtobuf.UnknownStorage()
 
@@ -3145,7 +3159,7 @@ nonisolated extension PeerResponse: SwiftProtobuf.Message, SwiftProtobuf._Messag
 
 nonisolated extension PeerAck: SwiftProtobuf.Message, SwiftProtobuf._MessageImplementationBase, SwiftProtobuf._ProtoNameProviding {
   public static let protoMessageName: String = _protobuf_package + ".Ack"
-  public static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{1}coordinate\0")
+  public static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{1}coordinate\0\u{1}history\0\u{1}applied\0\u{3}last_contact_ns\0")
 
   public mutating func decodeMessage<D: SwiftProtobuf.Decoder>(decoder: inout D) throws {
     while let fieldNumber = try decoder.nextFieldNumber() {
@@ -3154,6 +3168,9 @@ nonisolated extension PeerAck: SwiftProtobuf.Message, SwiftProtobuf._MessageImpl
       // enabled. https://github.com/apple/swift-protobuf/issues/1034
       switch fieldNumber {
       case 1: try { try decoder.decodeSingularMessageField(value: &self._coordinate) }()
+      case 2: try { try decoder.decodeSingularFixed64Field(value: &self.history) }()
+      case 3: try { try decoder.decodeSingularUInt64Field(value: &self.applied) }()
+      case 4: try { try decoder.decodeSingularUInt64Field(value: &self.lastContactNs) }()
       default: break
       }
     }
@@ -3167,11 +3184,23 @@ nonisolated extension PeerAck: SwiftProtobuf.Message, SwiftProtobuf._MessageImpl
     try { if let v = self._coordinate {
       try visitor.visitSingularMessageField(value: v, fieldNumber: 1)
     } }()
+    if self.history != 0 {
+      try visitor.visitSingularFixed64Field(value: self.history, fieldNumber: 2)
+    }
+    if self.applied != 0 {
+      try visitor.visitSingularUInt64Field(value: self.applied, fieldNumber: 3)
+    }
+    if self.lastContactNs != 0 {
+      try visitor.visitSingularUInt64Field(value: self.lastContactNs, fieldNumber: 4)
+    }
     try unknownFields.traverse(visitor: &visitor)
   }
 
   public static func ==(lhs: PeerAck, rhs: PeerAck) -> Bool {
     if lhs._coordinate != rhs._coordinate {return false}
+    if lhs.history != rhs.history {return false}
+    if lhs.applied != rhs.applied {return false}
+    if lhs.lastContactNs != rhs.lastContactNs {return false}
     if lhs.unknownFields != rhs.unknownFields {return false}
     return true
   }
@@ -3513,7 +3542,7 @@ nonisolated extension PeerLeaseReport: SwiftProtobuf.Message, SwiftProtobuf._Mes
 
 nonisolated extension PeerLeaseKeep: SwiftProtobuf.Message, SwiftProtobuf._MessageImplementationBase, SwiftProtobuf._ProtoNameProviding {
   public static let protoMessageName: String = _protobuf_package + ".LeaseKeep"
-  public static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{1}node\0\u{3}node_id\0\u{1}coordinate\0")
+  public static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{1}node\0\u{3}node_id\0\u{1}coordinate\0\u{3}is_first\0")
 
   public mutating func decodeMessage<D: SwiftProtobuf.Decoder>(decoder: inout D) throws {
     while let fieldNumber = try decoder.nextFieldNumber() {
@@ -3524,6 +3553,7 @@ nonisolated extension PeerLeaseKeep: SwiftProtobuf.Message, SwiftProtobuf._Messa
       case 1: try { try decoder.decodeSingularStringField(value: &self.node) }()
       case 2: try { try decoder.decodeSingularUInt64Field(value: &self.nodeID) }()
       case 3: try { try decoder.decodeSingularMessageField(value: &self._coordinate) }()
+      case 4: try { try decoder.decodeSingularBoolField(value: &self.isFirst) }()
       default: break
       }
     }
@@ -3543,6 +3573,9 @@ nonisolated extension PeerLeaseKeep: SwiftProtobuf.Message, SwiftProtobuf._Messa
     try { if let v = self._coordinate {
       try visitor.visitSingularMessageField(value: v, fieldNumber: 3)
     } }()
+    if self.isFirst != false {
+      try visitor.visitSingularBoolField(value: self.isFirst, fieldNumber: 4)
+    }
     try unknownFields.traverse(visitor: &visitor)
   }
 
@@ -3550,6 +3583,7 @@ nonisolated extension PeerLeaseKeep: SwiftProtobuf.Message, SwiftProtobuf._Messa
     if lhs.node != rhs.node {return false}
     if lhs.nodeID != rhs.nodeID {return false}
     if lhs._coordinate != rhs._coordinate {return false}
+    if lhs.isFirst != rhs.isFirst {return false}
     if lhs.unknownFields != rhs.unknownFields {return false}
     return true
   }
@@ -4349,7 +4383,7 @@ nonisolated extension PeerViewRequest: SwiftProtobuf.Message, SwiftProtobuf._Mes
 
 nonisolated extension PeerViewAnswer: SwiftProtobuf.Message, SwiftProtobuf._MessageImplementationBase, SwiftProtobuf._ProtoNameProviding {
   public static let protoMessageName: String = _protobuf_package + ".ViewAnswer"
-  public static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{1}difference\0\u{1}digest\0\u{1}index\0\u{1}applied\0\u{3}last_contact_ns\0\u{3}known_leader\0")
+  public static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{1}difference\0\u{1}digest\0\u{1}index\0\u{1}applied\0\u{3}last_contact_ns\0\u{3}known_leader\0\u{3}held_ns\0")
 
   public mutating func decodeMessage<D: SwiftProtobuf.Decoder>(decoder: inout D) throws {
     while let fieldNumber = try decoder.nextFieldNumber() {
@@ -4363,6 +4397,7 @@ nonisolated extension PeerViewAnswer: SwiftProtobuf.Message, SwiftProtobuf._Mess
       case 4: try { try decoder.decodeSingularUInt64Field(value: &self.applied) }()
       case 5: try { try decoder.decodeSingularUInt64Field(value: &self.lastContactNs) }()
       case 6: try { try decoder.decodeSingularBoolField(value: &self.knownLeader) }()
+      case 7: try { try decoder.decodeSingularUInt64Field(value: &self.heldNs) }()
       default: break
       }
     }
@@ -4387,6 +4422,9 @@ nonisolated extension PeerViewAnswer: SwiftProtobuf.Message, SwiftProtobuf._Mess
     if self.knownLeader != false {
       try visitor.visitSingularBoolField(value: self.knownLeader, fieldNumber: 6)
     }
+    if self.heldNs != 0 {
+      try visitor.visitSingularUInt64Field(value: self.heldNs, fieldNumber: 7)
+    }
     try unknownFields.traverse(visitor: &visitor)
   }
 
@@ -4397,6 +4435,7 @@ nonisolated extension PeerViewAnswer: SwiftProtobuf.Message, SwiftProtobuf._Mess
     if lhs.applied != rhs.applied {return false}
     if lhs.lastContactNs != rhs.lastContactNs {return false}
     if lhs.knownLeader != rhs.knownLeader {return false}
+    if lhs.heldNs != rhs.heldNs {return false}
     if lhs.unknownFields != rhs.unknownFields {return false}
     return true
   }

@@ -83,8 +83,7 @@ extension ApplyContext {
     }
 
     mutating func noteDocument(before: Document?, after: Document?) {
-        // These are no decisions of anybody.
-        if [Registry.coordinateKind, Registry.leaseKind].contains(before?.kind ?? after?.kind ?? "") { return }
+        if Registry.unjournaledKinds.contains(before?.kind ?? after?.kind ?? "") { return }
         self.changes.append(.document(before: before, after: after))
     }
 }

@@ -1,12 +1,15 @@
 import Units
 
 extension Registry {
+    /// These documents are no decisions of anybody.
+    static let unjournaledKinds: [String] = [Self.coordinateKind, Self.leaseKind, Self.historyKind]
+
     /// The index of the last entry that may have added something to the journal.
     public var journalIndex: Answer<LogIndex> {
         let tables = self.tableIndexes
         var newest = max(tables.kv, tables.nodes, tables.services, tables.checks, tables.restore)
         for (kind, hashed) in self.documentIndexes.rows
-        where kind != ByteKey(Self.coordinateKind) && kind != ByteKey(Self.leaseKind) {
+        where !Self.unjournaledKinds.contains(where: { kind == ByteKey($0) }) {
             newest = max(newest, hashed.row)
         }
         return Answer(

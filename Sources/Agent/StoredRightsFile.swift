@@ -1,0 +1,62 @@
+import Certificates
+import Cluster
+import Foundation
+import Logging
+import NIOPosix
+import Units
+
+/// Keeps `StoredCallers` in the data directory of a client agent. Only the agent's user can read the file.
+struct StoredRightsFile: Sendable {
+    private let path: String
+    private let lifetime: Nanoseconds
+    private let logger: Logger
+
+    private static let bytesMax = 64 * 1024 * 1024
+
+    init(_ configuration: AgentConfiguration, _ logger: Logger) {
+        // Released versions read the same file.
+        self.path = "\(configuration.dataDirectory)/proxy-rights.json"
+        self.lifetime = configuration.access.longestExtension
+        self.logger = logger
+    }
+
+    /// This call blocks.
+    func read() -> StoredCallers {
+        guard FileManager.default.fileExists(atPath: self.path) else { return StoredCallers(lifetime: self.lifetime) }
+        do {
+            let bytes: [UInt8] = try SecretFile.read(self.path, secret: true, bytesMax: Self.bytesMax)
+            return try StoredCallers(lifetime: self.lifetime, bytes: bytes)
+        } catch {
+            self.logger.warning(
+                "can't read the stored rights of tokens; they don't work here until a server answers",
+                metadata: ["file": "\(self.path)", "reason": "\(error)"])
+            return StoredCallers(lifetime: self.lifetime)
+        }
+    }
+
+    /// Writes the file after each change, until `callers.finishStoring` is called.
+    func write(_ callers: AgentCallers) async {
+        var hasFailed: Bool = false
+        for await _ in callers.storeChanges {
+            guard let stored = callers.stored else { continue }
+            do {
+                try await NIOThreadPool.singleton.runIfActive {
+                    do { try SecretFile.write(try stored.bytes(), to: self.path) } catch {
+                        // The old file may contain a token that has ended.
+                        unlink(self.path)
+                        throw error
+                    }
+                }
+                hasFailed = false
+            } catch {
+                if !hasFailed {
+                    self.logger.warning(
+                        "can't store the rights of tokens", metadata: ["file": "\(self.path)", "reason": "\(error)"])
+                }
+                hasFailed = true
+            }
+            // Many new tokens lead to one write.
+            try? await Task.sleep(nanoseconds: 100_000_000)
+        }
+    }
+}

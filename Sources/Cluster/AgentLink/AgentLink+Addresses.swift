@@ -1,0 +1,77 @@
+import Logging
+import Protocol
+import Synchronization
+import Transport
+import Units
+
+// Where an agent looks for its servers: at the configured addresses, and at those that the cluster last reported.
+// The latter are stored for the next start.
+extension AgentLink {
+    func learnServers(_ wire: Wire, from server: String) async {
+        var request = PeerRequest()
+        request.status = PeerStatus()
+        let response = await wire.pool.ask(request, of: server, timeout: .seconds(2))
+        if case .status(let status) = response?.kind { self.learn(Array(status.peers.prefix(32))) }
+    }
+
+    /// Stores the servers' addresses that the cluster reports.
+    func learn(_ servers: [String]) {
+        let servers = servers.sorted()
+        let isNews = self.state.withLock { state in
+            state.core.candidates.learn(servers.shuffled())
+            if servers.isEmpty || state.written == servers { return false }
+            state.written = servers
+            return true
+        }
+        guard isNews else { return }
+        let directory = self.settings.dataDirectory
+        Task {
+            do {
+                try await self.files.run { try AgentFiles.save(servers: servers, in: directory) }
+            } catch {
+                self.logger.debug("the servers' addresses could not be saved", metadata: ["reason": "\(error)"])
+            }
+        }
+    }
+
+    /// Connects to an address immediately. If there is a server of this agent's cluster, the address is included in
+    /// later searches.
+    public func join(_ address: String) async throws(TransportError) {
+        let places = try await NameLookups.shared.places(of: address, within: JoinTimes.lookup)
+        var failure = TransportError.unknownHost(address, reason: "it has no address")
+        for place in places {
+            do throws(TransportError) {
+                try await self.meet(place)
+                self.state.withLock { $0.core.candidates.give(address) }
+                return
+            } catch {
+                failure = error
+            }
+        }
+        throw failure
+    }
+
+    private func meet(_ place: String) async throws(TransportError) {
+        guard let wire = self.state.withLock({ $0.wire }) else {
+            do {
+                return try await self.enter(at: [place])
+            } catch let error as TransportError {
+                throw error
+            } catch {
+                throw .joinRefused("\(error)")
+            }
+        }
+        let isInUse = wire.pool.addresses.contains(place)
+        defer { if !isInUse, self.state.withLock({ $0.server != place }) { wire.pool.close(place) } }
+        var request = PeerRequest()
+        request.status = PeerStatus()
+        let response = try await wire.pool.call(request, to: place, timeout: JoinTimes.answer)
+        if case .status(let status) = response.kind { self.learn(Array(status.peers.prefix(32))) }
+    }
+}
+
+/// The time limits for a join that a user requests.
+enum JoinTimes {
+    static let lookup = Nanoseconds.seconds(3)
+    static let answer = Nanoseconds.seconds(3)
+}

@@ -1,0 +1,237 @@
+import Protocol
+import Registry
+import Transport
+import Units
+
+/// Decides which server a client agent uses, when it renews its lease, and when the servers have another history. This value
+/// has no clock and no network, so the simulator runs it, too. The shell follows the directives in order, and calls `tick` at
+/// `nextDeadline`.
+package struct LinkCore: Sendable {
+    package enum Directive: Sendable {
+        /// Resolve this name, and call `lookedUp`.
+        case lookUp(String, number: UInt64)
+        /// Ask for the lease, and call `answered` within `leaseTimeout`.
+        case askLease(of: String, isFirst: Bool, number: UInt64)
+        /// Close the connection to this address. That ends the calls which wait for it.
+        case close(String)
+        case announce(LinkEvent)
+        /// The server works, so this is the time to renew the certificate and to ask for the list of servers.
+        case maintain(server: String, learnsServers: Bool)
+        case trace(Trace)
+    }
+
+    /// What the log must say.
+    package enum Trace: Sendable {
+        case lost(String, reason: String)
+        case leaving(String, reason: String)
+        case notAccepted(String, reason: String)
+        case noServer(reason: String)
+        case newHistory(from: HistoryPosition, to: HistoryPosition)
+    }
+
+    /// The server in use.
+    struct Chosen {
+        let address: String
+        /// Nil while a request for the lease is under way.
+        var renewAt: Instant?
+        var renewals: UInt64 = 0
+        /// Why it refuses the lease. It stays in use until another server is found.
+        var refusal: String?
+    }
+
+    struct Call {
+        let address: String
+        let isFirst: Bool
+        let sent: Instant
+        /// What the agent had seen by then.
+        let seen: HistoryPosition
+    }
+
+    package static let leaseInterval: Nanoseconds = .seconds(2)
+    package static let leaseTimeout: Nanoseconds = .seconds(2)
+    /// The server accepts the lease but answers with this code, without an error text, if the node is not in the catalog.
+    static let unknownNode: UInt32 = 404
+    /// After this time without a server, the servers count as away. An election takes less.
+    private static let patience: Nanoseconds = .seconds(3)
+    /// How long a former server may still answer pending requests.
+    private static let farewell: Nanoseconds = .seconds(10)
+
+    package var candidates: ServerCandidates
+    /// True if the node was in the catalog according to the last answer to a lease.
+    package private(set) var isInCatalog: Bool = true
+    package private(set) var isAway: Bool = false
+    private(set) var chosen: Chosen?
+    /// Nil while the server in use works.
+    var search: Search?
+    var calls: [UInt64: Call] = [:]
+    /// Former servers, with the time at which their connections are closed.
+    private(set) var retiring: [String: Instant] = [:]
+    /// By address: why a server does not accept this agent. Empty while a server works.
+    private(set) var refusals: [String: String] = [:]
+    private(set) var lastFailure: String = "no address of a server is known"
+    private(set) var hadServer: Bool = false
+    var random: SplitMix64
+    var directives: [Directive] = []
+    private var position: HistoryPosition
+    private var awayAt: Instant?
+    private var lastNumber: UInt64 = 0
+
+    /// - Parameter position: what the agent had seen before this start.
+    package init(candidates: ServerCandidates, position: HistoryPosition, seed: UInt64) {
+        self.candidates = candidates
+        self.position = position
+        self.random = SplitMix64(seed: seed)
+    }
+
+    package var server: String? { self.chosen?.address }
+
+    /// The event that describes the present, for somebody who has missed the earlier ones.
+    package var standing: LinkEvent { self.server.map { .using($0) } ?? (self.isAway ? .away : .lost) }
+
+    /// Why no server is in use.
+    package var withoutServer: ClusterError {
+        guard let refusal = self.refusals.min(by: { $0.key < $1.key }) else { return .noServers }
+        return .notAccepted("The connection to the server at \(refusal.key) is refused: \(refusal.value)")
+    }
+
+    package var nextDeadline: Instant? {
+        [self.chosen?.renewAt, self.search?.nextDeadline, self.awayAt, self.retiring.values.min()]
+            .compactMap { $0 }.min()
+    }
+
+    // MARK: - Inputs
+
+    /// Begins the first search.
+    package mutating func start(at now: Instant) -> [Directive] {
+        self.loseServer(at: now)
+        return self.tick(at: now)
+    }
+
+    package mutating func tick(at now: Instant) -> [Directive] {
+        if let chosen = self.chosen, let due = chosen.renewAt, due <= now {
+            self.chosen?.renewAt = nil
+            self.askLease(of: chosen.address, isFirst: false, at: now)
+        }
+        if let due = self.awayAt, due <= now { self.becomeAway() }
+        for address in self.retiring.filter({ $0.value <= now }).keys.sorted() {
+            self.retiring[address] = nil
+            self.directives.append(.close(address))
+        }
+        self.continueSearch(at: now)
+        defer { self.directives = [] }
+        return self.directives
+    }
+
+    /// The connection to this address has ended.
+    package mutating func lost(_ address: String, reason: String, at now: Instant) -> [Directive] {
+        if self.server == address { self.drop(address, reason: reason, at: now) }
+        return self.tick(at: now)
+    }
+
+    package mutating func answered(
+        _ number: UInt64, _ result: Result<PeerResponse, TransportError>, at now: Instant
+    ) -> [Directive] {
+        guard let call = self.calls.removeValue(forKey: number) else { return [] }
+        switch result {
+        case .failure(let error):
+            self.lastFailure = "\(error)"
+            if case .refused(_, let reason) = error { self.note(refusal: reason, of: call.address) }
+            if case .unreachable = error { self.note(refusal: nil, of: call.address) }
+            if !call.isFirst { self.drop(call.address, reason: "\(error)", at: now) }
+        case .success(let response) where !response.error.isEmpty:
+            self.lastFailure = "\(call.address): \(response.error)"
+            self.note(refusal: response.errorCode == 403 ? response.error : nil, of: call.address)
+            self.search?.hasHeardServer = true
+            if !call.isFirst { self.leave(call.address, because: response.error, at: now) }
+        case .success(let response): self.keep(call, response, at: now)
+        }
+        return self.tick(at: now)
+    }
+
+    // MARK: - The server in use
+
+    mutating func nextNumber() -> UInt64 {
+        self.lastNumber += 1
+        return self.lastNumber
+    }
+
+    mutating func askLease(of address: String, isFirst: Bool, at now: Instant) {
+        let number: UInt64 = self.nextNumber()
+        self.calls[number] = Call(address: address, isFirst: isFirst, sent: now, seen: self.position)
+        self.directives.append(.askLease(of: address, isFirst: isFirst, number: number))
+    }
+
+    private mutating func keep(_ call: Call, _ response: PeerResponse, at now: Instant) {
+        self.isInCatalog = response.errorCode != Self.unknownNode
+        self.refusals = [:]
+        self.advance(to: response.ack, after: call)
+        if call.isFirst { self.choose(call.address, at: now) }
+        self.endSearch()
+        let renewals: UInt64 = self.chosen?.renewals ?? 0
+        self.chosen = Chosen(address: call.address, renewAt: call.sent + Self.leaseInterval, renewals: renewals + 1)
+        let renewal: LeaseRenewal = LeaseRenewal(
+            sent: call.sent, serverContact: Nanoseconds(response.ack.lastContactNs), position: self.position)
+        self.directives.append(.announce(.renewed(renewal)))
+        // When one server has failed, others may follow, so the list of servers is updated more often at first.
+        self.directives.append(
+            .maintain(server: call.address, learnsServers: renewals < 15 || renewals.isMultiple(of: 3)))
+    }
+
+    private mutating func choose(_ address: String, at now: Instant) {
+        if let former = self.server { self.retiring[former] = now + Self.farewell }
+        self.retiring[address] = nil
+        self.calls = [:]
+        self.chosen = Chosen(address: address)
+        (self.isAway, self.awayAt, self.hadServer) = (false, nil, true)
+        self.directives.append(.announce(.using(address)))
+    }
+
+    /// A server has caught up with its leader before it answers the first lease. If it has applied less than the agent
+    /// has seen, the disks of all servers were set back to an earlier day. Older servers say nothing, which is index 0.
+    private mutating func advance(to ack: PeerAck, after call: Call) {
+        let told: HistoryPosition = HistoryPosition(history: HistoryID(ack.history), applied: LogIndex(ack.applied))
+        let hasOtherID: Bool =
+            told.history != nil && self.position.history != nil && told.history != self.position.history
+        if hasOtherID || (call.isFirst && told.applied > .zero && told.applied < call.seen.applied) {
+            self.directives += [.trace(.newHistory(from: self.position, to: told)), .announce(.newHistory)]
+            self.position = told
+        }
+        self.position.history = told.history ?? self.position.history
+        self.position.applied = max(self.position.applied, told.applied)
+    }
+
+    /// The server answers but can't be used. For example, it has no leader or is about to stop.
+    private mutating func leave(_ address: String, because reason: String, at now: Instant) {
+        if self.chosen?.refusal != reason { self.directives.append(.trace(.leaving(address, reason: reason))) }
+        self.beginSearch(at: now)
+        let renewAt: Instant = now + self.pause(at: now)
+        self.chosen = Chosen(address: address, renewAt: renewAt, refusal: reason)
+    }
+
+    private mutating func drop(_ address: String, reason: String, at now: Instant) {
+        self.calls = self.calls.filter { $0.value.address != address }
+        self.directives += [.trace(.lost(address, reason: reason)), .close(address)]
+        self.loseServer(at: now)
+    }
+
+    private mutating func loseServer(at now: Instant) {
+        self.chosen = nil
+        self.awayAt = now + Self.patience
+        self.directives.append(.announce(.lost))
+        self.beginSearch(at: now)
+    }
+
+    mutating func becomeAway() {
+        if self.isAway { return }
+        (self.isAway, self.awayAt) = (true, nil)
+        self.directives.append(.announce(.away))
+    }
+
+    /// - Parameter refusal: nil if the server has not refused this agent.
+    private mutating func note(refusal: String?, of address: String) {
+        if let refusal, refusal != self.refusals[address] {
+            self.directives.append(.trace(.notAccepted(address, reason: refusal)))
+        }
+        self.refusals[address] = refusal
+    }
+}

@@ -1,0 +1,42 @@
+import Registry
+import Units
+
+/// What the rest of a client agent learns about its link to the servers.
+package enum LinkEvent: Sendable, Equatable {
+    /// The server at this address is in use now. Its state is not older than any that the agent has seen in this history.
+    case using(String)
+    case renewed(LeaseRenewal)
+    /// No server is in use. Usually another one takes over within moments.
+    case lost
+    /// No server has been in use for a while. Nobody should wait for one.
+    case away
+    /// The servers have another history. All that the agent knows of the cluster may be wrong, and its indexes mean nothing.
+    case newHistory
+}
+
+/// A point in the past of a cluster.
+package struct HistoryPosition: Sendable, Equatable {
+    /// Nil if no server has told it.
+    package var history: HistoryID?
+    package var applied: LogIndex
+
+    package init(history: HistoryID? = nil, applied: LogIndex = .zero) {
+        self.history = history
+        self.applied = applied
+    }
+}
+
+/// The server in use has renewed the lease.
+package struct LeaseRenewal: Sendable, Equatable {
+    /// When the request left. Nobody knows how long the answer was under way.
+    package var sent: Instant
+    /// How old the server's own state may have been.
+    package var serverContact: Nanoseconds
+    package var position: HistoryPosition
+
+    package init(sent: Instant, serverContact: Nanoseconds, position: HistoryPosition) {
+        self.sent = sent
+        self.serverContact = serverContact
+        self.position = position
+    }
+}

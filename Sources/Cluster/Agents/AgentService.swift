@@ -1,0 +1,112 @@
+import Protocol
+import Raft
+import Registry
+import Replica
+import Transport
+import Units
+
+/// The server's parts that its agents need, in addition to those of the router.
+package protocol AgentPorts: RouterPorts {
+    var clusterID: String { get }
+    var board: ViewBoard { get }
+    /// True while access control is on.
+    var guardsViews: Bool { get }
+
+    func withLeases<Value: Sendable>(_ body: (inout AgentLeases) -> Value) -> Value
+}
+
+/// What a server does for its client agents: it keeps their leases, and answers their views.
+package struct AgentService<Ports: AgentPorts>: Sendable {
+    let ports: Ports
+    var router: RequestRouter<Ports> { RequestRouter(self.ports) }
+
+    /// Agents leave a server whose state may be older than this.
+    private static var greatestAge: Nanoseconds { .seconds(3) }
+    /// Shorter than the time for which an agent waits for its lease.
+    private static var catchingUpTime: Nanoseconds { .milliseconds(1500) }
+
+    package init(_ ports: Ports) { self.ports = ports }
+
+    // MARK: - Leases
+
+    /// Before it accepts a new agent, a server catches up with the leader. So it never tells the agent anything older than
+    /// another server has told it, and the agent can tell a server that lags from one with another history.
+    package func answer(_ keep: PeerLeaseKeep, from agent: NodeID) async -> PeerResponse {
+        let answer: PeerResponse = self.renew(keep, from: agent)
+        guard keep.isFirst, answer.error.isEmpty else { return answer }
+        guard (try? await self.router.view(.default, timeout: Self.catchingUpTime)) != nil else {
+            return .failure(503, "this server has no leader")
+        }
+        return self.renew(keep, from: agent)
+    }
+
+    private func renew(_ keep: PeerLeaseKeep, from agent: NodeID) -> PeerResponse {
+        let now: Instant = self.ports.surroundings.now()
+        guard self.ports.isRunning, let view = self.ports.view(mustBeReady: false) else {
+            return .failure(503, "this server has no leader")
+        }
+        var response: PeerResponse = PeerResponse()
+        let owner: String = view.reading { registry in
+            response.ack.history = registry.history(ofCluster: self.ports.clusterID)?.rawValue ?? 0
+            response.ack.applied = registry.appliedIndex.rawValue
+            if !keep.hasCoordinate, let written = registry.coordinate(ofNode: keep.node).value {
+                response.ack.coordinate = written.message
+            }
+            return registry.node(named: keep.node).value?.id ?? ""
+        }
+        response.ack.lastContactNs = view.lastContact.rawValue
+        if owner != agent.uuid { response.errorCode = LinkCore.unknownNode }
+        let leader: NodeID? = self.ports.leader?.member.id
+        let refusal: String? = self.ports.withLeases { leases in
+            leases.note(keep.node, isOwner: owner.isEmpty || owner == agent.uuid, Coordinate(keep.coordinate), at: now)
+            if leases.isDismissing { return "this server is stopping" }
+            if leases.reports.isCutOff(from: leader, at: now) { return "this server can't call the leader" }
+            if view.lastContact < Self.greatestAge { return nil }
+            return leader == nil ? "this server has no leader" : "this server lags behind the leader"
+        }
+        return refusal.map { .failure(503, $0) } ?? response
+    }
+
+    /// Tells the leader which agents are alive. Call this once a second.
+    /// - Returns: the leader, once for each time that this server finds that it can't call it.
+    package func reportLeases() -> Member? {
+        let now: Instant = self.ports.surroundings.now()
+        let names: [String] = self.ports.withLeases { $0.alive(at: now) }
+        let known: (member: Member, isSelf: Bool)? = self.ports.leader
+        guard let known, !known.isSelf else {
+            self.ports.withLeases { $0.reports = LeaseReports() }
+            if known != nil { self.take(leasesOf: names) }
+            return nil
+        }
+        let leader: Member = known.member
+        let isNews: Bool = self.ports.withLeases { leases in
+            leases.reports.sent(to: leader.id, at: now)
+            return leases.reports.takeNews(of: leader.id, at: now)
+        }
+        // An empty report is sent, too. A server must know that it can't reach the leader before an agent relies on it.
+        Task(executorPreference: self.ports.surroundings.executor) {
+            var request: PeerRequest = PeerRequest()
+            request.leaseReport.names = names
+            guard await self.ports.call(request, of: leader, timeout: .seconds(5)) != nil else { return }
+            self.ports.withLeases { $0.reports.answered(by: leader.id) }
+        }
+        return isNews ? leader : nil
+    }
+
+    /// At the leader: these agents are alive.
+    package func take(leasesOf names: [String]) {
+        if !names.isEmpty { _ = self.ports.ask(.input(.leasesHeld(names: names))) }
+    }
+
+    // MARK: - The history
+
+    /// Gives the state's history an id, if it has none. After a failure, the leader's next call tries again.
+    package func nameHistory() async {
+        guard let id = HistoryID(self.ports.surroundings.random(.max)), let view = self.ports.view(mustBeReady: true),
+            let document = view.reading({ $0.naming(id, ofCluster: self.ports.clusterID) })
+        else { return }
+        var command: LogCommand = DocumentStore.replacing(document, by: document)
+        command.documentPut.newestKept = 1
+        _ = try? await self.router.propose(command, identity: "history", timeout: .seconds(5), number: nil)
+    }
+}

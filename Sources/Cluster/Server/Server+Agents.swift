@@ -1,0 +1,34 @@
+import Logging
+import Synchronization
+import Units
+
+extension Server: AgentPorts {
+    var agentService: AgentService<Server> { AgentService(self) }
+
+    package var clusterID: String { self.authority.clusterID }
+    package var guardsViews: Bool { self.faces.withLock { $0.callers != nil } }
+
+    package func withLeases<Value: Sendable>(_ body: (inout AgentLeases) -> Value) -> Value {
+        self.agents.withLock { body(&$0) }
+    }
+
+    /// Runs until cancelled. It also counts the seconds for the history of writes.
+    func reportLeases() async {
+        while !Task.isCancelled {
+            do { try await EverySecond.shared.next() } catch { return }
+            self.writeHistory.withLock { $0.tick(self.storageTimes.quantile(0.99)) }
+            guard let leader = self.agentService.reportLeases() else { continue }
+            self.logger.warning(
+                "this server can't call the leader: it sends its agents to other servers. Check the firewall, and the leader's load",
+                metadata: ["leader": "\(leader.name)", "address": "\(leader.address)"])
+        }
+    }
+
+    /// Runs until cancelled.
+    func nameHistories() async {
+        while !Task.isCancelled {
+            do { try await EverySecond.shared.next() } catch { return }
+            if self.isLeader { await self.agentService.nameHistory() }
+        }
+    }
+}

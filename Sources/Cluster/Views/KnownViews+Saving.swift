@@ -1,0 +1,151 @@
+import FoundationEssentials
+import Registry
+import Units
+
+/// An agent's views at one moment. With them, an agent that starts while no server answers goes on with what it knew.
+package struct SavedViews: Sendable {
+    struct View {
+        let topic: ViewTopic
+        let rows: PartialRegistry
+        let index: UInt64
+        let lastContact: Nanoseconds
+        let unconfirmed: Nanoseconds
+    }
+
+    /// The form on the disk. Times are in nanoseconds.
+    private struct File: Codable {
+        struct View: Codable {
+            let kind: UInt32
+            let key: Data
+            let rows: Data
+            let index: UInt64
+            let lastContact: UInt64
+            let unconfirmed: UInt64
+        }
+
+        let history: UInt64
+        let applied: UInt64
+        /// Since 1970.
+        let savedAt: UInt64
+        var views: [View] = []
+    }
+
+    /// The most bytes of rows. What does not fit is left out.
+    private static let rowBytesMax: Int = 16 << 20
+    /// The rows are in Base64, and each of 4,096 views may have a key of 4 KiB.
+    package static let fileBytesMax: Int = 64 << 20
+
+    package let position: HistoryPosition
+    /// The most important ones first.
+    let views: [View]
+
+    init(position: HistoryPosition, views: [View]) {
+        self.position = position
+        self.views = views
+    }
+
+    /// - Parameter wallTime: in nanoseconds since 1970.
+    package init(bytes: [UInt8], at wallTime: UInt64) throws {
+        let file: File = try JSONDecoder().decode(File.self, from: Data(bytes))
+        // It counts in both directions, so that a clock that was set back does not make the views young.
+        let passed: UInt64 = max(wallTime, file.savedAt) - min(wallTime, file.savedAt)
+        func aged(_ time: UInt64) -> Nanoseconds { Nanoseconds(min(time, 1 << 61) + min(passed, 1 << 61)) }
+        self.position = HistoryPosition(history: HistoryID(file.history), applied: LogIndex(file.applied))
+        self.views = file.views.compactMap { view in
+            var rows: PartialRegistry = PartialRegistry()
+            guard let topic = ViewTopic(kind: view.kind, key: [UInt8](view.key)),
+                (try? rows.take([UInt8](view.rows))) != nil
+            else { return nil }
+            return View(
+                topic: topic, rows: rows, index: view.index, lastContact: aged(view.lastContact),
+                unconfirmed: aged(view.unconfirmed))
+        }
+    }
+
+    /// - Parameter wallTime: when this value was made, in nanoseconds since 1970.
+    /// - Returns: the bytes, and the topics that did not fit.
+    package func encoded(at wallTime: UInt64) throws -> (bytes: [UInt8], omitted: [ViewTopic]) {
+        var file: File = File(
+            history: self.position.history?.rawValue ?? 0, applied: self.position.applied.rawValue, savedAt: wallTime)
+        var room: Int = Self.rowBytesMax
+        var omitted: [ViewTopic] = []
+        for view in self.views {
+            guard view.rows.bytes <= room,
+                let rows = view.rows.registry.part(view.topic).difference(from: nil, bytesMax: room)
+            else {
+                omitted.append(view.topic)
+                continue
+            }
+            room -= rows.count
+            file.views.append(
+                File.View(
+                    kind: view.topic.kind, key: Data(view.topic.key), rows: Data(rows), index: view.index,
+                    lastContact: view.lastContact.rawValue, unconfirmed: view.unconfirmed.rawValue))
+        }
+        return ([UInt8](try JSONEncoder().encode(file)), omitted)
+    }
+}
+
+// When the views are saved.
+extension KnownViews {
+    /// The catalog may change all the time. Older rows do little harm, because they say how old they are.
+    static let catalogSaveTime: Nanoseconds = .seconds(10)
+    private static let newViewSaveTime: Nanoseconds = .seconds(1)
+    /// Without changes, the file is written only to keep the ages right.
+    private static let quietSaveTime: Nanoseconds = .seconds(300)
+
+    package init(_ settings: ViewSettings, restoring saved: SavedViews, at now: Instant) {
+        self.init(settings)
+        (self.position, self.savedAt) = (saved.position, now)
+        for view in saved.views.prefix(settings.viewsMax) {
+            let age: ViewAge = ViewAge(restoredAt: now, lastContact: view.lastContact, unconfirmed: view.unconfirmed)
+            self.views[view.topic] = View(
+                number: self.nextNumber(), asked: view.topic, lastUse: now, rows: view.rows,
+                shown: (SharedRegistry(view.rows.registry), age), digest: view.rows.digest, index: view.index,
+                isRestored: true)
+        }
+    }
+
+    /// True if the file lacks something, if only the newest ages.
+    package var hasUnsaved: Bool { self.saveDue != nil || !self.views.isEmpty }
+
+    /// What must be written now. The values of keys may be secrets, so they never reach the disk.
+    package mutating func save(at now: Instant) -> SavedViews {
+        (self.saveDue, self.savedAt) = (nil, now)
+        let ranked: [(view: SavedViews.View, rank: (Int, Nanoseconds, UInt64))] = self.views.compactMap { topic, view in
+            guard !topic.isOfKeys, let age = self.age(of: view) else { return nil }
+            let saved: SavedViews.View = SavedViews.View(
+                topic: topic, rows: view.rows, index: view.index, lastContact: age.lastContact(at: now),
+                unconfirmed: age.unconfirmed(at: now))
+            return (saved, (topic.isOfDocuments ? 0 : 1, now.since(view.lastUse), view.number))
+        }
+        return SavedViews(position: self.position, views: ranked.sorted { $0.rank < $1.rank }.map(\.view))
+    }
+
+    mutating func note(_ position: HistoryPosition, at now: Instant) {
+        let isNamed: Bool = position.history != self.position.history
+        self.position = HistoryPosition(
+            history: position.history, applied: max(self.position.applied, position.applied))
+        if !self.views.isEmpty, isNamed || now.since(self.savedAt) > Self.quietSaveTime {
+            self.wantSave(within: Self.newViewSaveTime, at: now)
+        }
+    }
+
+    /// Documents contain the intentions. A denial must not be lost with the process.
+    mutating func wantSave(afterChangeOf topic: ViewTopic, isFirst: Bool, at now: Instant) {
+        if topic.isOfKeys { return }
+        self.wantSave(
+            within: topic.isOfDocuments ? .zero : isFirst ? Self.newViewSaveTime : Self.catalogSaveTime, at: now)
+    }
+
+    mutating func wantSave(within time: Nanoseconds, at now: Instant) {
+        if let due = self.saveDue, due <= now + time { return }
+        self.saveDue = now + time
+        self.directives.append(.save(after: time))
+    }
+}
+
+extension ViewTopic {
+    var isOfKeys: Bool { if case .keys = self { true } else { false } }
+    fileprivate var isOfDocuments: Bool { if case .documents = self { true } else { false } }
+}

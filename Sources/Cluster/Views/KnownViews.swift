@@ -1,0 +1,284 @@
+import Protocol
+import Registry
+import Units
+
+/// Keeps a client agent's views, one for each requested topic. It decides what a server is asked, how old each view is, and
+/// which ones stay. This value has no clock and no network, so the simulator runs it, too.
+package struct KnownViews: Sendable {
+    package enum Directive: Sendable {
+        /// Send this to the server in use, and call `answered`.
+        case ask(ViewQuestion)
+        /// The question with this number needs no answer.
+        case cancel(UInt64)
+        /// Those who wait for this topic must look again.
+        case changed(ViewTopic)
+        /// For the log.
+        case refused(ViewTopic, ClusterError)
+        /// Call `save` after this time, instead of at a later time that was asked for.
+        case save(after: Nanoseconds)
+    }
+
+    package enum Finding: Sendable {
+        case found(TopicView)
+        case failed(ClusterError)
+        /// The rows may arrive soon.
+        case pending
+    }
+
+    struct View {
+        /// Orders the views.
+        let number: UInt64
+        /// The topic in requests: the topic itself, or its substitute if the server does not know it.
+        var asked: ViewTopic
+        var lastUse: Instant
+        var rows: PartialRegistry = PartialRegistry()
+        /// `rows` in the form that readers share, and their age. Nil until there are rows.
+        var shown: (state: SharedRegistry, age: ViewAge)?
+        /// The digest of `rows`. If it is empty, the agent requests all rows.
+        var digest: [UInt8] = []
+        var index: UInt64 = 0
+        /// True if the rows are from the disk and no server has confirmed them. They count only if none can be asked.
+        var isRestored: Bool = false
+        var question: (number: UInt64, sent: Instant)?
+        /// True if the server in use has answered the last question. It then holds the next one until something changes.
+        var isFollowed: Bool = false
+        /// How many questions in a row brought no state, and how many of them a wrong one.
+        var failures: UInt64 = 0
+        var mismatches: Int = 0
+        /// Why the last question brought no state.
+        var failure: ClusterError = .noServers
+        /// Why the topic can't be followed, and until when the agent does not try again.
+        var refusal: (error: ClusterError, until: Instant)?
+
+        mutating func dropRows() {
+            (self.rows, self.shown, self.digest) = (PartialRegistry(), nil, [])
+            (self.isRestored, self.isFollowed) = (false, false)
+        }
+    }
+
+    let settings: ViewSettings
+    var views: [ViewTopic: View] = [:]
+    /// The newest state that any view has shown. No server may answer from an older one.
+    var position: HistoryPosition = HistoryPosition()
+    var saveDue: Instant?
+    var savedAt: Instant = .start
+    var directives: [Directive] = []
+    private var hasServer: Bool = false
+    private var isAway: Bool = false
+    private var renewal: LeaseRenewal?
+    private var lastNumber: UInt64 = 0
+
+    package init(_ settings: ViewSettings) { self.settings = settings }
+
+    /// The number of views, and the size of their rows in bytes.
+    package var size: (views: Int, bytes: Int) {
+        (self.views.count, self.views.values.reduce(0) { $0 + $1.rows.bytes })
+    }
+
+    /// Returns what the shell must do after the calls since the last time.
+    package mutating func takeDirectives() -> [Directive] {
+        defer { self.directives = [] }
+        return self.directives
+    }
+
+    // MARK: - Reading
+
+    /// The topic's newest state. The agent follows the topic from now on.
+    /// - Parameter canWait: false if the caller needs an answer now.
+    package mutating func look(at topic: ViewTopic, canWait: Bool, at now: Instant) -> Finding {
+        guard let place = self.views.index(forKey: topic) else {
+            self.views[topic] = View(number: self.nextNumber(), asked: topic, lastUse: now)
+            self.ask(about: topic, at: now)
+            self.makeRoom()
+            return canWait && !self.isAway ? .pending : .failed(.noServers)
+        }
+        self.views.values[place].lastUse = now
+        if let refusal = self.views.values[place].refusal, refusal.until > now { return .failed(refusal.error) }
+        let mayWait: Bool = canWait && !self.isAway
+        guard let state = self.views.values[place].shown?.state, let age = self.age(of: self.views.values[place]) else {
+            return mayWait ? .pending : .failed(self.hasServer ? self.views.values[place].failure : .noServers)
+        }
+        if self.views.values[place].isRestored, mayWait { return .pending }
+        self.views.values[place].isRestored = false
+        let view: ReadView = ReadView(
+            state, lastContact: age.lastContact(at: now), knownLeader: age.knowsLeader(at: now))
+        return .found(TopicView(view: view, wasThere: true, unconfirmed: age.unconfirmed(at: now)))
+    }
+
+    /// True if the topic still has the state with this applied index. After a change of the history, the index may be lower.
+    package mutating func isUnchanged(_ topic: ViewTopic, since index: LogIndex, at now: Instant) -> Bool {
+        guard case .found(let found) = self.look(at: topic, canWait: true, at: now) else { return false }
+        return found.view.reading { $0.appliedIndex } == index
+    }
+
+    /// A server that holds a question would have reported any change. So each renewal of the lease confirms the view, too.
+    func age(of view: View) -> ViewAge? {
+        guard view.isFollowed, let question = view.question, let renewal = self.renewal, question.sent <= renewal.sent
+        else { return view.shown?.age }
+        return view.shown?.age.joined(
+            with: ViewAge(confirmed: renewal.sent, serverContact: renewal.serverContact, knewLeader: true))
+    }
+
+    // MARK: - Following
+
+    package mutating func take(_ event: LinkEvent, at now: Instant) {
+        switch event {
+        case .renewed(let renewal):
+            self.renewal = renewal
+            self.note(renewal.position, at: now)
+        case .using:
+            (self.hasServer, self.isAway) = (true, false)
+            // This server may know or permit a topic that the last one has refused.
+            self.askAgain(at: now) { topic, view in
+                view.asked = topic
+                view.refusal?.until = .start
+            }
+        case .lost:
+            let hadServer: Bool = self.hasServer
+            self.hasServer = false
+            self.askAgain(at: now) { _, _ in }
+            // The file must say how long the views were confirmed.
+            if hadServer, !self.views.isEmpty { self.wantSave(within: .zero, at: now) }
+        case .away:
+            self.isAway = true
+            self.directives += self.topics.map { .changed($0) }
+        case .newHistory:
+            self.position = HistoryPosition()
+            self.askAgain(at: now) { _, view in view.dropRows() }
+            self.directives += self.topics.map { .changed($0) }
+            self.wantSave(within: .zero, at: now)
+        }
+    }
+
+    package mutating func answered(_ question: ViewQuestion, _ reply: ViewQuestion.Reply, at now: Instant) {
+        let topic: ViewTopic = question.topic
+        guard var view = self.views[topic], let open = view.question, open.number == question.number else { return }
+        self.endQuestion(of: &view)
+        var pause: Nanoseconds = .zero
+        switch reply.content {
+        case .state(let answer, let rows):
+            // Lower than asked for only if the server has found that the agent knows another history.
+            let isLower: Bool = answer.applied < question.request.view.applied
+            self.position.applied = max(isLower ? .zero : self.position.applied, LogIndex(answer.applied))
+            self.show(answer, rows, sent: open.sent, in: &view, of: topic, at: now)
+        case .mismatch where view.mismatches == 0: (view.digest, view.mismatches) = ([], 1)
+        case .mismatch:
+            let error: ClusterError = .refused(status: 500, text: "the rows from the server don't match its checksum")
+            pause = self.refuse(&view, of: topic, error, at: now)
+        case .refused(let error, let isUnknownTopic):
+            if isUnknownTopic, view.asked == topic, let substitute = topic.olderSubstitute {
+                view.asked = substitute
+            } else {
+                pause = self.refuse(&view, of: topic, error, at: now)
+            }
+        case .failed(let error):
+            (view.failure, view.failures) = (error, view.failures + 1)
+            pause = .milliseconds(min(view.failures * 50, 1000))
+        }
+        self.views[topic] = view
+        if now.since(view.lastUse) > self.settings.idleTime, view.isFollowed || view.shown == nil {
+            self.wantSave(within: Self.catalogSaveTime, at: now)
+            return self.remove(topic)
+        }
+        self.ask(about: topic, after: pause, at: now)
+        if case .state(_, .some) = reply.content { self.makeRoom() }
+    }
+
+    private mutating func show(
+        _ answer: PeerViewAnswer, _ rows: PartialRegistry?, sent: Instant, in view: inout View, of topic: ViewTopic,
+        at now: Instant
+    ) {
+        // The answer may have waited for long, for example while this process stood still.
+        let told: ViewAge = ViewAge(
+            confirmed: sent + min(Nanoseconds(answer.heldNs), now.since(sent)),
+            serverContact: Nanoseconds(answer.lastContactNs), knewLeader: answer.knownLeader)
+        let age: ViewAge = view.shown?.age.joined(with: told) ?? told
+        if let rows {
+            self.wantSave(afterChangeOf: topic, isFirst: view.shown == nil, at: now)
+            (view.rows, view.digest, view.index) = (rows, Array(answer.digest), answer.index)
+            view.shown = (SharedRegistry(rows.registry), age)
+        }
+        if rows != nil || view.isRestored { self.directives.append(.changed(topic)) }
+        view.shown?.age = age
+        (view.isFollowed, view.isRestored, view.refusal) = (true, false, nil)
+        (view.failures, view.mismatches) = (0, 0)
+    }
+
+    /// - Returns: the pause before the next question. Without it, the server would build a view that is too large, and
+    ///   refuse it, for every request.
+    private mutating func refuse(
+        _ view: inout View, of topic: ViewTopic, _ error: ClusterError, at now: Instant
+    ) -> Nanoseconds {
+        if view.refusal?.error != error { self.directives.append(.refused(topic, error)) }
+        if view.shown != nil { self.wantSave(within: .zero, at: now) }
+        view.dropRows()
+        (view.refusal, view.failure) = ((error, now + self.settings.refusalTime), error)
+        self.directives.append(.changed(topic))
+        return self.settings.refusalTime
+    }
+
+    private mutating func ask(about topic: ViewTopic, after pause: Nanoseconds = .zero, at now: Instant) {
+        guard self.hasServer, let view = self.views[topic] else { return }
+        var request: PeerRequest = PeerRequest()
+        request.view.kind = view.asked.kind
+        request.view.key = .init(view.asked.key)
+        request.view.digest = .init(view.digest)
+        request.view.index = view.digest.isEmpty ? 0 : view.index
+        request.view.applied = self.position.applied.rawValue
+        request.view.waitMs = view.isFollowed ? UInt32(clamping: self.settings.wait.rawValue / 1_000_000) : 0
+        let question: ViewQuestion = ViewQuestion(
+            number: self.nextNumber(), topic: topic, request: request, pause: pause,
+            timeout: self.settings.wait + .seconds(10), rows: view.rows)
+        self.views[topic]?.question = (question.number, now + pause)
+        self.directives.append(.ask(question))
+    }
+
+    private mutating func askAgain(at now: Instant, _ change: (ViewTopic, inout View) -> Void) {
+        for topic in self.topics {
+            guard var view = self.views[topic] else { continue }
+            if let question = view.question { self.directives.append(.cancel(question.number)) }
+            self.endQuestion(of: &view)
+            view.failures = 0
+            change(topic, &view)
+            self.views[topic] = view
+            self.ask(about: topic, at: now)
+        }
+        self.renewal = nil
+    }
+
+    private func endQuestion(of view: inout View) {
+        if let age = self.age(of: view) { view.shown?.age = age }
+        (view.question, view.isFollowed) = (nil, false)
+    }
+
+    // MARK: - Limits
+
+    /// In the order of their first use.
+    var topics: [ViewTopic] { self.views.map { ($0.key, $0.value.number) }.sorted { $0.1 < $1.1 }.map(\.0) }
+
+    mutating func nextNumber() -> UInt64 {
+        self.lastNumber += 1
+        return self.lastNumber
+    }
+
+    /// Removes the least recently used views until the rest is within the limits. The most recently used one stays,
+    /// whatever its size. Otherwise each use would request it again.
+    private mutating func makeRoom() {
+        var bytes: Int = self.size.bytes
+        func fits() -> Bool { bytes <= self.settings.bytesMax.rawValue && self.views.count <= self.settings.viewsMax }
+        if fits() { return }
+        let byUse: [(topic: ViewTopic, rank: (Instant, UInt64))] = self.views
+            .map { ($0.key, ($0.value.lastUse, $0.value.number)) }
+        for (topic, _) in byUse.sorted(by: { $0.rank < $1.rank }).dropLast() where !fits() {
+            bytes -= self.views[topic]?.rows.bytes ?? 0
+            self.remove(topic)
+        }
+    }
+
+    private mutating func remove(_ topic: ViewTopic) {
+        if let question = self.views.removeValue(forKey: topic)?.question {
+            self.directives.append(.cancel(question.number))
+        }
+        self.directives.append(.changed(topic))
+    }
+}

@@ -1,0 +1,79 @@
+import Protocol
+import Registry
+import Units
+
+/// A request for the changes of one view.
+package struct ViewQuestion: Sendable {
+    package let number: UInt64
+    package let topic: ViewTopic
+    package let request: PeerRequest
+    /// How long to wait before it is sent.
+    package let pause: Nanoseconds
+    package let timeout: Nanoseconds
+    /// What the agent has.
+    let rows: PartialRegistry
+
+    /// What a server has said.
+    package struct Reply: Sendable {
+        enum Content {
+            /// With the new rows, or with nil if nothing has changed.
+            case state(PeerViewAnswer, PartialRegistry?)
+            /// The difference does not lead to the server's state.
+            case mismatch
+            case refused(ClusterError, isUnknownTopic: Bool)
+            /// Another attempt may help.
+            case failed(ClusterError)
+        }
+
+        let content: Content
+    }
+
+    /// Applies the answer to the rows. That may take long, so the shell does it outside of its lock.
+    package func read(_ result: Result<PeerResponse, ClusterError>) -> Reply {
+        switch result {
+        case .failure: Reply(content: .failed(.noServers))
+        case .success(let response):
+            Reply(content: response.error.isEmpty ? self.state(in: response) : Self.failure(response))
+        }
+    }
+
+    private func state(in response: PeerResponse) -> Reply.Content {
+        guard case .view(let answer) = response.kind else {
+            return .refused(.refused(status: 500, text: "the server's answer can't be read"), isUnknownTopic: false)
+        }
+        if answer.difference.isEmpty { return self.request.view.digest.isEmpty ? .mismatch : .state(answer, nil) }
+        var rows: PartialRegistry = self.rows
+        guard (try? rows.take(Array(answer.difference))) != nil, rows.digest == Array(answer.digest) else {
+            return .mismatch
+        }
+        return .state(answer, rows)
+    }
+
+    private static func failure(_ response: PeerResponse) -> Reply.Content {
+        switch RefusalWire.reason(of: response) {
+        case .invalid(let text), .forbidden(let text):
+            let status: Int = max(400, Int(response.errorCode))
+            return .refused(.refused(status: status, text: text), isUnknownTopic: response.errorCode == 400)
+        // A server that has no leader, is behind or is about to stop may answer soon, or another server will.
+        case .overloaded: return .failed(.overloaded(leaderOnly: false))
+        case .notLeader: return .failed(.noLeader)
+        default: return .failed(.outcomeUnknown(response.error))
+        }
+    }
+}
+
+extension ViewTopic {
+    /// For people.
+    public var text: String {
+        switch self {
+        case .service(let name): "the instances of \(String(decoding: name.bytes.prefix(256), as: UTF8.self))"
+        case .node(let name): "the node \(String(decoding: name.bytes.prefix(256), as: UTF8.self))"
+        case .nodes: "the list of nodes"
+        case .services: "the list of all instances"
+        case .checks: "the list of checks"
+        case .keys: "a list of keys"
+        case .documents(let kinds): kinds.count == 1 ? "the \(kinds[0]) entries" : "the config entries of the mesh"
+        case .meshNames: "the names of the services in the mesh"
+        }
+    }
+}

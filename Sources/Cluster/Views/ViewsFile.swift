@@ -1,0 +1,44 @@
+import Certificates
+import Glibc
+import Logging
+import Registry
+import Units
+
+/// Keeps `SavedViews` in the data directory of a client agent, encrypted with the node's key. All calls block.
+struct ViewsFile: Sendable {
+    let path: String
+    private let sealer: Sealer
+
+    private static let context: String = "views/1"
+
+    init(in directory: String, key: NodeKey) {
+        self.path = "\(directory)/views"
+        self.sealer = Sealer(key)
+    }
+
+    /// Nil if there is no file, or none that can be used.
+    func read(_ logger: Logger) -> SavedViews? {
+        do {
+            let sealed: [UInt8] = try SecretFile.read(self.path, secret: true, bytesMax: SavedViews.fileBytesMax)
+            return try SavedViews(
+                bytes: try self.sealer.open(sealed, context: Self.context), at: SystemClock.wallTime())
+        } catch CertificatesError.fileMissing {
+            return nil
+        } catch {
+            logger.warning(
+                "can't read the saved views: DNS and stale reads have no answers until a server is found",
+                metadata: ["file": "\(self.path)", "reason": "\(error)"])
+            return nil
+        }
+    }
+
+    func write(_ bytes: [UInt8]) throws(CertificatesError) {
+        do throws(CertificatesError) {
+            try SecretFile.write(try self.sealer.seal(bytes, context: Self.context), to: self.path)
+        } catch {
+            // The old file may allow what the agent has seen denied.
+            unlink(self.path)
+            throw error
+        }
+    }
+}
