@@ -110,6 +110,7 @@ extension PeerResponse {
             settings, group: MultiThreadedEventLoopGroup.singleton,
             logger: Logger(label: "test", factory: { _ in SwiftLogNoOpLogHandler() }))
         views.start { request, _ async throws(ClusterError) in try await source.ask(request) }
+        views.take(.using("s1"))
         return views
     }
 
@@ -201,7 +202,7 @@ extension PeerResponse {
             try await views.view(of: self.topic, timeout: .seconds(60))
         }
         source.state.withLock { $0.refusal = nil }
-        views.serverChanged()
+        views.take(.using("s2"))
         try await self.await(["one"], in: views, self.topic)
     }
 
@@ -227,7 +228,7 @@ extension PeerResponse {
         #expect(try await registry().allServices().value.count == 2)
         // The next server has a newer version.
         source.state.withLock { $0.firstUnknownKind = .max }
-        views.serverChanged()
+        views.take(.using("s2"))
         // The topic itself has no nodes, its substitute has them.
         for _ in 0..<5000 where try await !registry().allNodes().value.isEmpty {
             try await Task.sleep(nanoseconds: 1_000_000)
@@ -281,7 +282,7 @@ extension PeerResponse {
         for _ in 0..<5000 where source.state.withLock({ $0.questions.count }) < 2 {
             try await Task.sleep(nanoseconds: 1_000_000)
         }
-        views.serverChanged()
+        views.take(.using("s2"))
         for _ in 0..<5000 where source.state.withLock({ $0.questions.count }) < 3 {
             try await Task.sleep(nanoseconds: 1_000_000)
         }

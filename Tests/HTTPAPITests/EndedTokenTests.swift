@@ -153,12 +153,8 @@ private let management = #""Policies":[{"Name":"global-management"}]"#
                 forwarder: link, node: "a1", settings: settings, slots: AccessTokenSlots(), stored: stored,
                 clock: { SystemClock.wallTime() })
         }
-        let stored = StoredCallers(lifetime: .seconds(86_400))
-        let callers = agent(stored)
-        for secret in secrets + [""] {
-            _ = try await callers.find(secret)
-            callers.store(secret)
-        }
+        let callers = agent(StoredCallers(lifetime: .seconds(86_400)))
+        for secret in secrets + [""] { _ = try await callers.find(secret) }
         let following = Task { await callers.follow() }
         defer { following.cancel() }
         #expect(await eventually { link.forwarded.contains { $0.target.contains("outdated") } })
@@ -169,10 +165,10 @@ private let management = #""Policies":[{"Name":"global-management"}]"#
         _ = await access.ask("DELETE", paths[2], as: root)
         let twin = #"{\#(management),"AccessorID":"\#(made[2].text("AccessorID"))"}"#
         #expect(await access.ask("PUT", "acl/token", twin, as: root).status == 200)
-        #expect(await eventually { (try? JSONValue.parse(stored.bytes()))?.fields.count == 2 })
+        #expect(await eventually { (try? JSONValue.parse(callers.stored?.bytes() ?? []))?.fields.count == 2 })
         link.fail(.noServers)
-        let again = StoredCallers(lifetime: .seconds(86_400))
-        try again.restore(try stored.bytes())
+        let stored = try #require(callers.stored)
+        let again = try StoredCallers(lifetime: .seconds(86_400), bytes: stored.bytes())
         for callers in [callers, agent(again)] {
             for secret in secrets[..<3] {
                 await #expect(throws: CallerFailure.unreachable(.noServers)) { try await callers.find(secret) }
