@@ -100,10 +100,10 @@ public struct RaftNode: Sendable {
         self.handedIndex = snapshotIndex
         self.durableIndex = restored.lastIndex
         self.quarantinedUntil = restored.quarantinedUntil
+        self.caughtUpAt = now
         self.electionDeadline = now
         self.lastLeaderContact = now
         self.nextContext = 0
-        self.caughtUpAt = now
         self.nextContext = self.random.next() >> 1
         self.electionDeadline = now + self.randomElectionTimeout()
     }

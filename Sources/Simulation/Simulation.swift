@@ -16,9 +16,9 @@ public enum Simulation {
         echo: ((String) -> Void)? = nil
     ) -> RunReport {
         let options = options ?? SwarmOptions.drawn(from: seed, level: level)
-        let world = World(
+        var world: World = World(
             seed: seed, level: level, options: options, canary: canary, traceCapacity: traceCapacity, echo: echo)
-        let outcome = Self.play(world)
+        let outcome = level == 3 ? Self.play(agentsIn: &world) : Self.play(world)
         world.end()
         world.tally.virtualNanoseconds = world.now
         world.tally.locks = world.oracle.sessions.acquisitions
@@ -140,7 +140,7 @@ public enum Simulation {
             + (world.agents.isIdle ? "" : ", agents busy")
     }
 
-    private static func floors(_ world: World) -> Outcome {
+    static func floors(_ world: World) -> Outcome {
         let tally = world.tally
         if tally.writes < Self.writesFloor { return .vacuous("\(tally.writes) writes") }
         if tally.reads < Self.readsFloor { return .vacuous("\(tally.reads) reads") }

@@ -26,10 +26,10 @@ final class Campaign: Sendable {
     }
 
     func run() -> Int32 {
+        let shares: [(offset: Int, element: Int)] = self.command.shares.enumerated().filter { $0.element > 0 }
         print(
             "seeds \(self.command.from.value)..<\(self.end), level \(self.command.level)"
-                + (self.command.shareLevelOne > 0 ? ", \(self.command.shareLevelOne)% at level 1" : "")
-                + (self.command.shareLevelTwo > 0 ? ", \(self.command.shareLevelTwo)% at level 2" : "")
+                + shares.map { ", \($0.element)% at level \($0.offset + 1)" }.joined()
                 + ", \(self.command.jobs) jobs\(self.command.canary ? ", with canaries" : "")")
         Console.flush()
         let group = DispatchGroup()
@@ -84,6 +84,7 @@ final class Campaign: Sendable {
             "--worker", "--from", "\(stretch.lowerBound)", "--seeds", "\(stretch.count)", "--level",
             "\(self.command.level)",
             "--share-l1", "\(self.command.shareLevelOne)", "--share-l2", "\(self.command.shareLevelTwo)",
+            "--share-l3", "\(self.command.shareLevelThree)",
         ]
         if self.command.canary { arguments.append("--canary") }
         guard let child = Child(arguments: arguments) else {

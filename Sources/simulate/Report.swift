@@ -80,18 +80,27 @@ struct Report {
         if self.command.canary, !self.runs.contains(where: { self.command.hasCanary($0.seed) }) {
             complaints.append("no canary among these seeds")
         }
-        if self.runs.count >= Self.floorsApplyFrom {
-            let total = self.total
-            let realDisks = self.runs.filter { $0.level >= 1 }.count
-            for (fault, count) in zip(SwarmOptions.Fault.allCases, total.faults) where count == 0 {
+        // Level 3 has other faults and no clients of keys.
+        let (ofAgents, runs): ([WorkerLine.Ended], [WorkerLine.Ended]) = (
+            self.runs.filter { $0.level == 3 }, self.runs.filter { $0.level < 3 }
+        )
+        for (fault, count) in zip(SwarmOptions.Fault.allCases, self.total.faults)
+        where count == 0 && ofAgents.count >= 100 && SwarmOptions.Fault.onlyLevelThree.contains(fault) {
+            complaints.append("the fault \(fault.rawValue) never happened")
+        }
+        if runs.count >= Self.floorsApplyFrom {
+            let total: Tally = runs.reduce(into: Tally()) { $0.add($1.tally) }
+            let realDisks = runs.filter { $0.level >= 1 }.count
+            for (fault, count) in zip(SwarmOptions.Fault.allCases, total.faults)
+            where count == 0 && !SwarmOptions.Fault.onlyLevelThree.contains(fault) {
                 if realDisks < 100, SwarmOptions.Fault.onlyLevelOne.contains(fault) { continue }
                 complaints.append("the fault \(fault.rawValue) never happened")
             }
             let floors: [(String, Int, Int)] = [
-                ("elections", total.elections, 2 * self.runs.count), ("crashes", total.crashes, self.runs.count / 2),
-                ("snapshots installed", total.snapshotsInstalled, self.runs.count / 20),
-                ("membership changes", total.membershipChanges, self.runs.count / 20),
-                ("writes", total.writes, 100 * self.runs.count), ("reads", total.reads, 20 * self.runs.count),
+                ("elections", total.elections, 2 * runs.count), ("crashes", total.crashes, runs.count / 2),
+                ("snapshots installed", total.snapshotsInstalled, runs.count / 20),
+                ("membership changes", total.membershipChanges, runs.count / 20),
+                ("writes", total.writes, 100 * runs.count), ("reads", total.reads, 20 * runs.count),
             ]
             let more =
                 realDisks < 100
@@ -116,7 +125,8 @@ struct Report {
         let failed = findings.map { "\"\($0.seed):\($0.level):\($0.outcome)\"" }.joined(separator: ",")
         let line =
             "{\"from\":\(self.command.from.value),\"seeds\":\(self.runs.count),\"level\":\(self.command.level),"
-            + "\"shareL1\":\(self.command.shareLevelOne),\"shareL2\":\(self.command.shareLevelTwo),\"pass\":\(passed),\"simulatedHours\":\(hours),"
+            + "\"shareL1\":\(self.command.shareLevelOne),\"shareL2\":\(self.command.shareLevelTwo),"
+            + "\"shareL3\":\(self.command.shareLevelThree),\"pass\":\(passed),\"simulatedHours\":\(hours),"
             + "\"seconds\":\(String(format: "%.1f", self.seconds)),\"complaints\":\(complaints.count),\"failed\":[\(failed)]}\n"
         if !FileManager.default.fileExists(atPath: path) {
             _ = FileManager.default.createFile(atPath: path, contents: nil)

@@ -139,13 +139,33 @@ import Testing
         #expect(finding.invariant == "I5")
     }
 
+    @Test func atLevelThreeAgentsSurviveEveryKindOfTheirFaults() {
+        var total = Tally()
+        for seed in 1...12 as ClosedRange<UInt64> {
+            let report = Simulation.run(seed: seed, level: 3, traceCapacity: 60)
+            #expect(report.outcome == .pass, "seed \(seed): \(report.outcome)")
+            total.add(report.tally)
+        }
+        for (fault, count) in zip(SwarmOptions.Fault.allCases, total.faults)
+        where SwarmOptions.Fault.onlyLevelThree.contains(fault) {
+            #expect(count > 0, "\(fault) never happened")
+        }
+    }
+
+    @Test func atLevelThreeASeedPlaysTheSameTwice() {
+        for seed in 1_000..<1_003 as Range<UInt64> {
+            let (first, second) = (Simulation.run(seed: seed, level: 3), Simulation.run(seed: seed, level: 3))
+            #expect(first.traceHash == second.traceHash && first.tally == second.tally)
+        }
+    }
+
     @Test func everyFaultIsDrawnAndInstalledBySomeSeed() {
         var total = Tally()
         for seed in 2_000..<2_080 as Range<UInt64> {
             total.add(Simulation.run(seed: seed, level: 0, traceCapacity: 1).tally)
         }
         for (fault, count) in zip(SwarmOptions.Fault.allCases, total.faults)
-        where !SwarmOptions.Fault.onlyLevelOne.contains(fault) {
+        where !(SwarmOptions.Fault.onlyLevelOne + SwarmOptions.Fault.onlyLevelThree).contains(fault) {
             #expect(count > 0, "\(fault) never happened")
         }
         #expect(total.snapshotsInstalled > 0 && total.membershipChanges > 0 && total.transfers > 0)

@@ -105,8 +105,7 @@ package struct AgentService<Ports: AgentPorts>: Sendable {
         guard let id = HistoryID(self.ports.surroundings.random(.max)), let view = self.ports.view(mustBeReady: true),
             let document = view.reading({ $0.naming(id, ofCluster: self.ports.clusterID) })
         else { return }
-        var command: LogCommand = DocumentStore.replacing(document, by: document)
-        command.documentPut.newestKept = 1
+        let command: LogCommand = DocumentStore.replacing(document, by: document, newestKept: 1)
         _ = try? await self.router.propose(command, identity: "history", timeout: .seconds(5), number: nil)
     }
 }

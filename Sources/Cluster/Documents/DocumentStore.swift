@@ -105,8 +105,10 @@ public struct DocumentStore: Sendable {
     }
 
     /// The command that replaces a document, unless it has changed since it was read.
-    static func replacing(_ old: Document, by new: Document) -> LogCommand {
+    /// - Parameter newestKept: as for `put`.
+    static func replacing(_ old: Document, by new: Document, newestKept: UInt32 = 0) -> LogCommand {
         var command = Self.putting(new)
+        command.documentPut.newestKept = newestKept
         command.documentPut.onlyIfUnchanged = true
         command.documentPut.casIndex = old.modifyIndex
         return command

@@ -50,7 +50,10 @@ final class Oracle {
                 return
             }
             self.applied = index
-            if case .command(let bytes) = entry.payload, var envelope = try? LogEnvelope(serializedBytes: bytes) {
+            let command: LogEnvelope? =
+                if case .command(let bytes) = entry.payload { try? LogEnvelope(serializedBytes: bytes) } else { nil }
+            self.world.fleet?.committed(command, entry)
+            if var envelope = command {
                 if envelope.wallTimeNs < self.newestWallTime {
                     invariants.fail("I15", "time goes back in the log, at entry \(index)")
                 }

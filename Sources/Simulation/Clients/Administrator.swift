@@ -19,7 +19,7 @@ final class Administrator {
         self.random = SimulationRandom(seed: world.seed, concern: "administrator")
     }
 
-    func begin() { self.world.schedule(.administrate, at: 500 * SwarmOptions.millisecond) }
+    func begin() { self.world.schedule(.administrate, at: self.world.now + 500 * SwarmOptions.millisecond) }
 
     /// A fault requests a membership change.
     func wish() { self.wishes += 1 }

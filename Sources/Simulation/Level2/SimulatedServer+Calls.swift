@@ -137,6 +137,9 @@ extension SimulatedServer {
         case .propose(let propose): self.router.answer(propose.envelope, reply: reply)
         case .sessionRenew(let renew):
             Task(executorPreference: self.time.tasks) { reply(await self.router.answerRenewal(of: renew.id)) }
+        case .leaseReport(let report):
+            self.agentService.take(leasesOf: report.names)
+            reply(PeerResponse())
         default: self.world.invariants.fail("I19", "s\(slot) asks what no server asks: \(request)")
         }
     }

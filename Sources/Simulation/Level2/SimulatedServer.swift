@@ -25,6 +25,8 @@ final class SimulatedServer: @unchecked Sendable {
     let identity: LocalIdentity
     let forwarded = ForwardedWrites<SimulatedLine>()
     var calls = OpenCalls()
+    let board: ViewBoard = ViewBoard()
+    var leases: AgentLeases = AgentLeases()
     /// Unique among all server processes of this world.
     let number: Int
     private var audience = Audience()
@@ -56,6 +58,7 @@ final class SimulatedServer: @unchecked Sendable {
             callers: NamedByToken(), logger: Logger(label: "simulated", factory: { _ in SwiftLogNoOpLogHandler() }),
             surroundings: time.surroundings)
         Audience.publish(replica, to: self.published, watches: self.watches)
+        if world.level == 3 { self.serveAgents() }
     }
 
     /// The process has ended. Everything that still waits is released, but nobody gets an answer.
@@ -85,7 +88,8 @@ final class SimulatedServer: @unchecked Sendable {
         let items = self.items
         self.items = []
         for item in items {
-            guard let input = self.audience.input(for: item) else { continue }
+            let given: ReplicaInput? = if case .input(let input) = item { input } else { nil }
+            guard let input = given ?? self.audience.input(for: item) else { continue }
             switch input {
             case .read(let token): self.world.invariants.readAsked(attempt: self.readNumber(token))
             case .renewSession(let token, let id): self.renewals[token] = (id, self.world.now)
@@ -164,7 +168,7 @@ extension SimulatedServer {
     /// Decides about tokens by this server's state.
     var callers: ServerCallers { self.guarded.callers }
 
-    private var guarded: (callers: ServerCallers, api: HTTPAPI) {
+    var guarded: (callers: ServerCallers, api: HTTPAPI) {
         if let access = self.access { return access }
         let callers = ServerCallers(
             cluster: self, settings: Revocations.settings, slots: AccessTokenSlots(),
@@ -175,18 +179,6 @@ extension SimulatedServer {
             surroundings: self.time.surroundings)
         self.access = (callers, api)
         return (callers, api)
-    }
-
-    /// Answers a request that an agent has forwarded. `reply` gets the answer, unless the process ends first.
-    /// - Returns: the task to cancel when the connection ends.
-    func answer(
-        _ request: PeerHTTPRequest, from agent: String, reply: @escaping @Sendable (PeerHTTPResponse) -> Void
-    ) -> Task<Void, Never> {
-        let api = self.guarded.api
-        return Task(executorPreference: self.time.tasks) { [self] in
-            let answer = await api.respond(to: request, origin: agent)
-            if !self.isOver { reply(answer) }
-        }
     }
 }
 

@@ -7,7 +7,13 @@ import Units
 /// A few tokens, and what the committed log says about them. Each has a policy that allows or denies it one key.
 struct SimulatedTokens {
     static let count = 3
-    static let secrets = TokenSecrets(key: Array("a key that every simulated server has".utf8))
+    static let secrets = TokenSecrets(key: Array("the key of each simulated server".utf8))
+    /// The results of `secrets.seal` for the secrets. Each call gives other bytes, and a seed must always give the same state.
+    private static let sealed: [String] = [
+        "015a0bcf7be7bf58ff0e0ef94c11e5ddd540617cbd2f8a406d3682c755a970fa9f8920dbf3",
+        "011bea8dcce7f196b2de7ac4de6ff3b357057f9cc514acabcc9f9172c50a27aca833b1be0b",
+        "016e367f066f744c1906c54114f1f4ef1da54b23489644224d27d53ec95cffd90f5e35f58a",
+    ]
     static let need = AccessQuestion.write(.key, "key")
 
     /// What a token may do from an index on.
@@ -32,6 +38,7 @@ struct SimulatedTokens {
         var token = AccessToken()
         token.id = Self.id(number)
         token.secretHash = self.secrets.hash(self.secret(number))
+        token.sealedSecret = self.sealed[number]
         token.grants.policies = [Self.id(number)]
         return DocumentStore.putting(token.document)
     }
@@ -75,11 +82,22 @@ struct SimulatedTokens {
 
     func standing(_ number: Int) -> Standing { self.standing(number, at: .max) }
 
-    /// Since which entry the token may not use the key; nil if it may.
-    func revokedAt(_ number: Int) -> UInt64? {
-        let standings = self.tokens[number].standings
-        if standings.last?.standing == .allowed { return nil }
-        return standings[(standings.lastIndex { $0.standing == .allowed } ?? -1) + 1].index
+    /// True if the token may use the key in this state.
+    static func isAllowed(_ number: Int, in registry: Registry) -> Bool {
+        let policy: Document? = registry.document(StoredAccessPolicy.kind, namedExactly: Self.id(number)).value
+        return registry.document(AccessToken.kind, namedExactly: Self.id(number)).value != nil
+            && String(decoding: policy?.body ?? [], as: UTF8.self).contains("write")
+    }
+
+    /// The token that a command concerns.
+    static func number(changedBy command: LogCommand) -> Int? {
+        (0..<Self.count).first { number in
+            switch command.kind {
+            case .documentPut(let put): put.name == Self.id(number)
+            case .documentDelete(let delete): delete.name == Self.id(number)
+            default: false
+            }
+        }
     }
 
     /// What a caller says about the token.

@@ -32,6 +32,7 @@ struct EventQueue {
         case queryDue(Int)
         case agents(Int)
         case revocations(Int)
+        case fleet(Int)
         case callLost(slot: Int, server: Int, number: UInt64)
         case fault
         case carousel(rounds: Int, since: UInt64)

@@ -68,6 +68,11 @@ final class Faults {
         case .sleep: "sleep"
         case .move: "new addresses"
         case .refusal: "refused connections"
+        case .oneWayCalls: "one way for calls"
+        case .agentLink: "links of an agent"
+        case .agentRestart: "restart of an agent"
+        case .outage: "outage"
+        case .restore: "restore"
         }
     }
 
@@ -102,6 +107,8 @@ final class Faults {
         case .sleep: return self.sleep()
         case .move: return self.moveSome()
         case .refusal: return self.refuse()
+        case .oneWayCalls, .agentLink, .agentRestart, .outage, .restore:
+            return self.world.fleet?.install(fault) ?? false
         case .membership:
             self.world.administrator.wish()
             return true

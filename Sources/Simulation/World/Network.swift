@@ -28,6 +28,7 @@ final class Network {
         }
 
         var isCall: Bool { if case .call = self.content { true } else { false } }
+        var isReply: Bool { if case .call(let call) = self.content { call.isAnswer } else { false } }
     }
 
     /// Level 2: a call between servers, or the answer to one.
@@ -51,6 +52,9 @@ final class Network {
     /// The number of partitions that cut each link.
     private var cuts: [Int]
     private var partitions: [[Int]] = []
+    /// Until when each link loses calls, and their replies. It still carries the messages of Raft.
+    private var mutedCalls: [Int: UInt64] = [:]
+    private var mutedReplies: [Int: UInt64] = [:]
 
     init(world: World, slots: Int) {
         self.world = world
@@ -91,7 +95,8 @@ final class Network {
 
     /// TCP sends lost data again, with a growing delay. Data on a cut link is lost together with the connection.
     private func sendCall(_ parcel: Parcel, link: Int) {
-        if self.cuts[link] > 0 || self.clogged[link] {
+        let muted: UInt64? = parcel.isReply ? self.mutedReplies[link] : self.mutedCalls[link]
+        if self.cuts[link] > 0 || self.clogged[link] || muted ?? 0 > self.world.now {
             self.world.tally.dropped += 1
             self.world.record(.dropped, slot: parcel.from, peer: parcel.to, parcel.code)
             return self.world.lost(parcel)
@@ -151,6 +156,12 @@ final class Network {
         [one * self.slots + other, other * self.slots + one].allSatisfy { self.cuts[$0] == 0 && !self.clogged[$0] }
     }
 
+    /// True if the first server can call the second one, and gets its replies.
+    func carriesCalls(between one: Int, _ other: Int) -> Bool {
+        let muted: [UInt64?] = [self.mutedCalls[one * self.slots + other], self.mutedReplies[other * self.slots + one]]
+        return self.joins(one, other) && muted.allSatisfy { $0 ?? 0 <= self.world.now }
+    }
+
     /// True if a request to take over the leadership is still on its way.
     var carriesTransfer: Bool {
         self.parcels.contains { parcel in
@@ -176,7 +187,16 @@ final class Network {
 
     func clog(from: Int, to: Int, _ on: Bool) { self.clogged[from * self.slots + to] = on }
 
+    func mute(callsOf one: Int, to other: Int, onlyReplies: Bool, until end: UInt64) {
+        if onlyReplies {
+            self.mutedReplies[other * self.slots + one] = end
+        } else {
+            self.mutedCalls[one * self.slots + other] = end
+        }
+    }
+
     func heal() {
+        (self.mutedCalls, self.mutedReplies) = ([:], [:])
         for number in self.partitions.indices { self.endPartition(number) }
         for link in self.clogged.indices { self.clogged[link] = false }
         if self.world.options.isOrdered { self.hurry() }

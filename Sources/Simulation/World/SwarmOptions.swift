@@ -24,7 +24,14 @@ public struct SwarmOptions: Sendable, Equatable {
         case move
         /// A firewall refuses connections to the leader, which still runs. Some or all others take it for ended.
         case refusal
+        /// A link works one way: between a follower and the leader, or between an agent and its servers.
+        case oneWayCalls, agentLink
+        /// `outage` ends all servers, or all but one, for a long time. An agent restarts meanwhile.
+        case agentRestart, outage
+        /// A backup is restored under running agents, mostly into new servers.
+        case restore
 
+        public static let onlyLevelThree: [Fault] = [.oneWayCalls, .agentLink, .agentRestart, .outage, .restore]
         public static let onlyLevelOne: [Fault] = Self.ofDisks + [.clocks, .sleep, .move]
         fileprivate static let ofDisks: [Fault] = [.failedWrite, .failedSync, .rollback, .killThenCut, .blindStart]
     }
@@ -102,6 +109,7 @@ public struct SwarmOptions: Sendable, Equatable {
 
 extension SwarmOptions {
     public static func drawn(from seed: UInt64, level: Int) -> SwarmOptions {
+        if level == 3 { return Self.ofAgents(seed: seed) }
         var random = SimulationRandom(seed: seed, concern: "options")
         var options = SwarmOptions()
         options.drawCluster(&random, level: level)
@@ -158,7 +166,7 @@ extension SwarmOptions {
     private mutating func drawFaults(_ random: inout SimulationRandom) {
         let share = [0.15, 0.3, 0.5, 0.9][random.below(4)]
         self.faults = Fault.allCases.filter { fault in
-            !Fault.onlyLevelOne.contains(fault) && fault != .refusal && random.chance(share)
+            !(Fault.onlyLevelOne + Fault.onlyLevelThree).contains(fault) && fault != .refusal && random.chance(share)
         }
         // With few members, a run would wait forever for what these faults destroy.
         if self.servers < 3 { self.faults.removeAll { $0 == .wipe || $0 == .amnesia } }

@@ -8,7 +8,7 @@ struct Trace {
         case started, crashed, paused, wiped, amnesia
         case role, commit, configuration
         case request, response, refused, timedOut
-        case partition, heal, clog, fault, membership, transfer, readReady, phase
+        case partition, heal, clog, fault, membership, transfer, readReady, phase, agent
     }
 
     struct Record {

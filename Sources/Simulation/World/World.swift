@@ -36,6 +36,8 @@ final class World {
     private(set) var queries: BlockingQueries!
     private(set) var agents: Agents!
     private(set) var revocations: Revocations!
+    /// Level 3.
+    weak var fleet: Fleet?
 
     /// Until when each process is paused, and the events that wait for it.
     private(set) var isPaused: [UInt64] = []
@@ -270,18 +272,19 @@ final class World {
 
     // MARK: - The run
 
-    func begin() {
+    /// - Parameter delay: the time until the servers start.
+    func begin(after delay: UInt64? = nil) {
         let founders = (0..<self.options.servers).map { self.member($0) }
         let configuration = Configuration(voters: founders)
         for slot in self.nodes.indices {
             if slot < self.options.servers { self.nodes[slot].found(configuration) }
-            self.nodes[slot].start()
+            if let delay { self.scheduleRestart(slot, after: delay) } else { self.nodes[slot].start() }
         }
-        self.clients.begin()
-        if self.level >= 1 { self.holders.begin() }
-        if self.level >= 2 { self.queries.begin() }
-        if self.level >= 2 { self.agents.begin() }
-        if self.level >= 2 { self.revocations.begin() }
+        if self.level < 3 { self.clients.begin() }
+        if (1...2).contains(self.level) { self.holders.begin() }
+        if self.level == 2 { self.queries.begin() }
+        if self.level == 2 { self.agents.begin() }
+        if self.level == 2 { self.revocations.begin() }
         if self.options.bulk > 0 { self.schedule(.bulk, at: SwarmOptions.second) }
         self.faults.begin()
         self.administrator.begin()
@@ -319,6 +322,16 @@ final class World {
 
     /// Ends everything that would otherwise keep itself alive.
     func end() { for node in self.nodes { (node as? ReplicaNode)?.endProcess() } }
+
+    /// Ends this world. The result has new, empty servers, and continues the time and the trace.
+    func successor() -> World {
+        self.end()
+        let next: World = World(
+            seed: Digest.mixed(self.seed ^ self.now), level: self.level, options: self.options, canary: self.hasCanary,
+            traceCapacity: 0, echo: nil)
+        (next.now, next.trace, next.tally) = (self.now, self.trace, self.tally)
+        return next
+    }
 
     /// Ends all current and future faults.
     func heal() {
@@ -406,6 +419,7 @@ final class World {
         case .queryDue(let query): self.queries.checkDue(query)
         case .agents(let event): self.agents.run(event)
         case .revocations(let event): self.revocations.run(event)
+        case .fleet(let event): self.fleet?.run(event)
         case .callLost(let slot, let server, let number): self.loseCall(slot, server, number)
         case .fault: if !self.isHealed { self.faults.strike() }
         case .carousel(let rounds, let since): if !self.isHealed { self.faults.turn(rounds: rounds, since: since) }
