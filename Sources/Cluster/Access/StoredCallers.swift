@@ -98,7 +98,8 @@ package struct StoredCallers: Sendable {
             forProxy || (rank(oldest).0 == 0 && self.isDue(oldest, at: now))
         else { return false }
         self.remove(hash)
-        return true
+        // A small entry may have freed too few bytes.
+        return self.makeRoom(forProxy: forProxy, at: now)
     }
 
     private func isDue(_ entry: Entry, at now: UInt64) -> Bool {

@@ -153,6 +153,8 @@ package struct KnownViews: Sendable {
     package mutating func answered(_ question: ViewQuestion, _ reply: ViewQuestion.Reply, at now: Instant) {
         let topic: ViewTopic = question.topic
         guard var view = self.views[topic], let open = view.question, open.number == question.number else { return }
+        // A renewal may have overtaken the answer. An older server does not say when it has answered.
+        if case .state(let answer, _) = reply.content, answer.heldNs > 0 { view.isFollowed = false }
         self.endQuestion(of: &view)
         var pause: Nanoseconds = .zero
         switch reply.content {
