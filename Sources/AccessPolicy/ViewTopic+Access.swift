@@ -6,7 +6,7 @@ extension ViewTopic {
     /// the rights of their tokens.
     public var isOpenToAgents: Bool {
         switch self {
-        case .service, .node, .nodes, .services, .checks, .meshNames: true
+        case .service, .node, .nodes, .services, .checks, .meshNames, .meshService: true
         case .keys: false
         case .documents(let kinds):
             kinds.allSatisfy { $0 == VirtualAddress.kind || ConfigEntry.Kind(rawValue: $0) != nil }

@@ -44,7 +44,7 @@ final class AgentAccess: Sendable {
             link.observe { callers.take($0) }
             self.callers = callers
             self.storage = (file, callers)
-            self.work = { await callers.follow() }
+            self.work = { await callers.follow { ["", slots.current.dns] } }
         }
     }
 

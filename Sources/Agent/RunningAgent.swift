@@ -37,6 +37,8 @@ package final class RunningAgent: Sendable {
     private let reloads: Reloads
     private let readAgain: @Sendable () throws -> AgentConfiguration
     private let logger: Logger
+    /// True after a request to leave. It waits longer for a server than a signal does.
+    private let isAskedToLeave: Atomic<Bool> = Atomic(false)
 
     private struct Faces {
         var listeners: [HTTPListener] = []
@@ -164,7 +166,10 @@ package final class RunningAgent: Sendable {
         self.logger = logger
         facilities.open(
             Facilities.Doors(
-                leave: { end(.stop(leaving: true)) },
+                leave: { [weak self] in
+                    self?.isAskedToLeave.store(true, ordering: .relaxed)
+                    end(.stop(leaving: true))
+                },
                 reload: { [weak self] () async throws(LocalAgentError) in try await self?.readConfigurationAgain() },
                 metrics: {
                     await Metrics.collect(role, http, names: nameTimes.summary) + mesh.metrics() + Metrics.of(audit)
@@ -181,7 +186,8 @@ package final class RunningAgent: Sendable {
                 settings: try Self.dnsSettings(self.configuration),
                 listener: Self.dnsListener(self.configuration, address, port),
                 cluster: self.role.cluster, callers: self.access.callers, audit: self.audit,
-                token: self.access.tokenForNames, group: group,
+                token: self.access.tokenForNames,
+                ownRows: { [local = self.local] in await local.ownRows(of: $0, over: $1) }, group: group,
                 logger: self.logger, seed: DNSServer.countingSeeds(),
                 wallTime: { UInt32(truncatingIfNeeded: SystemClock.wallTime() / 1_000_000_000) }, times: self.nameTimes)
             try await names.start()
@@ -380,13 +386,18 @@ package final class RunningAgent: Sendable {
     /// Stops everything in order. First the node leaves the cluster, or a server hands over its leadership, while
     /// requests are still served. Then the listeners close, and then the modules behind them.
     package func stop(leaving: Bool) async {
+        var outage: ClusterError?
+        if case .agent(let link) = self.role {
+            let isPatient: Bool = self.isAskedToLeave.load(ordering: .relaxed)
+            outage = await link.prepareToStop(patience: isPatient ? .seconds(5) : nil)
+        }
         await self.watches.stop()
         self.entries?.stop()
         await self.proxies.letGo()
         await self.traffic.stop()
         await self.access.stop()
         await self.local.stop()
-        if leaving { await self.leave() } else if case .server(let server) = self.role { await server.handOver() }
+        if leaving { await self.leave(outage) } else if case .server(let server) = self.role { await server.handOver() }
         if case .server(let server) = self.role { await server.dismissAgents() }
         let faces = self.faces.withLock { faces in
             defer { faces = Faces() }
@@ -428,8 +439,10 @@ package final class RunningAgent: Sendable {
         }
     }
 
-    private func leave() async {
+    /// - Parameter outage: why no server can be asked, if that is known already.
+    private func leave(_ outage: ClusterError?) async {
         do throws(ClusterError) {
+            if let outage { throw outage }
             switch self.role {
             case .server(let server): try await server.leave()
             case .agent(let link): try await link.deregisterNode()

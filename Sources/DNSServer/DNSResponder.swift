@@ -100,7 +100,8 @@ public struct DNSResponder: Sendable {
         case .node(let name): .node(named: name)
         case .service(let name, _): .service(named: name)
         case .apex: .service(named: "consul")
-        case .query, .address, .connect, .virtual, .ingress, .emptyNonTerminal, .unknown: nil
+        case .connect(let name): .meshService(named: name)
+        case .query, .address, .virtual, .ingress, .emptyNonTerminal, .unknown: nil
         }
     }
 

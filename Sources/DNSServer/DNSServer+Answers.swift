@@ -1,6 +1,7 @@
 import AccessPolicy
 import Cluster
 import DNSCodec
+import Registry
 import Units
 
 extension DNSServer {
@@ -46,9 +47,9 @@ extension DNSServer {
     private func caller(_ token: String) async throws(CallerFailure) -> Caller {
         if let caller = self.callers.known(token) { return caller }
         do throws(CallerFailure) {
-            return try await self.callers.find(token)
+            return try await self.callers.findSoon(token)
         } catch .refused where !token.isEmpty {
-            return try await self.callers.find("")
+            return try await self.callers.findSoon("")
         }
     }
 
@@ -110,12 +111,19 @@ extension DNSServer {
     private func answerFromView(
         _ packet: [UInt8], overTCP: Bool, _ asker: DNSAsker, or forwarder: any RequestForwarder
     ) async throws(ClusterError) -> [UInt8] {
-        guard self.listener.allowsStale, let topic = self.responder.topic(of: packet),
-            let view = try? await self.cluster.view(of: topic, timeout: self.listener.viewTimeout).view,
-            view.lastContact <= self.listener.maximumStaleness
-        else {
+        guard self.listener.allowsStale, let topic = self.responder.topic(of: packet) else {
             return try await forwarder.forward(
                 dns: packet, overTCP: overTCP, client: asker.address, token: asker.token)
+        }
+        guard var view = try? await self.cluster.view(of: topic, timeout: self.listener.viewTimeout).view else {
+            return try await self.answerWithoutView(of: topic, packet, overTCP: overTCP, asker, through: forwarder)
+        }
+        if view.lastContact > self.listener.maximumStaleness {
+            return try await forwarder.forward(
+                dns: packet, overTCP: overTCP, client: asker.address, token: asker.token)
+        }
+        if !view.knownLeader, let rows = await self.ownRows(topic, view.registry) {
+            view = ReadView(registry: rows, lastContact: view.lastContact, knownLeader: false)
         }
         let beginning = self.responder.begin(
             packet: packet, overTCP: overTCP, view: view, isWhole: false, asker: asker,
@@ -135,6 +143,30 @@ extension DNSServer {
             }
         }
         return self.responder.finish(draft)
+    }
+
+    /// Asks a server. If none can answer, this node's own registrations do. They can't show that a name does not exist.
+    private func answerWithoutView(
+        of topic: ViewTopic, _ packet: [UInt8], overTCP: Bool, _ asker: DNSAsker,
+        through forwarder: any RequestForwarder
+    ) async throws(ClusterError) -> [UInt8] {
+        do throws(ClusterError) {
+            return try await forwarder.forward(dns: packet, overTCP: overTCP, client: asker.address, token: asker.token)
+        } catch {
+            switch error {
+            case .noServers, .noLeader, .notAccepted: break
+            default: throw error
+            }
+            guard let rows = await self.ownRows(topic, nil),
+                case .draft(let draft) = self.responder.begin(
+                    packet: packet, overTCP: overTCP,
+                    view: ReadView(registry: rows, lastContact: .zero, knownLeader: false), isWhole: false,
+                    asker: asker, seed: self.seed(), wallTime: self.wallTime()),
+                draft.response.responseCode == .noError
+            else { throw error }
+            guard let recursors = self.recursors else { return self.responder.finish(draft) }
+            return self.responder.finish(await self.complete(draft, recursors))
+        }
     }
 
     private func recurse(_ query: DNSMessage, overTCP: Bool, packet: [UInt8]) async -> [UInt8] {

@@ -21,6 +21,7 @@ public final class DNSServer: Sendable {
     let audit: AuditTrail?
     /// The token for questions, which can't carry one.
     let token: @Sendable () -> String
+    let ownRows: OwnRows
     private let group: any EventLoopGroup
     let logger: Logger
     let times: TimeSamples
@@ -31,6 +32,9 @@ public final class DNSServer: Sendable {
     let recursors: Recursors?
     private let state = Mutex(State())
 
+    /// Lays this node's own registrations over the last known rows of a topic, if there are any. Nil if none belongs to the topic.
+    public typealias OwnRows = @Sendable (ViewTopic, Registry?) async -> Registry?
+
     private struct State {
         var started = false
         var isStopped = false
@@ -40,13 +44,14 @@ public final class DNSServer: Sendable {
 
     /// - Parameters:
     ///   - token: the token for questions that arrive here. "" for the one that all requests without a token have.
+    ///   - ownRows: used by a client agent while no leader can be reached.
     ///   - seed: called for each answer's order; see `countingSeeds`.
     ///   - times: records how long each question took.
     ///   - wallTime: seconds since 1970.
     public init(
         settings: DNSSettings, listener: DNSListenerSettings, cluster: any ClusterAccess,
         callers: any CallerDirectory = OpenDoors(), audit: AuditTrail? = nil,
-        token: @escaping @Sendable () -> String = { "" },
+        token: @escaping @Sendable () -> String = { "" }, ownRows: @escaping OwnRows = { _, _ in nil },
         group: any EventLoopGroup = MultiThreadedEventLoopGroup.singleton, logger: Logger,
         seed: @escaping @Sendable () -> UInt64, wallTime: @escaping @Sendable () -> UInt32,
         times: TimeSamples = TimeSamples()
@@ -62,6 +67,7 @@ public final class DNSServer: Sendable {
         self.callers = callers
         self.audit = audit
         self.token = token
+        self.ownRows = ownRows
         self.group = group
         self.logger = logger
         self.seed = seed

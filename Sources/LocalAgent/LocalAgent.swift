@@ -256,6 +256,8 @@ public actor LocalAgent: LocalAgentAccess {
     /// In the order of their ids.
     var localServices: [LocalService] { self.core.rows.sortedServices }
 
+    var rows: LocalRows { self.core.rows }
+
     /// See `AgentCore.outOfSync`.
     public func outOfSync() -> Int { self.core.outOfSync }
 

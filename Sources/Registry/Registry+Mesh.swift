@@ -134,7 +134,7 @@ extension Registry {
         return rows
     }
 
-    private func meshKeys(of name: String) -> [ByteKey] {
+    func meshKeys(of name: String) -> [ByteKey] {
         var keys: [ByteKey] = []
         self.proxies.forEach(in: foldedKey(name)) { keys.append($0) }
         self.servicesByName.forEach(in: foldedKey(name)) { key in

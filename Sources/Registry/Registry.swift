@@ -146,6 +146,16 @@ extension Registry {
         self.markHash(index)
     }
 
+    /// Runs commands outside of any log, on a copy that only answers a question. Refused ones change nothing.
+    /// - Returns: false if a command is unknown.
+    public mutating func tryOut(_ commands: [LogCommand]) -> Bool {
+        var context: ApplyContext = ApplyContext(index: self.appliedIndex.next.rawValue, now: self.newestWallTime)
+        for command in commands {
+            guard let kind = command.kind, (try? self.run(kind, &context)) != nil else { return false }
+        }
+        return true
+    }
+
     private mutating func advance(to index: LogIndex, _ term: Term) {
         invariant(
             index > self.appliedIndex && term >= self.appliedTerm,

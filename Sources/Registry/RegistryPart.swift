@@ -89,6 +89,7 @@ extension Registry {
             for key in Set(self.meshNameRows().map(\.key)).sorted() {
                 if let service = self.services.rows.get(key) { part.services.append(key, service) }
             }
+        case .meshService(let name): self.addMeshService(name, to: &part)
         }
         part.index = max(part.index, 1)
         return part
@@ -109,6 +110,7 @@ extension Registry {
         case .documents:
             return [self.documents.hash, self.documentIndexes.hash, UInt128(indexes.restore)]
         case .meshNames: return [self.services.hash, UInt128(indexes.restore)]
+        case .meshService: return self.mark(of: .services) + self.mark(of: .documents(ViewTopic.gatewayKind))
         }
     }
 
@@ -117,11 +119,29 @@ extension Registry {
     }
 
     private func addService(_ name: ByteKey, to part: inout RegistryPart) {
+        self.addInstances(to: &part) { add in self.servicesByName.forEach(in: name) { add($0) } }
+        if let index = self.serviceIndexes.get(name) { part.serviceIndexes = [(name, index)] }
+        part.index = self.serviceIndex(name)
+    }
+
+    private func addMeshService(_ name: ByteKey, to part: inout RegistryPart) {
+        var keys: Set<ByteKey> = Set(self.meshKeys(of: String(decoding: name.bytes, as: UTF8.self)))
+        for gateway in self.documents(ViewTopic.gatewayKind).value {
+            self.servicesByName.forEach(in: foldedKey(gateway.name)) { keys.insert($0) }
+        }
+        self.addInstances(to: &part) { add in for key in keys.sorted() { add(key) } }
+        part.index = self.meshChanges.index
+        self.addDocuments([ViewTopic.gatewayKind], to: &part)
+    }
+
+    /// Adds instances, their nodes, and the checks of both.
+    /// - Parameter forEachKey: calls its argument with the keys of the instances, in order.
+    private func addInstances(to part: inout RegistryPart, _ forEachKey: ((ByteKey) -> Void) -> Void) {
         var ids: [String] = []
         var node = ""
         // Instances are in order of node and id, and the checks must be in the same order. Shortened keys (`withShortNode`) may
         // not be. A difference then removes a row and adds it again.
-        self.servicesByName.forEach(in: name) { key in
+        forEachKey { key in
             guard let service = self.services.rows.get(key) else { return }
             if !ids.isEmpty, !sameFolded(node, service.row.node) {
                 self.addNode(node, withChecksOf: ids, to: &part)
@@ -132,8 +152,6 @@ extension Registry {
             part.services.append(key, service)
         }
         if !ids.isEmpty { self.addNode(node, withChecksOf: ids, to: &part) }
-        if let index = self.serviceIndexes.get(name) { part.serviceIndexes = [(name, index)] }
-        part.index = self.serviceIndex(name)
     }
 
     /// Adds the node, its own checks, and the checks of the given services.

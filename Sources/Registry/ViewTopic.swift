@@ -18,7 +18,13 @@ public enum ViewTopic: Sendable, Hashable {
     case documents(kinds: [String])
     /// One instance for each catalog name of each service in the mesh, without its node. `Registry.meshNames` needs only these.
     case meshNames
+    /// The proxies and native instances of a service, and all terminating gateways with their entries. Their nodes and checks
+    /// are included. The name is in ASCII lower case.
+    case meshService(ByteKey)
 
+    static let gatewayKind: String = "terminating-gateway"
+
+    public static func meshService(named name: String) -> ViewTopic { .meshService(foldedKey(name)) }
     public static func service(named name: String) -> ViewTopic { .service(foldedKey(name)) }
     public static func node(named name: String) -> ViewTopic { .node(foldedKey(name)) }
     public static func documents(_ kinds: String...) -> ViewTopic { .documents(kinds: kinds) }
@@ -43,13 +49,14 @@ extension ViewTopic {
             Set(kinds).map { WatchKey(table: .documents, key: documentPrefix($0), isPrefix: true) }
                 .sorted { $0.key < $1.key }
         case .meshNames: [anyServiceOnNodeWatchKey]
+        case .meshService: [.all(.services)] + ViewTopic.documents(Self.gatewayKind).watch
         }
     }
 
-    /// A topic that contains all rows of this one, for servers that don't know this one. Nil if every released server knows it.
+    /// A topic that contains all rows of this one, for servers that don't know this one. Nil if there is none.
     public var olderSubstitute: ViewTopic? {
         switch self {
-        case .service, .node, .nodes, .services, .checks, .keys, .documents: nil
+        case .service, .node, .nodes, .services, .checks, .keys, .documents, .meshService: nil
         case .meshNames: .services
         }
     }
@@ -67,12 +74,13 @@ extension ViewTopic {
         case .keys: 6
         case .documents: 7
         case .meshNames: 8
+        case .meshService: 9
         }
     }
 
     public var key: [UInt8] {
         switch self {
-        case .service(let name), .node(let name), .keys(let name): name.bytes
+        case .service(let name), .node(let name), .keys(let name), .meshService(let name): name.bytes
         case .nodes, .services, .meshNames: []
         case .checks(let status): Array((status?.rawValue ?? "").utf8)
         case .documents(let kinds): Array(kinds.joined(separator: ",").utf8)
@@ -99,6 +107,7 @@ extension ViewTopic {
             guard kinds.count <= Self.mostKinds, kinds.allSatisfy(Document.isKind) else { return nil }
             self = .documents(kinds: kinds)
         case 8: self = .meshNames
+        case 9: self = .meshService(ByteKey(key))
         default: return nil
         }
     }

@@ -9,7 +9,7 @@ struct PartTests {
         .service(named: "web"), .service(named: "DB"), .service(named: "none"), .node(named: "N1"), .node(named: "n3"),
         .nodes, .services, .checks(nil), .checks(.critical), .keys(ByteKey("a/")), .keys(ByteKey("")),
         .documents("query"), .documents("setting", "query"), .documents("none"),
-        .meshNames,
+        .meshNames, .meshService(named: "web"), .meshService(named: "DB"),
     ]
 
     @Test(arguments: [UInt64(1), 2, 3, 4])
@@ -65,6 +65,9 @@ struct PartTests {
                 }
             }
         case .meshNames: #expect(view.meshNames().value == whole.meshNames().value)
+        case .meshService(let key):
+            let name: String = String(decoding: key.bytes, as: UTF8.self)
+            #expect(view.health(ofMeshService: name) == whole.health(ofMeshService: name))
         }
     }
 
@@ -98,7 +101,7 @@ struct PartTests {
     @Test func topicsKeepTheirMeaningOverTheWire() {
         for topic in Self.topics { #expect(ViewTopic(kind: topic.kind, key: topic.key) == topic) }
         #expect(ViewTopic(kind: 0, key: []) == nil)
-        #expect(ViewTopic(kind: 9, key: []) == nil)
+        #expect(ViewTopic(kind: 10, key: []) == nil)
         for kinds in ["", ",", "a,", "a/b"] { #expect(ViewTopic(kind: 7, key: Array(kinds.utf8)) == nil) }
         #expect(ViewTopic(kind: 5, key: Array("fine".utf8)) == nil)
     }

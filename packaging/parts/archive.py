@@ -25,7 +25,7 @@ LICENSE       the licences of Serai and of all libraries in the program
 To run Serai as a systemd service, as user serai and with the configuration in /etc/serai.d:
 
     sudo useradd --system --home-dir /var/lib/serai serai
-    sudo install -D -m 644 systemd/serai.hcl /etc/serai.d/serai.hcl
+    sudo install -D -m 644 -t /etc/serai.d systemd/00-defaults.hcl systemd/serai.hcl
     sed 's,/usr/bin/serai,/usr/local/bin/serai,' systemd/serai.service | sudo tee /etc/systemd/system/serai.service
     sudo systemctl daemon-reload
 
@@ -45,6 +45,7 @@ def build(binary: Binary, source: Source, out: pathlib.Path) -> pathlib.Path:
         Entry("LICENSE", licences()),
         Entry("README", readme.encode()),
         Entry("systemd/serai.service", (ROOT / "packaging/files/serai.service").read_bytes()),
+        Entry("systemd/00-defaults.hcl", (ROOT / "packaging/files/00-defaults.hcl").read_bytes()),
         Entry("systemd/serai.hcl", (ROOT / "packaging/files/serai.hcl").read_bytes()),
         Entry("completions/serai.bash", binary.completions("bash")),
         Entry("completions/_serai", binary.completions("zsh")),

@@ -34,6 +34,7 @@ def entries(binary: Binary, source: Source) -> list[Entry]:
         # Debian's folder for CNI plugins. Nomad runs this one for transparent proxies.
         Entry("usr/lib/cni/consul-cni", target="../../bin/serai"),
         Entry("lib/systemd/system/serai.service", (FILES / "serai.service").read_bytes()),
+        Entry("etc/serai.d/00-defaults.hcl", (FILES / "00-defaults.hcl").read_bytes()),
         Entry("etc/serai.d/serai.hcl", (FILES / "serai.hcl").read_bytes()),
         Entry("etc/needrestart/conf.d/serai.conf", (FILES / "needrestart.conf").read_bytes()),
         Entry(f"{documents}/copyright", licences()),

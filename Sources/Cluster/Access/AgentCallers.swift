@@ -23,6 +23,9 @@ public final class AgentCallers: CallerDirectory {
     /// The wait for the next change at a server.
     private let following: Mutex<Task<Void, Never>?> = Mutex(nil)
 
+    /// The questions of waiting requests that began before the servers counted as away, by number.
+    private let asking: Mutex<[UInt64: Task<Result<Caller, ClusterError>, Never>]> = Mutex([:])
+
     /// The sleep of `nextChange`.
     private let sleep = Mutex<Task<Void, Never>?>(nil)
 
@@ -63,11 +66,25 @@ public final class AgentCallers: CallerDirectory {
     }
 
     public func find(_ token: String, from sender: TokenSender) async throws(CallerFailure) -> Caller {
+        try await self.find(token, from: sender, awaitsReturn: true)
+    }
+
+    public func findSoon(_ token: String) async throws(CallerFailure) -> Caller {
+        try await self.find(token, from: .unknown, awaitsReturn: false)
+    }
+
+    /// - Parameter awaitsReturn: true to give servers that are away some time to return, if nothing else can answer.
+    private func find(
+        _ token: String, from sender: TokenSender, awaitsReturn: Bool
+    ) async throws(CallerFailure) -> Caller {
         if let caller = self.known(token) { return caller }
         let secret = self.used(token)
         // The servers count unknown tokens. This node's own token does not count for its clients.
         let client: String = token.isEmpty ? "" : sender.address
-        switch try self.change({ state, moment throws(CallerFailure) in try state.find(secret, at: moment) }) {
+        let (finding, wasAway): (KnownCallers.Finding, Bool) = try self.change { state, moment throws(CallerFailure) in
+            (try state.find(secret, at: moment), state.isAway)
+        }
+        switch finding {
         case .known(let caller, nil): return caller
         case .known(let caller, let question?):
             Task.detached {
@@ -75,12 +92,32 @@ public final class AgentCallers: CallerDirectory {
                 self.change { $0.refreshed(question, answer, at: $1) }
             }
             return caller
+        case .ask(let question) where wasAway && !awaitsReturn:
+            self.state.withLock { $0.abandon(question) }
+            throw .unreachable(.noServers)
         case .ask(let question):
-            let answer: Result<Caller, ClusterError> = await self.ask(question, about: secret, client: client)
+            let task: Task<Result<Caller, ClusterError>, Never> = Task {
+                await self.ask(question, about: secret, client: client)
+            }
+            if !wasAway {
+                self.asking.withLock { $0[question.number] = task }
+                if self.state.withLock({ $0.isAway }) { task.cancel() }
+            }
+            let answer: Result<Caller, ClusterError> = await withTaskCancellationHandler {
+                await task.value
+            } onCancel: {
+                task.cancel()
+            }
+            self.asking.withLock { $0[question.number] = nil }
             // A client that goes away says nothing about the servers.
             if case .failure(let error) = answer, Task.isCancelled {
                 self.state.withLock { $0.abandon(question) }
                 throw .unreachable(error)
+            }
+            // The servers count as away now, so known rights may answer.
+            if case .failure = answer, task.isCancelled {
+                self.state.withLock { $0.abandon(question) }
+                return try await self.find(token, from: sender, awaitsReturn: awaitsReturn)
             }
             return try self.change { state, moment throws(CallerFailure) in
                 try state.answered(question, answer, at: moment)
@@ -95,6 +132,7 @@ public final class AgentCallers: CallerDirectory {
 
     package func take(_ event: LinkEvent) {
         self.change { state, _ in state.take(event) }
+        if event == .away { for task in self.asking.withLock({ Array($0.values) }) { task.cancel() } }
         // It waits for an index of the old history.
         if event == .newHistory { self.following.withLock { $0 }?.cancel() }
     }
@@ -148,8 +186,9 @@ public final class AgentCallers: CallerDirectory {
 
     /// Follows the changes of tokens, policies and roles, so that a revoked token ends here as soon as on the servers.
     /// Runs until its task is cancelled.
-    public func follow() async {
-        async let _ = self.checkTokens()
+    /// - Parameter ownTokens: their rights are stored even if nobody uses them. An outage may come before their first use.
+    public func follow(ownTokens: @escaping @Sendable () -> Set<String> = { [] }) async {
+        async let _ = self.checkTokens(ownTokens)
         while !Task.isCancelled {
             // Under the lock, so that a new history either comes before the question or cancels it.
             let task: Task<Void, Never> = self.following.withLock { following in
@@ -171,12 +210,13 @@ public final class AgentCallers: CallerDirectory {
         if let (answer, isNewMode) = try? await self.servers.follow(inquiry.request, by: self.forwarder, timeout: time),
             self.change({ state, _ in state.heard(inquiry, answer, isNewMode: isNewMode) })
         {
+            self.checkNotice.yield()
             return
         }
         try? await Task.sleep(nanoseconds: 1_000_000_000)
     }
 
-    private func checkTokens() async {
+    private func checkTokens(_ ownTokens: @Sendable () -> Set<String>) async {
         for await _ in self.checks {
             while let inquiry = self.state.withLock({ $0.nextCheck() }) {
                 if let answer = try? await self.forwarder.forward(inquiry.request, timeout: KnownCallers.askingTime),
@@ -186,8 +226,17 @@ public final class AgentCallers: CallerDirectory {
                 }
                 do { try await Task.sleep(nanoseconds: 1_000_000_000) } catch { return }
             }
+            for token in ownTokens() { await self.keep(token) }
             // Many logins lead to one question.
             do { try await Task.sleep(nanoseconds: 100_000_000) } catch { return }
         }
+    }
+
+    private func keep(_ token: String) async {
+        let (hash, now): (String, UInt64) = (TokenProof.hash(ofSecret: self.used(token)), self.clock())
+        guard self.isEnabled, self.state.withLock({ $0.stored?.keeps(hash, at: now) }) == false,
+            (try? await self.findSoon(token)) != nil
+        else { return }
+        self.store(token)
     }
 }

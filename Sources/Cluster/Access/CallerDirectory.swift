@@ -28,6 +28,9 @@ public protocol CallerDirectory: AnyObject, Sendable {
     /// - Parameter sender: unknown tokens count for its address. After too many, the refusal is `tooManyUnknownTokens`.
     func find(_ token: String, from sender: TokenSender) async throws(CallerFailure) -> Caller
 
+    /// The same for a token of this node. It never waits for servers that are known to be away.
+    func findSoon(_ token: String) async throws(CallerFailure) -> Caller
+
     /// Says that a proxy uses the token that `find` has just accepted. Its rights have precedence among those that are stored
     /// for a start of this node while no server answers.
     func store(_ token: String)
@@ -43,6 +46,8 @@ extension CallerDirectory {
     public var uses: AccessUses? { nil }
 
     public func store(_ token: String) {}
+
+    public func findSoon(_ token: String) async throws(CallerFailure) -> Caller { try await self.find(token) }
 
     public func nextChange(after version: UInt64, timeout: Nanoseconds) async -> UInt64 {
         try? await Task.sleep(nanoseconds: timeout.rawValue)

@@ -78,6 +78,8 @@ package struct KnownCallers: Sendable {
         self.stored = settings.downPolicy.extends ? stored : nil
     }
 
+    var isAway: Bool { self.reach == .away }
+
     /// Increases whenever rights may have changed.
     package var epoch: UInt64 { self.changes.epoch }
 

@@ -53,6 +53,11 @@ package struct StoredCallers: Sendable {
     func proof(_ hash: String) -> TokenProof? { self.proofsByHash[hash] }
     func isOfProxy(_ hash: String) -> Bool { self.entries[hash].map { $0.isOfClient == nil } ?? false }
 
+    /// True if the token's rights have precedence, and need no renewal yet.
+    func keeps(_ hash: String, at now: UInt64) -> Bool {
+        self.entries[hash].map { $0.isOfClient == nil && !self.isDue($0, at: now) } ?? false
+    }
+
     /// A server has told the rights of a token.
     mutating func put(_ caller: Caller, _ proof: TokenProof, _ hash: String, confirmed: UInt64, isOfProxy: Bool = false)
     {

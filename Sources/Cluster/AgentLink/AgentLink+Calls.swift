@@ -19,7 +19,7 @@ extension AgentLink: ClusterAccess, RequestForwarder {
         }
     }
 
-    private var isStopping: Bool { self.state.withLock { $0.isStopping } }
+    private var isStopping: Bool { self.state.withLock { $0.isStopping || $0.hasGivenUp } }
 
     public func propose(
         _ command: LogCommand, identity: String, timeout: Nanoseconds
@@ -136,8 +136,6 @@ extension AgentLink: ClusterAccess, RequestForwarder {
     public func forward(
         dns packet: [UInt8], overTCP: Bool, client: [UInt8], token: String
     ) async throws(ClusterError) -> [UInt8] {
-        // A resolver that gets a failure at once can ask another name server in time.
-        if self.state.withLock({ $0.core.isAway }) { throw self.withoutServer }
         var call = PeerRequest()
         call.token = token
         call.dns.packet = .init(packet)
@@ -167,6 +165,8 @@ extension AgentLink: ClusterAccess, RequestForwarder {
         var attempts = attempts
         var first = first
         while true {
+            // A resolver that gets a failure at once can ask another name server in time.
+            if case .dns = request.kind, self.state.withLock({ $0.core.isAway }) { throw self.withoutServer }
             var outcome = first
             first = nil
             if outcome == nil, let (pool, server) = self.takeServer() {

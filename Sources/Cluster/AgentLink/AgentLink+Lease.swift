@@ -83,8 +83,7 @@ extension AgentLink {
         }
     }
 
-    private func askLease(of address: String, isFirst: Bool, _ wire: Wire) async -> Result<PeerResponse, TransportError>
-    {
+    func askLease(of address: String, isFirst: Bool, _ wire: Wire) async -> Result<PeerResponse, TransportError> {
         var request: PeerRequest = PeerRequest()
         request.leaseKeep.node = self.settings.nodeName
         request.leaseKeep.nodeID = self.nodeID.rawValue

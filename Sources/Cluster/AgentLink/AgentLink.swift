@@ -41,12 +41,14 @@ public final class AgentLink: Sendable {
         /// It is not cancelled, because it must write the views a last time.
         var saving: Task<Void, Never>?
         var isStopping = false
+        /// True if the agent is about to stop and has found no server. Calls fail at once then.
+        var hasGivenUp: Bool = false
         var renewalTimes: RenewalTimes = RenewalTimes()
         /// The addresses in the file of known servers.
         var written: [String] = []
 
         /// The server in use.
-        var server: String? { self.isStopping ? nil : self.core.server }
+        var server: String? { self.isStopping || self.hasGivenUp ? nil : self.core.server }
     }
 
     struct Wire: Sendable {

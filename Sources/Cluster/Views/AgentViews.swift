@@ -160,8 +160,11 @@ package final class AgentViews: Sendable {
             self.hub.publish([Touch(table: .kv, key: Self.key(of: topic))], at: state.changes, everything: false)
         case .refused(let topic, let error):
             // With access control, servers answer all reads of keys themselves.
+            var isUsual: Bool = topic.isOfKeys
+            // Older servers don't know this topic, and answer the reads themselves.
+            if case .meshService = topic, case .refused(status: 400, _) = error { isUsual = true }
             self.logger.log(
-                level: topic.isOfKeys ? .debug : .warning,
+                level: isUsual ? .debug : .warning,
                 "a server refuses to send a view: reads go to the servers, and proxies that need it get no changes",
                 metadata: ["view": "\(topic.text)", "reason": "\(error)"])
         case .save(let time):

@@ -26,13 +26,16 @@ extension RouteTable {
 
         .get("/v1/discovery-chain/*", of: .service, needs: .named(.read, .service), DiscoveryChainHandlers.chain)
             .viewed { _ in .meshPolicy },
-        .post("/v1/discovery-chain/*", of: .service, needs: .named(.read, .service), DiscoveryChainHandlers.chain),
+        .post("/v1/discovery-chain/*", of: .service, needs: .named(.read, .service), DiscoveryChainHandlers.chain)
+            .viewed { _ in .meshPolicy },
 
-        .get("/v1/catalog/connect/*", of: .service, needs: .byContent, MeshCatalogHandlers.instances),
+        .get("/v1/catalog/connect/*", of: .service, needs: .byContent, MeshCatalogHandlers.instances)
+            .viewed(ViewTopic.meshService),
         .get(
             "/v1/catalog/gateway-services/*", of: .service, needs: .named(.read, .service), MeshCatalogHandlers.services
         ),
-        .get("/v1/health/connect/*", of: .service, needs: .named(.read, .service), MeshCatalogHandlers.health),
+        .get("/v1/health/connect/*", of: .service, needs: .named(.read, .service), MeshCatalogHandlers.health)
+            .viewed(ViewTopic.meshService),
         .get("/v1/health/ingress/*", of: .service, needs: .named(.read, .service), MeshCatalogHandlers.gateways),
     ]
 }

@@ -11,6 +11,11 @@ extension ViewTopic {
         return name.isEmpty ? nil : .service(named: name)
     }
 
+    static func meshService(_ request: APIRequest) -> ViewTopic? {
+        let name: String = request.restText
+        return name.isEmpty ? nil : .meshService(named: name)
+    }
+
     static func node(_ request: APIRequest) -> ViewTopic? {
         let name = request.restText
         return name.isEmpty ? nil : .node(named: name)
@@ -27,7 +32,9 @@ extension ViewTopic {
     /// `/v1/config/<kind>` and `/v1/config/<kind>/<name>`.
     static func configEntries(_ request: APIRequest) -> ViewTopic? {
         let kind = String(request.restText.prefix { $0 != "/" })
-        return ConfigEntry.Kind(rawValue: kind).map { .documents($0.rawValue) }
+        // Envoy's bootstrap reads these. An agent with proxies has that view, also when no server can be asked.
+        let ofBootstrap: [ConfigEntry.Kind] = [.proxyDefaults, .ingressGateway, .apiGateway]
+        return ConfigEntry.Kind(rawValue: kind).map { ofBootstrap.contains($0) ? .meshPolicy : .documents($0.rawValue) }
     }
 
     /// Only for lists. Single keys are always read from a server. Otherwise consecutive reads of several keys could go
@@ -41,11 +48,9 @@ extension ViewTopic {
 extension APIRequest {
     var mayBeStale: Bool { self.query.has("stale") && !self.query.has("consistent") }
 
-    /// True if a view can answer the request. Views don't contain the distances between nodes.
+    /// True if a view can answer the request, provided that its route has one. Views don't contain the distances between nodes.
     var asksForView: Bool {
-        guard self.method == .get || self.method == .head, !self.query.isEmpty, self.query["near"].isEmpty else {
-            return false
-        }
+        guard !self.query.isEmpty, self.query["near"].isEmpty else { return false }
         return self.mayBeStale || (self.query.has("cached") && self.isCacheable && !self.query.has("consistent"))
     }
 

@@ -166,11 +166,11 @@ struct EnvoyAgent: Sendable {
             addresses: try ports.filter { $0.0 > 0 }.map { try XdsAddress("127.0.0.1:\($0.0)", usesTLS: $0.1) })
     }
 
-    /// The `Config` of `proxy-defaults`. It is empty when there are no proxy-defaults, and also when no server can
-    /// answer: the mesh works without its servers, so a proxy must also be able to start without them.
+    /// The `Config` of `proxy-defaults`. It is empty when there are no proxy-defaults, and also when the agent can't get
+    /// them: the mesh works without its servers, so a proxy must also be able to start without them.
     func sharedSettings() async throws -> [String: EnvoySetting] {
         struct Entry: Decodable { var Config: [String: EnvoySetting]? }
-        let answer = try await self.client.send(.GET, "/v1/config/proxy-defaults/global")
+        let answer = try await self.entry("proxy-defaults/global")
         if answer.status == 404 { return [:] }
         // 429 means that the server is still starting.
         if answer.status == 429 || answer.status >= 500 {
@@ -188,11 +188,20 @@ struct EnvoyAgent: Sendable {
             struct Listener: Decodable { var Port: Int? }
             var Listeners: [Listener]?
         }
-        let answer = try await self.client.send(.GET, "/v1/config/\(kind.rawValue)/" + PercentEncoding.of(name))
+        let answer = try await self.entry("\(kind.rawValue)/" + PercentEncoding.of(name))
         if answer.status == 404 { return [] }
         guard answer.status == 200 else { return nil }
         let entry: Entry = try Self.read(answer, "the gateway's listeners")
         return Set((entry.Listeners ?? []).compactMap(\.Port))
+    }
+
+    /// The newest version of a config entry. Without a leader, the one that the agent knows.
+    private func entry(_ path: String) async throws -> APIResponse {
+        let known: APIResponse = try await self.client.send(.GET, "/v1/config/" + path, query: [("stale", nil)])
+        guard [200, 404].contains(known.status), known.headers["x-consul-knownleader"] == "true" else { return known }
+        // The agent may not have noticed yet that its servers are gone.
+        let newest: APIResponse? = try? await self.client.send(.GET, "/v1/config/" + path, timeout: .seconds(2))
+        return newest.flatMap { [200, 404].contains($0.status) ? $0 : nil } ?? known
     }
 
     static func read<Answer: Decodable>(_ answer: APIResponse, _ what: String) throws -> Answer {
