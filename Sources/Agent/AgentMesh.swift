@@ -32,6 +32,7 @@ final class AgentMesh: Sendable {
         let keeper = MeshKeeper(
             store: MeshDisk(directory: configuration.dataDirectory), isRegistered: { await names.contains($0) },
             logger: logger, ask: Self.way(role, http))
+        role.cluster.observeHistory { [weak keeper] in Task { [weak keeper] in await keeper?.startAnew() } }
         self.keeper = keeper
         self.authority = authority
         self.role = role

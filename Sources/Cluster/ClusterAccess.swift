@@ -151,6 +151,8 @@ public enum ForwardedHeader {
     public static let notPlaced = "X-Serai-Not-Placed"
     /// In a request: the agent has an audit file. In the answer: what its line needs, as JSON.
     public static let audit = "X-Serai-Audit"
+    /// The agent has seen another history a short time ago. So the request's `?index` may be from that one.
+    public static let newHistory = "X-Serai-New-History"
 }
 
 /// The cluster's interface for HTTP, DNS, the local agent and the proxies' configurations, on every node. A server uses
@@ -191,6 +193,13 @@ public protocol ClusterAccess: Sendable {
     /// checked. That can happen after a backup was restored or the node was deregistered.
     var isInCatalog: Bool { get }
 
+    /// Nil unless this process has seen the cluster begin another history.
+    var newHistory: NewHistory? { get }
+
+    /// Calls `observer` each time that the cluster begins another history. Whoever keeps an index or a copy of the cluster's
+    /// state must then start anew. It must return quickly.
+    func observeHistory(_ observer: @escaping @Sendable () -> Void)
+
     /// Sends the servers the outputs of this node's checks that changed without a change of status. This does not use
     /// the log. Throws `refused` if the servers don't accept them. Then the row must be written instead.
     func report(outputs: [PeerCheckOutput]) async throws(ClusterError) -> PeerOutputsNoted
@@ -206,6 +215,8 @@ extension ClusterAccess {
 
     public var coordinate: Coordinate? { nil }
     public var isInCatalog: Bool { true }
+    public var newHistory: NewHistory? { nil }
+    public func observeHistory(_ observer: @escaping @Sendable () -> Void) {}
 
     public func report(outputs: [PeerCheckOutput]) async throws(ClusterError) -> PeerOutputsNoted {
         throw .refused(status: 400, text: "this node does not accept outputs of checks")

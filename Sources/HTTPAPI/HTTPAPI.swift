@@ -88,6 +88,7 @@ public final class HTTPAPI: Sendable {
         self.requestTimes = RequestTimes(.consul)
         self.kept = KeptAnswers(limit: settings.keptAnswers)
         self.clients = ClientConnections(limit: settings.maximumConnectionsPerClient)
+        cluster.observeHistory { [weak kept = self.kept] in kept?.removeAll() }
     }
 
     /// Creates a listener for this API. Port 0 means any free port.

@@ -49,6 +49,8 @@ struct ForwardingAgent: Sendable {
     var isAgent = false
     /// True when the agent writes the request's line in an audit file.
     var isAudited = false
+    /// See `ForwardedHeader.newHistory`.
+    var hasNewHistory: Bool = false
 }
 
 /// The few headers that matter. They are "" when the request has none.

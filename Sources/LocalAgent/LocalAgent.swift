@@ -67,8 +67,11 @@ public actor LocalAgent: LocalAgentAccess {
             throw .failed("reading the agent's local state failed: \(error)")
         }
         let wallTime = self.settings.wallClock()
+        self.cluster.observeHistory { [weak self] in Task { [weak self] in await self?.startAnew() } }
         try await self.call { $0.start(rows, token: $1, wallTime: wallTime, at: $2) }
     }
+
+    private func startAnew() { self.tell { $0.startAnew(at: $1) } }
 
     /// Starts the checks that `start` has held back.
     public func startChecks() {

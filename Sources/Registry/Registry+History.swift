@@ -20,6 +20,9 @@ public struct HistoryID: Sendable, Hashable, CustomStringConvertible {
 extension Registry {
     static let historyKind: String = "history"
 
+    /// The index of the last restore; 0 if there was none.
+    public var restoreIndex: UInt64 { self.tableIndexes.restore }
+
     /// Nil from the beginning of a history until a leader has given it an id.
     public func history(ofCluster cluster: String) -> HistoryID? {
         // A document that is not newer than the last restore has come with the backup.

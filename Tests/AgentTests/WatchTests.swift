@@ -109,7 +109,7 @@ struct WatchTests {
     }
 
     private func event(_ name: String, _ time: Int) -> String {
-        #"{"Name":"\#(name)","Payload":null,"LTime":\#(time)}"#
+        #"{"ID":"\#(name)","Name":"\#(name)","Payload":null,"LTime":\#(time)}"#
     }
 
     @Test func eachNewEventIsHandedOverOnce() throws {
@@ -127,6 +127,14 @@ struct WatchTests {
         #expect(try progress.take(answer(1, "[]")) == nil && progress.index == 1)
         #expect(try progress.take(answer(2, "[\(d)]"))?.json == Array("[\(d)]".utf8))
         #expect(throws: WatchFailure.self) { try progress.take(answer(2, "{}")) }
+    }
+
+    @Test func eventsOfANewHistoryAreHandedOverAndRestoredOnesAreNot() throws {
+        var progress: WatchProgress = WatchProgress(.event)
+        #expect(try progress.take(answer(70, "[\(self.event("old", 500))]")) == nil)
+        #expect(try progress.take(answer(1, "[]")) == nil)
+        let (restored, new): (String, String) = (self.event("old", 20), self.event("new", 25))
+        #expect(try progress.take(answer(9, "[\(restored),\(new)]"))?.json == Array("[\(new)]".utf8))
     }
 
     @Test func whoeverWantsOldEventsGetsTheListAsItIs() throws {

@@ -64,13 +64,14 @@ private final class MeshWorld: MeshStore {
     func pass(hours: Int64) { self.state.withLock { $0.now = $0.now.adding(seconds: hours * UnixSeconds.hour) } }
 
     /// Gives the CA a new root.
-    func rotate() throws {
+    /// - Parameter step: 0 for a CA of another history, whose index may be the same.
+    func rotate(step: UInt64 = 1) throws {
         try self.state.withLock { state in
             let isRotated = try state.authority.configure(
                 MeshAuthoritySettings(), MeshAuthorityMaterial(privateKey: MeshKey().pem), at: state.index,
                 now: state.now)
             try #require(isRotated)
-            state.index += 1
+            state.index += step
         }
     }
 
@@ -129,6 +130,17 @@ private final class MeshWorld: MeshStore {
 
 @Suite struct MeshKeeperTests {
     private let long = Nanoseconds.seconds(30)
+
+    @Test func anotherCAWithTheSameIndexArrivesInANewHistory() async throws {
+        let world: MeshWorld = try MeshWorld()
+        let keeper: MeshKeeper = world.keeper()
+        let before: MeshRoots = try await keeper.roots(after: 0, timeout: self.long)
+        try world.rotate(step: 0)
+        await keeper.startAnew()
+        let after: MeshRoots = try await keeper.roots(after: before.index, timeout: self.long)
+        #expect(after.activeID != before.activeID && after.index != before.index)
+        await keeper.stop()
+    }
 
     @Test func aServiceGetsALeafWithItsNameAndTheRootsThatLeadToIt() async throws {
         let keeper = try MeshWorld().keeper()

@@ -34,8 +34,10 @@ public struct WatchProgress: Sendable {
     public private(set) var index: UInt64 = 0
     private var hash = ""
     private var last: [UInt8]?
-    /// The time of the newest event so far.
-    private var latest: UInt64?
+    /// The events that were seen, oldest first. Nil before the first answer.
+    private var seenEvents: [String]?
+    /// Much more than the 256 that the cluster keeps, because a backup brings older events back.
+    private static let mostEvents: Int = 4096
     private var failures: UInt64 = 0
 
     /// - Parameter takesOldEvents: true to report events that exist when the watch begins.
@@ -62,34 +64,35 @@ public struct WatchProgress: Sendable {
         return (answer.index, json)
     }
 
-    /// Reports each event once. Indexes of events have no order, but their times increase.
+    /// Reports each event once. Indexes of events have no order, and their times begin anew after a restore.
     private mutating func takeEvents(_ answer: WatchAnswer) throws(WatchFailure) -> (index: UInt64, json: [UInt8])? {
         self.index = answer.index
-        let events: [(time: UInt64, json: JSONValue)]
+        let events: [(id: String, json: JSONValue)]
         do throws(JSONError) {
             guard case .array(let list) = try JSONValue.parse(answer.body, maximumDepth: JSONLimit.answerDepth) else {
                 throw JSONError("not a list")
             }
-            events = list.map { (Self.time(of: $0), $0) }
+            events = list.map { (Self.id(of: $0), $0) }
         } catch {
             throw WatchFailure("the answer is not a list of events: \(error.text)")
         }
-        let isFirst = self.latest == nil
-        let seen = self.latest ?? 0
-        self.latest = events.reduce(seen) { max($0, $1.time) }
+        let isFirst = self.seenEvents == nil
+        let seen: Set<String> = Set(self.seenEvents ?? [])
+        let news: [(id: String, json: JSONValue)] = events.filter { !seen.contains($0.id) }
+        let listed: Set<String> = Set(events.map(\.id))
+        let unlisted: [String] = (self.seenEvents ?? []).filter { !listed.contains($0) }
+        self.seenEvents = Array(unlisted.suffix(Self.mostEvents)) + events.map(\.id)
         if isFirst { return self.takesOldEvents ? (answer.index, answer.body) : nil }
-        let news = events.filter { $0.time > seen }
         if news.isEmpty { return nil }
         var writer = JSONWriter()
         writer.array(news) { $0.value($1.json) }
         return (answer.index, Array(writer.finish().readableBytesView))
     }
 
-    private static func time(of event: JSONValue) -> UInt64 {
-        guard case .object(let fields) = event,
-            case .number(let time)? = fields.first(where: { $0.name == "LTime" })?.value
-        else { return 0 }
-        return UInt64(time) ?? 0
+    private static func id(of event: JSONValue) -> String {
+        guard case .object(let fields) = event, case .string(let id)? = fields.first(where: { $0.name == "ID" })?.value
+        else { return "" }
+        return id
     }
 
     /// The query parameter that makes the next request wait for a change. Nil when the next request can't wait.

@@ -1,13 +1,13 @@
 /// A dictionary with a limit. A full one forgets what has not been used for the longest time.
-struct RecentTable<Key: Hashable & Sendable, Value: Sendable>: Sendable {
+package struct RecentTable<Key: Hashable & Sendable, Value: Sendable>: Sendable {
     private var recent: [Key: Value] = [:]
     /// A full `recent` replaces these.
     private var earlier: [Key: Value] = [:]
     private let half: Int
 
-    init(limit: Int) { self.half = max(1, limit / 2) }
+    package init(limit: Int) { self.half = max(1, limit / 2) }
 
-    subscript(key: Key) -> Value? {
+    package subscript(key: Key) -> Value? {
         mutating get {
             if let value = self.recent[key] { return value }
             guard let value = self.earlier[key] else { return nil }

@@ -172,7 +172,8 @@ extension AgentLink: ClusterAccess, RequestForwarder {
             if outcome == nil, let (pool, server) = self.takeServer() {
                 let remaining = attempts.deadline.since(SystemClock.now())
                 do throws(TransportError) {
-                    outcome = .success(try await pool.call(request, to: server, timeout: remaining))
+                    outcome = .success(
+                        try await pool.call(self.noting(historyIn: request), to: server, timeout: remaining))
                 } catch {
                     outcome = .failure(error)
                 }
@@ -196,6 +197,22 @@ extension AgentLink: ClusterAccess, RequestForwarder {
             }
             try await self.pause(&attempts)
         }
+    }
+
+    /// The server may not know that its history is new, for example if its disk was set back.
+    private func noting(historyIn request: PeerRequest) -> PeerRequest {
+        guard self.newHistory?.doubtsIndexes(at: SystemClock.now()) == true, case .http = request.kind else {
+            return request
+        }
+        var request: PeerRequest = request
+        request.http.headers.append(PeerHeader(ForwardedHeader.newHistory, "true"))
+        return request
+    }
+
+    public var newHistory: NewHistory? { self.state.withLock { $0.core.newHistory } }
+
+    public func observeHistory(_ observer: @escaping @Sendable () -> Void) {
+        self.observe { if $0 == .newHistory { observer() } }
     }
 
     public var coordinate: Coordinate? { self.surveyor.coordinate }

@@ -60,6 +60,7 @@ package struct LinkCore: Sendable {
     /// True if the node was in the catalog according to the last answer to a lease.
     package private(set) var isInCatalog: Bool = true
     package private(set) var isAway: Bool = false
+    private(set) var newHistory: NewHistory?
     private(set) var chosen: Chosen?
     /// Nil while the server in use works.
     var search: Search?
@@ -164,7 +165,7 @@ package struct LinkCore: Sendable {
     private mutating func keep(_ call: Call, _ response: PeerResponse, at now: Instant) {
         self.isInCatalog = response.errorCode != Self.unknownNode
         self.refusals = [:]
-        self.advance(to: response.ack, after: call)
+        self.advance(to: response.ack, after: call, at: now)
         if call.isFirst { self.choose(call.address, at: now) }
         self.endSearch()
         let renewals: UInt64 = self.chosen?.renewals ?? 0
@@ -188,13 +189,13 @@ package struct LinkCore: Sendable {
 
     /// A server has caught up with its leader before it answers the first lease. If it has applied less than the agent
     /// has seen, the disks of all servers were set back to an earlier day. Older servers say nothing, which is index 0.
-    private mutating func advance(to ack: PeerAck, after call: Call) {
+    private mutating func advance(to ack: PeerAck, after call: Call, at now: Instant) {
         let told: HistoryPosition = HistoryPosition(history: HistoryID(ack.history), applied: LogIndex(ack.applied))
         let hasOtherID: Bool =
             told.history != nil && self.position.history != nil && told.history != self.position.history
         if hasOtherID || (call.isFirst && told.applied > .zero && told.applied < call.seen.applied) {
             self.directives += [.trace(.newHistory(from: self.position, to: told)), .announce(.newHistory)]
-            self.position = told
+            (self.position, self.newHistory) = (told, NewHistory(noticed: now))
         }
         self.position.history = told.history ?? self.position.history
         self.position.applied = max(self.position.applied, told.applied)

@@ -12,11 +12,12 @@ extension Server: AgentPorts {
         self.agents.withLock { body(&$0) }
     }
 
-    /// Runs until cancelled. It also counts the seconds for the history of writes.
+    /// Runs until cancelled. It also counts the seconds for the history of writes, and looks for a restore.
     func reportLeases() async {
         while !Task.isCancelled {
             do { try await EverySecond.shared.next() } catch { return }
             self.writeHistory.withLock { $0.tick(self.storageTimes.quantile(0.99)) }
+            self.noticeRestore()
             guard let leader = self.agentService.reportLeases() else { continue }
             self.logger.warning(
                 "this server can't call the leader: it sends its agents to other servers. Check the firewall, and the leader's load",

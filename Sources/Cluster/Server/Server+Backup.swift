@@ -127,6 +127,7 @@ extension Server {
         }
         try await self.replicate(rows: restored.rows, hash: restored.hash)
         _ = try await self.view(.consistent, timeout: .seconds(10))
+        self.noticeRestore()
         await self.agentService.nameHistory()
     }
 

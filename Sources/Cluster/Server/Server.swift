@@ -41,6 +41,7 @@ public final class Server: Sendable {
     let writeHistory = Mutex(WriteHistory())
     let faces = Mutex(Faces())
     let agents = Mutex(AgentLeases())
+    let restores: Mutex<Restores> = Mutex(Restores())
     package let peers: PeerBook
     /// Addresses given by the operator. The server searches there at the start and whenever other servers can't be reached.
     let joinAddresses: Mutex<[String]>

@@ -106,6 +106,9 @@ final class KeptAnswers: Sendable {
         return kept
     }
 
+    /// In another history, the same index may stand for another body.
+    func removeAll() { self.state.withLock { $0 = State() } }
+
     var bytes: Int { self.state.withLock { $0.bytes } }
 }
 

@@ -82,12 +82,13 @@ extension HTTPAPI {
         if options.index > 0 && answer.index <= options.index {
             var pause =
                 request.pause
-                ?? Pause(first: answer.index, deadline: self.surroundings.now() + self.time(of: options, request))
+                ?? Pause(first: answer.index, began: self.surroundings.now(), time: self.time(of: options, request))
             // A lower index than before means that the state was replaced by a backup, or that tombstones were
             // collected. The client then starts again from there.
             while answer.index <= options.index && answer.index >= pause.first {
                 let left = pause.deadline.since(self.surroundings.now())
                 if left == .zero || request.connection?.ending == .draining { break }
+                if self.isFromOtherHistory(request, isAhead: options.index > answer.index, pause) { break }
                 pause.seen = view.registry.appliedIndex
                 if request.mayPark, request.topic == nil {
                     return APIResponse(parked: try ParkedRead(self, request, pause, answer.watch, quick))
@@ -120,9 +121,18 @@ extension HTTPAPI {
         else { return nil }
         let answer = try query(view.registry)
         guard answer.index <= options.index else { return nil }
-        let deadline = self.surroundings.now() + self.time(of: options, request)
-        let pause = Pause(first: answer.index, deadline: deadline, seen: view.registry.appliedIndex)
+        var pause = Pause(first: answer.index, began: self.surroundings.now(), time: self.time(of: options, request))
+        if options.index > answer.index, self.isFromOtherHistory(request, isAhead: true, pause) { return nil }
+        pause.seen = view.registry.appliedIndex
         return APIResponse(parked: try ParkedRead(self, request, pause, answer.watch, quick, unconfirmed: options))
+    }
+
+    /// True if the client's index may be from an earlier history. It then gets the answer at once, and sees the new index.
+    /// - Parameter isAhead: true if the client's index is higher than that of the answer.
+    private func isFromOtherHistory(_ request: APIRequest, isAhead: Bool, _ pause: Pause) -> Bool {
+        if isAhead, request.received.agent.hasNewHistory { return true }
+        guard let history = self.cluster.newHistory else { return false }
+        return pause.began < history.noticed || (isAhead && history.doubtsIndexes(at: pause.began))
     }
 
     func firstView(_ request: APIRequest, _ options: ReadOptions) async throws(APIError) -> ReadView {

@@ -49,6 +49,7 @@ extension HTTPAPI {
         if agent.isAgent {
             agent.id = peer.last(ForwardedHeader.agentID) ?? ""
             agent.isAudited = peer.last(ForwardedHeader.audit) != nil
+            agent.hasNewHistory = !target.query.isEmpty && peer.last(ForwardedHeader.newHistory) != nil
         }
         agent.patience = peer.last(ForwardedHeader.patience).flatMap { UInt32($0) }.map { .milliseconds(UInt64($0)) }
         let token = headers.token(unlessIn: target.query)

@@ -7,9 +7,14 @@ import Units
 struct Pause: Sendable {
     /// The answer's index at the first attempt.
     var first: UInt64
+    var began: Instant
     var deadline: Instant
     /// The applied index of the last state that was queried.
     var seen = LogIndex.zero
+
+    init(first: UInt64, began: Instant, time: Nanoseconds) {
+        (self.first, self.began, self.deadline) = (first, began, began + time)
+    }
 }
 
 /// Returns an answer that takes only microseconds, from a state in which something has changed. Nil if that is impossible.

@@ -14,6 +14,10 @@ extension AgentCore {
         var wakeAt = Instant.start
         var nextFullSync = Instant.start
         var fullSyncs: UInt64 = 0
+        /// True from a change of the history until the next read of the catalog begins.
+        var isOutdated: Bool = false
+        /// True from then until such a read has succeeded.
+        var readsNewHistory: Bool = false
         /// Until then, a write of this agent's previous process may still reach the catalog. The next full sync after that time
         /// corrects its effects and sets this to nil.
         var lateWritesEnd: Instant?
@@ -69,6 +73,9 @@ extension AgentCore {
         guard self.isRunning, case .none = self.sync.exchange else { return }
         guard self.sync.isWoken || now >= self.sync.wakeAt else { return }
         self.sync.isWoken = false
+        if self.sync.isOutdated {
+            (self.sync.isOutdated, self.sync.readsNewHistory, self.sync.nextFullSync) = (false, true, now)
+        }
         if now >= self.sync.nextFullSync {
             self.sync.exchange = .reading
             self.confirmations.asked(at: now)
@@ -129,6 +136,8 @@ extension AgentCore {
                 self.sync.lateWritesEnd = nil
                 self.rows.repeatedRemovals = []
             }
+            if self.sync.readsNewHistory, !isAnother, let found { self.removeRevived(in: found) }
+            self.sync.readsNewHistory = false
             self.rows.settleDoubts(with: isAnother ? nil : found)
             self.compare(with: isAnother ? nil : found, at: now)
             self.sync.fullSyncs += 1
@@ -246,9 +255,9 @@ extension AgentCore {
 
     var waitAfterRefusal: Nanoseconds { min(self.settings.failedSyncInterval, self.settings.syncInterval) }
 
-    /// The first full sync is repeated sooner, because nothing is written before it.
+    /// The first full sync is repeated sooner, because nothing is written before it. So is the first of a new history.
     private mutating func waitAfterFailure() -> Nanoseconds {
-        self.sync.fullSyncs > 0 ? self.settings.failedSyncInterval : self.nextRetryDelay()
+        self.sync.fullSyncs > 0 && !self.sync.readsNewHistory ? self.settings.failedSyncInterval : self.nextRetryDelay()
     }
 
     private mutating func nextRetryDelay() -> Nanoseconds {

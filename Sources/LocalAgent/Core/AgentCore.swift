@@ -30,6 +30,8 @@ package struct AgentCore: Sendable {
     var sync = Sync()
     var confirmations = Confirmations()
     var outputs = Outputs()
+    /// The latest removals since the start, with the names of their services. A backup may bring these rows back.
+    var pastRemovals: RecentTable<RowKey, String> = RecentTable(limit: 8_192)
     /// The alias checks for services on this machine.
     var localAliases: Set<ByteKey> = []
     /// When to look again for services that were critical for too long, and whether the catalog still has this node.

@@ -174,14 +174,18 @@ extension MeshKeeper {
     /// Requests the roots repeatedly. Each request waits until they change. Runs until cancelled.
     func followRoots() async {
         var failures = 0
+        // The index of the roots on the disk may be from another history.
+        var index: UInt64?
         while !Task.isCancelled {
             var request = PeerHTTPRequest()
             request.method = "GET"
             // Without an index, the server answers at once.
-            request.target = MeshRoots.path + (self.kept.map { "?index=\($0.index)&wait=300s" } ?? "")
+            request.target = MeshRoots.path + (index.map { "?index=\($0)&wait=300s" } ?? "")
             do throws(ClusterError) {
-                self.take(try await self.answer(request, MeshRoots.self, timeout: .seconds(340)))
-                failures = 0
+                let roots: MeshRoots = try await self.answer(request, MeshRoots.self, timeout: .seconds(340))
+                if Task.isCancelled { return }
+                self.take(roots)
+                (index, failures) = (roots.index, 0)
             } catch {
                 if Task.isCancelled { return }
                 self.rootsError = error
@@ -198,8 +202,18 @@ extension MeshKeeper {
     }
 
     private func take(_ roots: MeshRoots) {
+        // Leaves are looked at even if the roots are known: servers that waited for their backup had another CA.
+        self.hurryLeaves(notUnder: roots)
         if self.kept == roots { return }
+        var roots: MeshRoots = roots
+        // In another history, other roots can have the same index. Those who wait must see a difference.
+        if roots.index == self.kept?.index { roots.index += 1 }
         self.kept = roots
+        self.save()
+        self.wakeAll()
+    }
+
+    private func hurryLeaves(notUnder roots: MeshRoots) {
         let now = self.clock()
         for (name, entry) in self.entries {
             guard let kept = entry.kept, kept.rootID != roots.activeID else { continue }
@@ -210,8 +224,6 @@ extension MeshKeeper {
             let soon = now.adding(seconds: Int64(self.surroundings.random(UInt64(spread))))
             self.entries[name]?.kept?.renewAt = min(kept.renewAt, soon)
         }
-        self.save()
-        self.wakeAll()
     }
 
     // MARK: - Warnings

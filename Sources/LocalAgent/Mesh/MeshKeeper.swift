@@ -120,6 +120,19 @@ public actor MeshKeeper: MeshCredentials {
         self.following = Task { [weak self] in await self?.followRoots() }
     }
 
+    /// The cluster has begun another history, and may have another CA. The keeper asks for the roots without an index, and
+    /// repeats failed requests for leaves at once.
+    public func startAnew() {
+        for name in self.entries.keys {
+            self.entries[name]?.failures = 0
+            self.entries[name]?.nextAttempt = .start
+        }
+        guard let following = self.following else { return }
+        following.cancel()
+        self.following = nil
+        self.beUsed()
+    }
+
     private func startRenewing() {
         guard self.renewing == nil, !self.isStopped else { return }
         self.renewing = Task { [weak self] in await self?.renewInTime() }

@@ -54,6 +54,31 @@ import Units
         #expect(agent.read(found) == [])
     }
 
+    @Test func aNewHistoryIsReadAtOnceAndAgainIfAReadWasUnderWay() {
+        var agent: Script = self.withWeb()
+        #expect(agent.tell { $0.startAnew(at: $1) } == ["read"])
+        #expect(agent.tell { $0.startAnew(at: $1) } == [])
+        #expect(agent.read(self.rows(agent)) == ["read"])
+        #expect(agent.tell { $0.catalogNotRead("no leader", at: $1) } == [])
+        #expect(agent.pass(.seconds(1)) == ["read"])
+        #expect(agent.read(nil) == ["propose +web +c=critical"])
+    }
+
+    @Test func whatWasDeregisteredDoesNotComeBackWithABackup() {
+        var agent: Script = self.withWeb()
+        var backup: CatalogNode = self.rows(agent)
+        var theirs: LogService = LogService()
+        theirs.id = "external"
+        backup.services.append(theirs)
+        _ = agent.request(.removeService("web"), 2)
+        let removal: [String] = agent.stored().filter { $0.hasPrefix("propose") }
+        #expect(removal.count == 1)
+        _ = agent.proposed()
+        _ = agent.stored()
+        #expect(agent.tell { $0.startAnew(at: $1) } == ["read"])
+        #expect(agent.read(backup) == removal)
+    }
+
     @Test func aNodeThatTheCatalogHasLostIsBackWithinSeconds() {
         var agent = self.withWeb()
         #expect(agent.pass(.seconds(3), isInCatalog: false) == [])

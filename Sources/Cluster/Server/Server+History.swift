@@ -1,0 +1,33 @@
+import Registry
+import Synchronization
+import Units
+
+// The history of a running server changes only by a restore.
+extension Server {
+    struct Restores {
+        /// The index of the last one that was noticed.
+        var index: UInt64 = 0
+        var last: NewHistory?
+        var observers: [@Sendable () -> Void] = []
+    }
+
+    /// A query that a restore has woken must know of it at once. So this looks at the state.
+    public var newHistory: NewHistory? {
+        self.noticeRestore()
+        return self.restores.withLock { $0.last }
+    }
+
+    public func observeHistory(_ observer: @escaping @Sendable () -> Void) {
+        self.restores.withLock { $0.observers.append(observer) }
+    }
+
+    func noticeRestore() {
+        guard let index = self.currentView?.reading({ $0.restoreIndex }), index > 0 else { return }
+        let observers: [@Sendable () -> Void] = self.restores.withLock { restores in
+            guard index > restores.index else { return [] }
+            (restores.index, restores.last) = (index, NewHistory(noticed: self.surroundings.now()))
+            return restores.observers
+        }
+        for observer in observers { observer() }
+    }
+}
