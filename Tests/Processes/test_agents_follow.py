@@ -1,6 +1,7 @@
 # takes: 30 s
 """A client agent whose configuration says nothing about access control has that of its servers."""
 
+import uuid
 from concurrent.futures import ThreadPoolExecutor
 
 import pytest
@@ -44,7 +45,8 @@ def test_it_is_closed_with_its_servers_also_after_a_restart_without_them(pair):
         server.kill()
         agent.kill()
         agent.start(wait=False)
-        assert eventually(lambda: status(agent, "/v1/agent/self")) == 500
+        assert eventually(lambda: status(agent, "/v1/agent/self")) == 403
+        assert agent.ask("/v1/agent/self", token=Token(str(uuid.uuid4()))).status == 500
 
 
 def test_it_is_open_only_while_its_servers_are(pair):
@@ -70,6 +72,8 @@ def test_it_is_open_only_while_its_servers_are(pair):
         data = cluster.folder / agent.name / "data"
         certificate = (data / "node.pem").rename(data / "node.pem.away")
         (data / "access-mode").unlink()
+        for learned in ("proxy-rights.json", "views"):
+            (data / learned).unlink(missing_ok=True)
         agent.start(wait=False)
         wait_for_mode(agent, "unknown")
         # As if it had died right after joining.
