@@ -49,7 +49,7 @@ extension KnownCallers {
         return true
     }
 
-    /// The next request that checks the known tokens. Nil if all were checked since the last change.
+    /// The next request that checks the known tokens. Nil at the end of a check, and while nothing has changed since.
     package mutating func nextCheck() -> Inquiry? {
         if self.changes.check == nil, self.changes.checked.epoch != self.epoch {
             let proofs: Set<TokenProof> = Set(self.entries.values.compactMap(\.proof) + (self.stored?.proofs ?? []))

@@ -255,7 +255,8 @@ final class AgentProcess: @unchecked Sendable {
             self.storedVersion = stored.version
             self.write(try? stored.bytes(), to: \.rights)
         }
-        guard !self.isChecking, let inquiry = self.callers.nextCheck() else { return }
+        // The first call may only end the last check.
+        guard !self.isChecking, let inquiry = self.callers.nextCheck() ?? self.callers.nextCheck() else { return }
         self.isChecking = true
         self.forward(inquiry.request, until: self.now + KnownCallers.askingTime) { reply in
             let isChecked: Bool = reply.map { self.callers.checked(inquiry, $0) } ?? false

@@ -229,11 +229,12 @@ final class Fleet: @unchecked Sendable {
         return true
     }
 
-    /// A follower and the leader lose one direction between them: all of it, or only calls, or only their replies.
+    /// An agent's follower and the leader lose one direction between them: all of it, or only calls, or only their replies.
     private func cutCalls() -> Bool {
-        guard let leader = self.world.leader,
-            let follower = self.random.pick(self.world.nodes.indices.filter { $0 != leader })
-        else { return false }
+        let used: [Int] = self.agents.compactMap { $0.process?.link.server.map(self.slot(at:)) }
+        guard let leader = self.world.leader, let follower = self.random.pick(used.filter { $0 != leader }) else {
+            return false
+        }
         let (end, way): (UInt64, Int) = (self.now + self.faultLength, self.random.below(3))
         if way == 0 {
             self.world.schedule(.partitionEnds(self.world.network.cut([(follower, leader)])), at: end)

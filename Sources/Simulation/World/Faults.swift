@@ -326,7 +326,7 @@ final class Faults {
         node.diskFull(true)
         self.world.schedule(
             .diskRecovers(slot: slot, epoch: node.epoch),
-            at: self.world.now + self.random.exponential(mean: 3 * SwarmOptions.second))
+            at: self.world.now + self.random.exponential(mean: (self.world.level == 3 ? 10 : 3) * SwarmOptions.second))
         return true
     }
 
