@@ -85,9 +85,9 @@ final class SimulatedServer: @unchecked Sendable {
     /// Passes the waiting requests to the replica.
     private func takeItems() {
         self.itemsAreDue = false
-        let items = self.items
-        self.items = []
-        for item in items {
+        // The rest stays in `items`, so that a crash in between releases it.
+        for _ in 0..<self.items.count {
+            let item: LoopItem = self.items.removeFirst()
             let given: ReplicaInput? = if case .input(let input) = item { input } else { nil }
             guard let input = given ?? self.audience.input(for: item) else { continue }
             switch input {
