@@ -235,7 +235,7 @@ final class Fleet: @unchecked Sendable {
         guard let leader = self.world.leader, let follower = self.random.pick(used.filter { $0 != leader }) else {
             return false
         }
-        let (end, way): (UInt64, Int) = (self.now + self.faultLength, self.random.below(3))
+        let (end, way): (UInt64, Int) = (self.now + self.faultLength, self.random.below(4))
         if way == 0 {
             self.world.schedule(.partitionEnds(self.world.network.cut([(follower, leader)])), at: end)
         } else {

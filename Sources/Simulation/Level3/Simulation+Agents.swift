@@ -45,6 +45,12 @@ extension SwarmOptions {
         options.faults =
             ofServers.filter { _ in random.chance(0.3) } + Fault.onlyLevelThree.filter { _ in random.chance(0.6) }
         options.faultGap = random.within(2...12) * Self.second
+        // Some invariants excuse an agent that several faults hit at once.
+        if random.chance(0.3) {
+            (options.faults, options.faultGap) = (
+                random.pick(Fault.onlyLevelThree).map { [$0] } ?? [], 12 * Self.second
+            )
+        }
         return options
     }
 }
