@@ -146,7 +146,7 @@ private final class Agent {
             case .cancel(let number): self.questions = self.questions.filter { $0.value.number != number }
             case .changed(let topic): self.changed.append(topic)
             case .save(let time): self.saves.append(time)
-            case .refused: break
+            case .refused, .serverIsBehind: break
             }
         }
     }
@@ -266,6 +266,14 @@ private final class Agent {
         }
     }
 
+    @Test func anOlderServerThatNeverReachesTheAgentsIndexIsFollowed() throws {
+        var refusal: PeerResponse = PeerResponse()
+        (refusal.errorCode, refusal.error) = (503, "this server's state is too old")
+        try self.agent.answer(.nodes, with: .success(refusal))
+        self.agent.take(.renewed(LeaseRenewal(sent: self.agent.now, serverContact: .zero, position: nil)))
+        #expect(self.agent.questions[.nodes]?.request.view.applied == 0 && self.agent.save().position.applied == .zero)
+    }
+
     @Test func savedRowsCountOnlyWhenNoServerCanBeAsked() throws {
         let (away, hurried, served) = try (Agent(after: self.agent), Agent(after: self.agent), Agent(after: self.agent))
         #expect(away.look() == "pending")
@@ -273,7 +281,7 @@ private final class Agent {
         #expect(away.look() == "n1" && away.found()?.view.knownLeader == false)
         #expect(hurried.look(canWait: false) == "n1")
         served.take(.using("a"))
-        #expect(served.look() == "pending")
+        #expect(served.look() == "pending" && served.look(canWait: false) == "failed")
         try served.answer(.nodes)
         #expect(served.changed == [.nodes] && served.look() == "n1" && served.age == .zero)
     }

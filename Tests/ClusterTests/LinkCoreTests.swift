@@ -283,7 +283,7 @@ private func position(_ history: UInt64, _ applied: UInt64) -> HistoryPosition {
         link.cut("a")
         link.answer(link.calls["b"], .success(PeerResponse()))
         #expect(link.take() == ["close a", "lost", "ask b", "using b"])
-        #expect(link.renewals.last?.position == position(1, 100))
+        #expect(link.renewals.last?.position == nil)
         link.cut("b")
         link.accept("a", history: 2, applied: 200)
         #expect(link.take().contains("new history"))

@@ -131,10 +131,12 @@ public final class AgentCallers: CallerDirectory {
     }
 
     package func take(_ event: LinkEvent) {
-        self.change { state, _ in state.take(event) }
+        let endsWait: Bool = self.change { state, _ in
+            defer { state.take(event) }
+            return state.endsWait(event)
+        }
         if event == .away { for task in self.asking.withLock({ Array($0.values) }) { task.cancel() } }
-        // It waits for an index of the old history.
-        if event == .newHistory { self.following.withLock { $0 }?.cancel() }
+        if endsWait { self.following.withLock { $0 }?.cancel() }
     }
 
     /// Nil unless the down policy extends the rights that are known.

@@ -83,6 +83,12 @@ package struct KnownCallers: Sendable {
     /// Increases whenever rights may have changed.
     package var epoch: UInt64 { self.changes.epoch }
 
+    /// True if the wait for the next change must begin again after this event. It may be for an index of the old history, or
+    /// at a former server that hears of no changes.
+    package func endsWait(_ event: LinkEvent) -> Bool {
+        if case .using = event { self.reach == .server } else { event == .newHistory }
+    }
+
     package mutating func take(_ event: LinkEvent) {
         switch event {
         case .using: (self.reach, self.loss) = (.server, nil)

@@ -96,7 +96,7 @@ extension AgentLink: ClusterAccess, RequestForwarder {
             return goOn(nil)
         }
         let time = Duration.nanoseconds(Int64(clamping: attempts.deadline.since(SystemClock.now()).rawValue))
-        connection.call(numbered.call, timeout: time) { result in
+        connection.call(self.noting(historyIn: numbered.call), timeout: time) { result in
             if case .success(let response) = result, response.error.isEmpty, case .http(let answer) = response.kind {
                 return finish(.success(answer))
             }

@@ -245,20 +245,17 @@ public final class AgentLink: Sendable {
     /// Why no server is in use.
     var withoutServer: ClusterError { self.state.withLock { $0.core.withoutServer } }
 
-    /// Writes the views whenever they ask for it, until they stop. Encoding takes at most a twentieth of the time.
+    /// Writes the views whenever they ask for it, until they stop.
     private func saveViews(in file: ViewsFile) async {
         var complaint: String?
         for await _ in self.views.saves {
             let (saved, wallTime): (SavedViews, UInt64) = (self.views.save(), SystemClock.wallTime())
             let before: String? = complaint
-            var work: Nanoseconds = .zero
             do {
-                (work, complaint) = try await self.files.run {
-                    let began: Instant = SystemClock.now()
+                complaint = try await self.files.run {
                     let (bytes, omitted): ([UInt8], [ViewTopic]) = try saved.encoded(at: wallTime)
-                    let work: Nanoseconds = SystemClock.now().since(began)
                     try file.write(bytes)
-                    return (work, omitted.isEmpty ? nil : "they are too large")
+                    return omitted.isEmpty ? nil : "they are too large"
                 }
             } catch {
                 complaint = "\(error)"
@@ -268,10 +265,8 @@ public final class AgentLink: Sendable {
                     "not all views can be saved: they would be missing after a restart without servers",
                     metadata: ["file": "\(file.path)", "reason": "\(complaint)"])
             }
-            let end: Instant = SystemClock.now() + max(.milliseconds(100), Nanoseconds(work.rawValue * 20))
-            while SystemClock.now() < end, !self.state.withLock({ $0.isStopping }) {
-                try? await Task.sleep(nanoseconds: 100_000_000)
-            }
+            // Many changes lead to one write.
+            try? await Task.sleep(nanoseconds: 100_000_000)
         }
     }
 

@@ -171,7 +171,8 @@ package struct LinkCore: Sendable {
         let renewals: UInt64 = self.chosen?.renewals ?? 0
         self.chosen = Chosen(address: call.address, renewAt: call.sent + Self.leaseInterval, renewals: renewals + 1)
         let renewal: LeaseRenewal = LeaseRenewal(
-            sent: call.sent, serverContact: Nanoseconds(response.ack.lastContactNs), position: self.position)
+            sent: call.sent, serverContact: Nanoseconds(response.ack.lastContactNs),
+            position: response.ack.applied == 0 ? nil : self.position)
         self.directives.append(.announce(.renewed(renewal)))
         // When one server has failed, others may follow, so the list of servers is updated more often at first.
         self.directives.append(

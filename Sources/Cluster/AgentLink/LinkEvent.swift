@@ -32,9 +32,10 @@ package struct LeaseRenewal: Sendable, Equatable {
     package var sent: Instant
     /// How old the server's own state may have been.
     package var serverContact: Nanoseconds
-    package var position: HistoryPosition
+    /// Nil if the server has an older version, which does not say it.
+    package var position: HistoryPosition?
 
-    package init(sent: Instant, serverContact: Nanoseconds, position: HistoryPosition) {
+    package init(sent: Instant, serverContact: Nanoseconds, position: HistoryPosition?) {
         self.sent = sent
         self.serverContact = serverContact
         self.position = position

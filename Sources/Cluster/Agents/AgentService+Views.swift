@@ -34,8 +34,9 @@ extension AgentService {
                 }
                 let isOtherHistory: Bool = view.registry.appliedIndex.rawValue < request.applied
                 let version: ViewBoard.Version = await self.ports.board.version(of: topic, in: view.registry)
-                let hasChanged: Bool = isOtherHistory || version.digest != digest || version.part.index != request.index
                 let left: Nanoseconds = deadline.since(now)
+                let hasNewIndex: Bool = version.part.index != request.index && (left == .zero || !topic.hasSharedIndex)
+                let hasChanged: Bool = isOtherHistory || version.digest != digest || hasNewIndex
                 if hasChanged || left == .zero {
                     return await self.answer(hasChanged ? version : nil, topic, digest, view, held: now.since(began))
                 }
@@ -72,4 +73,9 @@ extension AgentService {
         response.view.applied = max(response.view.applied, version.part.appliedIndex.rawValue)
         return response
     }
+}
+
+extension ViewTopic {
+    /// True if the index rises with each change of any service. That alone is no reason to send thousands of answers.
+    fileprivate var hasSharedIndex: Bool { if case .meshService = self { true } else { false } }
 }

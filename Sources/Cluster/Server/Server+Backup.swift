@@ -125,6 +125,8 @@ extension Server {
             try? await self.files.run { Self.removeDirectory(directory) }
             throw error
         }
+        _ = try await self.view(.consistent, timeout: .seconds(10))
+        self.noticeRestore()
         try await self.replicate(rows: restored.rows, hash: restored.hash)
         _ = try await self.view(.consistent, timeout: .seconds(10))
         self.noticeRestore()

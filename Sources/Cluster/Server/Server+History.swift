@@ -5,8 +5,8 @@ import Units
 // The history of a running server changes only by a restore.
 extension Server {
     struct Restores {
-        /// The index of the last one that was noticed.
-        var index: UInt64 = 0
+        /// The index of the last one that is known. Nil before the first look: what was before this start is no news.
+        var index: UInt64?
         var last: NewHistory?
         var observers: [@Sendable () -> Void] = []
     }
@@ -22,10 +22,12 @@ extension Server {
     }
 
     func noticeRestore() {
-        guard let index = self.currentView?.reading({ $0.restoreIndex }), index > 0 else { return }
+        guard let index = self.currentView?.reading({ $0.restoreIndex }) else { return }
         let observers: [@Sendable () -> Void] = self.restores.withLock { restores in
-            guard index > restores.index else { return [] }
-            (restores.index, restores.last) = (index, NewHistory(noticed: self.surroundings.now()))
+            let known: UInt64 = restores.index ?? index
+            restores.index = max(known, index)
+            guard index > known else { return [] }
+            restores.last = NewHistory(noticed: self.surroundings.now())
             return restores.observers
         }
         for observer in observers { observer() }

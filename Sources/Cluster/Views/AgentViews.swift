@@ -167,6 +167,10 @@ package final class AgentViews: Sendable {
                 level: isUsual ? .debug : .warning,
                 "a server refuses to send a view: reads go to the servers, and proxies that need it get no changes",
                 metadata: ["view": "\(topic.text)", "reason": "\(error)"])
+        case .serverIsBehind:
+            self.logger.warning(
+                "a server of an older version has less than this agent has seen, as after a restore: the views follow it"
+            )
         case .save(let time):
             state.saveTimer?.cancel()
             state.saveTimer = Task.detached { [notice = self.saveNotice] in

@@ -122,7 +122,8 @@ extension KnownViews {
         return SavedViews(position: self.position, views: ranked.sorted { $0.rank < $1.rank }.map(\.view))
     }
 
-    mutating func note(_ position: HistoryPosition, at now: Instant) {
+    mutating func note(_ told: HistoryPosition?, at now: Instant) {
+        let position: HistoryPosition = told ?? self.position
         let isNamed: Bool = position.history != self.position.history
         self.position = HistoryPosition(
             history: position.history, applied: max(self.position.applied, position.applied))
@@ -134,8 +135,9 @@ extension KnownViews {
     /// Documents contain the intentions. A denial must not be lost with the process.
     mutating func wantSave(afterChangeOf topic: ViewTopic, isFirst: Bool, at now: Instant) {
         if topic.isOfKeys { return }
-        self.wantSave(
-            within: topic.isOfDocuments ? .zero : isFirst ? Self.newViewSaveTime : Self.catalogSaveTime, at: now)
+        // Questions for ever new names must not keep the disk busy.
+        let time: Nanoseconds = isFirst && self.views.count <= 256 ? Self.newViewSaveTime : Self.catalogSaveTime
+        self.wantSave(within: topic.isOfDocuments ? .zero : time, at: now)
     }
 
     mutating func wantSave(within time: Nanoseconds, at now: Instant) {

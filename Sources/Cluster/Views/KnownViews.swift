@@ -14,6 +14,8 @@ package struct KnownViews: Sendable {
         case changed(ViewTopic)
         /// For the log.
         case refused(ViewTopic, ClusterError)
+        /// For the log: a server has less than the agent has seen, and its state is taken all the same.
+        case serverIsBehind
         /// Call `save` after this time, instead of at a later time that was asked for.
         case save(after: Nanoseconds)
     }
@@ -98,7 +100,11 @@ package struct KnownViews: Sendable {
         guard let state = self.views.values[place].shown?.state, let age = self.age(of: self.views.values[place]) else {
             return mayWait ? .pending : .failed(self.hasServer ? self.views.values[place].failure : .noServers)
         }
-        if self.views.values[place].isRestored, mayWait { return .pending }
+        if self.views.values[place].isRestored {
+            if mayWait { return .pending }
+            // A server that is only slow may know of changes from the time in which the agent did not run.
+            if self.hasServer, self.views.values[place].failures == 0 { return .failed(.noServers) }
+        }
         self.views.values[place].isRestored = false
         let view: ReadView = ReadView(
             state, lastContact: age.lastContact(at: now), knownLeader: age.knowsLeader(at: now))
@@ -173,6 +179,10 @@ package struct KnownViews: Sendable {
             } else {
                 pause = self.refuse(&view, of: topic, error, at: now)
             }
+        case .tooOld:
+            // Such a server can't say that its history is another one. Without this, the views would never change again.
+            if self.position.applied > .zero { self.directives.append(.serverIsBehind) }
+            (self.position.applied, pause) = (.zero, .milliseconds(50))
         case .failed(let error):
             (view.failure, view.failures) = (error, view.failures + 1)
             pause = .milliseconds(min(view.failures * 50, 1000))

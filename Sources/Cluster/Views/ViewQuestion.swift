@@ -21,6 +21,8 @@ package struct ViewQuestion: Sendable {
             /// The difference does not lead to the server's state.
             case mismatch
             case refused(ClusterError, isUnknownTopic: Bool)
+            /// A server of an older version has waited in vain to reach the agent's index.
+            case tooOld
             /// Another attempt may help.
             case failed(ClusterError)
         }
@@ -50,6 +52,7 @@ package struct ViewQuestion: Sendable {
     }
 
     private static func failure(_ response: PeerResponse) -> Reply.Content {
+        if response.error == "this server's state is too old" { return .tooOld }
         switch RefusalWire.reason(of: response) {
         case .invalid(let text), .forbidden(let text):
             let status: Int = max(400, Int(response.errorCode))

@@ -116,8 +116,9 @@ final class AgentProcess: @unchecked Sendable {
         case .announce(let event):
             self.fleet.record(event, of: self.number)
             self.tellViews { $0.take(event, at: $1) }
+            let endsWait: Bool = self.callers.endsWait(event)
             self.callers.take(event)
-            if event == .newHistory { self.follow() }
+            if endsWait { self.follow() }
             self.noteRights()
         case .maintain(let server, _): if !self.link.isInCatalog { self.register(at: server) }
         case .trace: break
@@ -171,7 +172,7 @@ final class AgentProcess: @unchecked Sendable {
             self.later(question.pause) { self.send(question) }
         case .cancel(let number):
             if let open = self.questions.removeValue(forKey: number), let open { open.connection.cancel(open.call) }
-        case .changed: break
+        case .changed, .serverIsBehind: break
         case .refused(let topic, let error): self.fleet.fail("I25", "a server refuses \(topic.text): \(error)")
         case .save(let time):
             self.saveTurn += 1

@@ -34,6 +34,8 @@ final class Fleet: @unchecked Sendable {
     private var backup: Registry = Registry()
     /// From then on, the operator tries to restore the backup.
     private var restoresAt: UInt64?
+    /// The times at which the leader changed or a server stood still.
+    private var disturbances: [UInt64] = []
     private var lastLook: (leader: Int?, committed: UInt64) = (nil, 0)
 
     init(in world: World) {
@@ -90,6 +92,10 @@ final class Fleet: @unchecked Sendable {
         !self.world.isHealed && self.cuts[Link(agent: agent, slot: slot, direction: direction)] ?? 0 > self.now
     }
 
+    func wasDisturbed(around time: UInt64, within span: UInt64) -> Bool {
+        self.disturbances.reversed().prefix { $0 + span >= time }.contains { $0 <= time + span }
+    }
+
     /// Nil if the catalog does not have the agent.
     func isAlive(_ agent: Int) -> Bool? {
         self.state.registry.check(Registry.agentCheckID, onNode: AgentProcess.name(agent)).map { $0.status == .passing }
@@ -100,7 +106,7 @@ final class Fleet: @unchecked Sendable {
         case .using(let address):
             self.world.record(.agent, slot: self.slot(at: address), UInt64(agent), note: "is used")
         case .renewed(let renewal):
-            self.world.record(.agent, UInt64(agent), renewal.position.applied.rawValue, note: "renewed")
+            self.world.record(.agent, UInt64(agent), renewal.position?.applied.rawValue ?? 0, note: "renewed")
         case .lost: self.world.record(.agent, UInt64(agent), 1, note: "has lost its server")
         case .away: self.world.record(.agent, UInt64(agent), 2, note: "has no servers")
         case .newHistory:
@@ -136,6 +142,7 @@ final class Fleet: @unchecked Sendable {
         let isTroubled: Bool =
             majority.count < slots.count || leader != self.lastLook.leader
             || self.now < self.state.beganAt + 2 * Self.lookGap
+        if leader != self.lastLook.leader || slots.contains(where: self.isPaused) { self.disturbances.append(self.now) }
         self.lastLook = (leader, self.world.invariants.committed)
         for agent in self.agents {
             let reached: [Int] = slots.filter { slot in

@@ -7,6 +7,8 @@ final class ObservedAgent {
     private static let second: UInt64 = SwarmOptions.second
     /// A server that stood still or was deposed may take its state for current for this long.
     private static let ageAllowance: UInt64 = 4 * second
+    /// The longest time from a commit until the other servers and their agents hear of it.
+    private static let transitTime: UInt64 = second / 4
     /// This long after the last fault, an agent must show what was committed at most a second ago.
     private static let settlingTime: UInt64 = 5 * second
     /// A lease, and the time that its end needs to be committed.
@@ -95,7 +97,9 @@ final class ObservedAgent {
         guard case .found(let found) = process.view(of: topic) else { return self.hasNoAnswer(about: subject) }
         let (now, value): (UInt64, UInt32) = (self.fleet.now, found.view.reading { subject.value(in: $0) })
         let age: UInt64 = found.view.lastContact.rawValue
-        if !self.fleet.state.had(value, subject, since: now - min(now, age + Self.ageAllowance)) {
+        let isDoubtful: Bool = self.fleet.wasDisturbed(around: now - min(now, age), within: Self.ageAllowance)
+        let allowance: UInt64 = isDoubtful ? Self.ageAllowance : Self.transitTime
+        if !self.fleet.state.had(value, subject, since: now - min(now, age + allowance)) {
             self.fail("I30", "shows \(value) for \(subject), which is older than \(found.view.lastContact)")
         }
         if found.view.knownLeader, now > self.fleet.hadLeaderAt + Self.settlingTime + Self.ageAllowance {
@@ -150,8 +154,10 @@ final class ObservedAgent {
         if isSettled, !self.fleet.state.had(value, subject, since: self.fleet.now - Self.second) {
             self.fail("I31", "shows \(value) for \(subject), although the last fault has ended 5 s ago")
         }
-        guard let version = self.fleet.state.versions(of: subject)[floor...].firstIndex(where: { $0.value == value })
-        else {
+        // A token has the same value again and again. The answer of a settled agent can't be from an old version.
+        let since: UInt64 = isSettled ? self.fleet.now - Self.second : 0
+        let versions: ArraySlice<CommittedState.Version> = self.fleet.state.versions(of: subject)[floor...]
+        guard let version = versions.firstIndex(where: { $0.value == value && $0.until >= since }) else {
             // An old denial is safe.
             if subject.topic != nil || value == 1 { self.fail("I33", "goes back to \(value) for \(subject)") }
             return
