@@ -36,24 +36,20 @@ struct StoredRightsFile: Sendable {
 
     /// Writes the file after each change, until `callers.finishStoring` is called.
     func write(_ callers: AgentCallers) async {
-        var hasFailed: Bool = false
+        var complaint: String?
         for await _ in callers.storeChanges {
             guard let stored = callers.stored else { continue }
+            let before: String? = complaint
             do {
-                try await NIOThreadPool.singleton.runIfActive {
-                    do { try SecretFile.write(try stored.bytes(), to: self.path) } catch {
-                        // The old file may contain a token that has ended.
-                        unlink(self.path)
-                        throw error
-                    }
+                complaint = try await NIOThreadPool.singleton.runIfActive {
+                    SecretFile.replaceOrRemove(self.path, by: try stored.bytes())
                 }
-                hasFailed = false
             } catch {
-                if !hasFailed {
-                    self.logger.warning(
-                        "can't store the rights of tokens", metadata: ["file": "\(self.path)", "reason": "\(error)"])
-                }
-                hasFailed = true
+                complaint = "\(error)"
+            }
+            if let complaint, complaint != before {
+                self.logger.warning(
+                    "can't store the rights of tokens", metadata: ["file": "\(self.path)", "reason": "\(complaint)"])
             }
             // Many new tokens lead to one write.
             try? await Task.sleep(nanoseconds: 100_000_000)

@@ -33,6 +33,19 @@ package enum SecretFile {
         try Self.syncDirectory(of: path)
     }
 
+    /// Writes a file whose old content may allow what is denied now. If that fails, the old file is removed.
+    /// - Returns: what has gone wrong, for the log.
+    package static func replaceOrRemove(_ path: String, by bytes: [UInt8]) -> String? {
+        do throws(CertificatesError) {
+            try Self.write(bytes, to: path)
+            return nil
+        } catch {
+            if unlink(path) == 0 || errno == ENOENT { return "\(error)" }
+            return
+                "\(error). The old file stays, and may allow what is denied now: remove it before the agent starts again"
+        }
+    }
+
     /// Reads a file. Group and others must not have access to `secret` files.
     ///
     /// The file and its name are durable when this returns, because the caller will request certificates or seal data

@@ -244,6 +244,16 @@ private let silence: Result<Caller, ClusterError> = .failure(.noServers)
         }
     }
 
+    @Test func rightsThatAServerHasCheckedAfterAChangeNeedNoQuestion() throws {
+        try self.agent.learn()
+        self.agent.hear(change: 7)
+        #expect(self.agent.use() == "waits")
+        self.agent.check(try #require(self.agent.nextCheck()), outdated: "another")
+        #expect(self.agent.nextCheck() == nil)
+        self.agent.take(.lost)
+        #expect(self.agent.use() == "old")
+    }
+
     @Test func aNewHistoryEndsAllRightsAndIndexes() throws {
         self.agent.hear(change: 700)
         try self.agent.learn()

@@ -270,6 +270,23 @@ private func position(_ history: UInt64, _ applied: UInt64) -> HistoryPosition {
         #expect(link.renewals.last?.position == position(history, 99))
     }
 
+    @Test(arguments: [(1, 100, true), (1, 99, false), (2, 200, false)] as [(UInt64, UInt64, Bool)])
+    func aServerWithoutALeaderIsUsedIfItHasAllThatWasSeen(history: UInt64, applied: UInt64, isUsed: Bool) {
+        var core = LinkCore(candidates: ServerCandidates(given: ["a"]), position: position(1, 100), seed: 1)
+        var refusal = PeerResponse()
+        (refusal.errorCode, refusal.error) = (503, "this server has no leader")
+        (refusal.ack.history, refusal.ack.applied) = (history, applied)
+        _ = core.start(at: .start)
+        _ = core.lookedUp(1, places: ["a"], at: .start)
+        _ = core.answered(2, .success(refusal), at: .start)
+        #expect(core.server == (isUsed ? "a" : nil))
+        // It must still catch up before its lease counts.
+        let asksAsNew = core.tick(at: .start + .seconds(1)).contains {
+            if case .askLease("a", isFirst: true, _) = $0 { true } else { false }
+        }
+        #expect(asksAsNew == isUsed)
+    }
+
     @Test func whatWasSeenBeforeARestartCounts() {
         for (history, applied, isNew): (UInt64, UInt64, Bool) in [(1, 100, false), (1, 99, true), (2, 200, true)] {
             let link = Link(seen: position(1, 100))

@@ -13,6 +13,8 @@ extension KnownCallers {
         var newest: UInt64 = 0
         /// All rights were right after this change, which was in this epoch.
         var checked: (index: UInt64, epoch: UInt64) = (0, 0)
+        /// A server has compared all rights with its own in this epoch. Older servers can't.
+        var verifiedEpoch: UInt64?
         /// The check that is under way: the change that it is for, and the tokens that are left.
         var check: (index: UInt64, epoch: UInt64, rest: ArraySlice<TokenProof>)?
 
@@ -40,7 +42,7 @@ extension KnownCallers {
     /// - Returns: false if it must be asked again after a pause.
     package mutating func heard(_ inquiry: Inquiry, _ answer: PeerHTTPResponse, isNewMode: Bool) -> Bool {
         guard inquiry.history == self.changes.history else { return true }
-        if isNewMode { self.changes.last = 0 }
+        if isNewMode { (self.changes.last, self.changes.checked.index, self.changes.check) = (0, 0, nil) }
         guard let index = CallerQuestions.index(in: answer) else { return false }
         self.loss = nil
         if index == self.changes.last { return true }
@@ -58,6 +60,7 @@ extension KnownCallers {
         guard let check = self.changes.check else { return nil }
         if check.rest.isEmpty {
             (self.changes.checked, self.changes.check) = ((check.index, check.epoch), nil)
+            self.changes.verifiedEpoch = check.epoch
             return nil
         }
         // An older server does not catch up before it takes an agent, so it may report a lower index.

@@ -133,10 +133,11 @@ package struct KnownCallers: Sendable {
         return .ask(self.question(token, hash, at: moment))
     }
 
-    /// Rights of which no change is known count until the token's time is over. They count longer only while a server has not
+    /// Rights that a server has told or checked since the last change count until the token's time is over. They count longer only while a server has not
     /// answered. A token in steady use is asked for before its time ends, so its requests never wait.
     private mutating func useAgain(_ token: TokenMark, at moment: Moment) -> Caller? {
-        guard var entry = self.entries[token], let told = entry.told, told.epoch == self.epoch,
+        guard var entry = self.entries[token], let told = entry.told,
+            told.epoch == self.epoch || self.changes.verifiedEpoch == self.epoch,
             !entry.caller.isExpired(at: moment.wallTime)
         else { return nil }
         var end: Instant = told.asked + self.settings.tokenTTL

@@ -254,15 +254,14 @@ public final class AgentLink: Sendable {
             do {
                 complaint = try await self.files.run {
                     let (bytes, omitted): ([UInt8], [ViewTopic]) = try saved.encoded(at: wallTime)
-                    try file.write(bytes)
-                    return omitted.isEmpty ? nil : "they are too large"
+                    return file.write(bytes) ?? (omitted.isEmpty ? nil : "they are too large")
                 }
             } catch {
                 complaint = "\(error)"
             }
             if let complaint, complaint != before {
                 self.logger.warning(
-                    "not all views can be saved: they would be missing after a restart without servers",
+                    "not all views can be saved for a restart without servers",
                     metadata: ["file": "\(file.path)", "reason": "\(complaint)"])
             }
             // Many changes lead to one write.

@@ -18,6 +18,8 @@ extension LinkCore {
         var places: [String] = []
         /// True if a server has answered, although with a refusal.
         var hasHeardServer: Bool = false
+        /// The newest of the servers that have refused in this round, because they have no leader.
+        var leaderless: (address: String, applied: LogIndex, refusal: String)?
         var isReported: Bool = false
 
         var nextDeadline: Instant? { self.steps.map(\.due).min() }
@@ -58,14 +60,14 @@ extension LinkCore {
             }
         }
         guard let search = self.search, search.steps.isEmpty, search.lookUps.isEmpty,
-            !self.calls.values.contains(where: \.isFirst)
+            !self.calls.values.contains(where: \.isOfSearch)
         else { return }
         self.endRound(of: search, at: now)
     }
 
     mutating func endSearch() {
         self.closePlaces()
-        self.calls = self.calls.filter { !$0.value.isFirst }
+        self.calls = self.calls.filter { !$0.value.isOfSearch }
         self.search = nil
     }
 
@@ -77,6 +79,10 @@ extension LinkCore {
     }
 
     private mutating func endRound(of search: Search, at now: Instant) {
+        if self.server == nil, let (address, _, refusal) = search.leaderless {
+            self.makeDo(with: address, refusal: refusal, at: now)
+        }
+        self.search?.leaderless = nil
         self.closePlaces()
         // An agent that starts during an outage does not let its clients wait.
         if !self.hadServer, !search.hasHeardServer { self.becomeAway() }

@@ -37,11 +37,15 @@ package struct LinkCore: Sendable {
         var renewals: UInt64 = 0
         /// Why it refuses the lease. It stays in use until another server is found.
         var refusal: String?
+        /// False if it was taken for want of a better one, and has not caught up with a leader since.
+        var isCaughtUp: Bool = true
     }
 
     struct Call {
         let address: String
         let isFirst: Bool
+        /// False for the server in use.
+        let isOfSearch: Bool
         let sent: Instant
         /// What the agent had seen by then.
         let seen: HistoryPosition
@@ -111,7 +115,7 @@ package struct LinkCore: Sendable {
     package mutating func tick(at now: Instant) -> [Directive] {
         if let chosen = self.chosen, let due = chosen.renewAt, due <= now {
             self.chosen?.renewAt = nil
-            self.askLease(of: chosen.address, isFirst: false, at: now)
+            self.askLease(of: chosen.address, isFirst: !chosen.isCaughtUp, at: now)
         }
         if let due = self.awayAt, due <= now { self.becomeAway() }
         for address in self.retiring.filter({ $0.value <= now }).keys.sorted() {
@@ -138,12 +142,16 @@ package struct LinkCore: Sendable {
             self.lastFailure = "\(error)"
             if case .refused(_, let reason) = error { self.note(refusal: reason, of: call.address) }
             if case .unreachable = error { self.note(refusal: nil, of: call.address) }
-            if !call.isFirst { self.drop(call.address, reason: "\(error)", at: now) }
+            if !call.isOfSearch { self.drop(call.address, reason: "\(error)", at: now) }
         case .success(let response) where !response.error.isEmpty:
             self.lastFailure = "\(call.address): \(response.error)"
             self.note(refusal: response.errorCode == 403 ? response.error : nil, of: call.address)
             self.search?.hasHeardServer = true
-            if !call.isFirst { self.leave(call.address, because: response.error, at: now) }
+            if call.isOfSearch {
+                self.noteLeaderless(call.address, response)
+            } else {
+                self.leave(call.address, because: response.error, at: now)
+            }
         case .success(let response): self.keep(call, response, at: now)
         }
         return self.tick(at: now)
@@ -158,7 +166,8 @@ package struct LinkCore: Sendable {
 
     mutating func askLease(of address: String, isFirst: Bool, at now: Instant) {
         let number: UInt64 = self.nextNumber()
-        self.calls[number] = Call(address: address, isFirst: isFirst, sent: now, seen: self.position)
+        self.calls[number] = Call(
+            address: address, isFirst: isFirst, isOfSearch: address != self.server, sent: now, seen: self.position)
         self.directives.append(.askLease(of: address, isFirst: isFirst, number: number))
     }
 
@@ -166,7 +175,7 @@ package struct LinkCore: Sendable {
         self.isInCatalog = response.errorCode != Self.unknownNode
         self.refusals = [:]
         self.advance(to: response.ack, after: call, at: now)
-        if call.isFirst { self.choose(call.address, at: now) }
+        if call.isOfSearch { self.choose(call.address, at: now) }
         self.endSearch()
         let renewals: UInt64 = self.chosen?.renewals ?? 0
         self.chosen = Chosen(address: call.address, renewAt: call.sent + Self.leaseInterval, renewals: renewals + 1)
@@ -207,7 +216,24 @@ package struct LinkCore: Sendable {
         if self.chosen?.refusal != reason { self.directives.append(.trace(.leaving(address, reason: reason))) }
         self.beginSearch(at: now)
         let renewAt: Instant = now + self.pause(at: now)
-        self.chosen = Chosen(address: address, renewAt: renewAt, refusal: reason)
+        self.chosen = Chosen(
+            address: address, renewAt: renewAt, refusal: reason, isCaughtUp: self.chosen?.isCaughtUp ?? false)
+    }
+
+    /// A server without a leader is better than none, if it has all that the agent has seen.
+    private mutating func noteLeaderless(_ address: String, _ response: PeerResponse) {
+        let applied: LogIndex = LogIndex(response.ack.applied)
+        guard applied >= self.position.applied, applied > self.search?.leaderless?.applied ?? .zero,
+            self.position.history == nil || self.position.history == HistoryID(response.ack.history)
+        else { return }
+        self.search?.leaderless = (address, applied, response.error)
+    }
+
+    /// Uses a server that refuses the lease. The search goes on.
+    mutating func makeDo(with address: String, refusal: String, at now: Instant) {
+        self.choose(address, at: now)
+        self.chosen?.isCaughtUp = false
+        self.leave(address, because: refusal, at: now)
     }
 
     private mutating func drop(_ address: String, reason: String, at now: Instant) {

@@ -3,7 +3,8 @@ import Units
 
 /// What the rest of a client agent learns about its link to the servers.
 package enum LinkEvent: Sendable, Equatable {
-    /// The server at this address is in use now. Its state is not older than any that the agent has seen in this history.
+    /// The server at this address is in use now. It has caught up with the leader. If there is no such server, it is one that
+    /// has all which the agent had seen at its last lease.
     case using(String)
     case renewed(LeaseRenewal)
     /// No server is in use. Usually another one takes over within moments.

@@ -34,13 +34,11 @@ package struct AgentService<Ports: AgentPorts>: Sendable {
     package func answer(_ keep: PeerLeaseKeep, from agent: NodeID) async -> PeerResponse {
         let answer: PeerResponse = self.renew(keep, from: agent)
         guard keep.isFirst, answer.error.isEmpty else { return answer }
-        guard (try? await self.router.view(.default, timeout: Self.catchingUpTime)) != nil else {
-            return .failure(503, "this server has no leader")
-        }
-        return self.renew(keep, from: agent)
+        let isCaughtUp: Bool = (try? await self.router.view(.default, timeout: Self.catchingUpTime)) != nil
+        return self.renew(keep, from: agent, isCaughtUp: isCaughtUp)
     }
 
-    private func renew(_ keep: PeerLeaseKeep, from agent: NodeID) -> PeerResponse {
+    private func renew(_ keep: PeerLeaseKeep, from agent: NodeID, isCaughtUp: Bool = true) -> PeerResponse {
         let now: Instant = self.ports.surroundings.now()
         guard self.ports.isRunning, let view = self.ports.view(mustBeReady: false) else {
             return .failure(503, "this server has no leader")
@@ -61,10 +59,15 @@ package struct AgentService<Ports: AgentPorts>: Sendable {
             leases.note(keep.node, isOwner: owner.isEmpty || owner == agent.uuid, Coordinate(keep.coordinate), at: now)
             if leases.isDismissing { return "this server is stopping" }
             if leases.reports.isCutOff(from: leader, at: now) { return "this server can't call the leader" }
-            if view.lastContact < Self.greatestAge { return nil }
-            return leader == nil ? "this server has no leader" : "this server lags behind the leader"
+            return nil
         }
-        return refusal.map { .failure(503, $0) } ?? response
+        if let refusal { return .failure(503, refusal) }
+        if isCaughtUp, view.lastContact < Self.greatestAge { return response }
+        var failure: PeerResponse = .failure(
+            503, leader == nil ? "this server has no leader" : "this server lags behind the leader")
+        // If the agent finds no better server, this one can still answer stale reads.
+        if self.ports.view(mustBeReady: true) != nil { failure.ack = response.ack }
+        return failure
     }
 
     /// Tells the leader which agents are alive. Call this once a second.

@@ -1,5 +1,4 @@
 import Certificates
-import Glibc
 import Logging
 import Registry
 import Units
@@ -32,13 +31,12 @@ struct ViewsFile: Sendable {
         }
     }
 
-    func write(_ bytes: [UInt8]) throws(CertificatesError) {
+    /// - Returns: what has gone wrong.
+    func write(_ bytes: [UInt8]) -> String? {
         do throws(CertificatesError) {
-            try SecretFile.write(try self.sealer.seal(bytes, context: Self.context), to: self.path)
+            return SecretFile.replaceOrRemove(self.path, by: try self.sealer.seal(bytes, context: Self.context))
         } catch {
-            // The old file may allow what the agent has seen denied.
-            unlink(self.path)
-            throw error
+            return "\(error)"
         }
     }
 }
