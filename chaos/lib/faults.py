@@ -10,12 +10,14 @@
 
 A node has at most one fault at a time in each of three domains: process, network and disk.
 """
+import math
 import os
 import shutil
 import signal
 import subprocess
 import threading
 import time
+from typing import Any
 
 
 class Fault:
@@ -94,6 +96,11 @@ class Fault:
 
     def end(self):
         raise NotImplementedError
+
+    def in_turn(self, option: str, default: list[Any]) -> Any:
+        """An option that is one value or a list. The values of a list take turns, so that even a short run has several."""
+        wish = self.options.get(option, default)
+        return wish[(self.run.seed + len(self.run.windows)) % len(wish)] if isinstance(wish, list) else wish
 
     def pairs(self):
         """All pairs of an affected server and another one, in both directions."""
@@ -658,11 +665,121 @@ class RollingUpgrade(RollingRestart):
         self.run.facts["downgrades" if is_new else "upgrades"] += 1
 
 
+# --- client agents and their servers; views.py checks the agents ---
+
+class AgentFault(NetworkFault):
+    """Only one such fault at a time, so that it is known which servers an agent can reach. Between two of them there
+    are 11 s, because views.py gives agents 10 s to catch up."""
+
+    def start(self) -> bool:
+        is_calm = all(time.monotonic_ns() > window["to"] + 11e9 for window in self.run.windows)
+        return is_calm and self.run.is_whole() and super().start()
+
+    def claimed(self, struck: list[Any]) -> list[Any]:
+        return [self.run.membership]
+
+    def cut_off(self, agents: list[Any], how: str) -> None:
+        """The agents reach no server, so the servers may take them for dead."""
+        for agent in agents:
+            self.run.excused[agent.name] = math.inf
+            for server in self.run.members():
+                self.network.cut_calls(self, agent.name, server.name, how)
+        self.network.apply()
+
+    def end(self) -> None:
+        super().end()
+        for name, until in list(self.run.excused.items()):
+            self.run.excused[name] = min(until, time.monotonic() + 10)
+
+
+class OneWay(AgentFault):
+    """Calls fail in one direction. `how` (one, or a list): see `Network.cut_calls`. With `target = "agent"`, an agent can call
+    only one server that it did not use; with `alone`, none. Otherwise a server that an agent uses can't call the other servers;
+    with `inbound`, they can't call it."""
+
+    def choose(self) -> list[Any]:
+        self.agent = self.random.choice(self.cluster.agents)
+        self.used = self.network.callees(self.agent.name)
+        if len(self.used) != 1:
+            return []
+        return [self.agent] if self.options.get("target") == "agent" else [self.cluster.nodes[name] for name in self.used]
+
+    def begin(self) -> None:
+        self.how = self.in_turn("how", ["drop", "replies", "reset"])
+        if self.options.get("alone"):
+            return self.cut_off(self.struck, self.how)
+        own = self.struck[0].name
+        others = [node.name for node in self.run.members() if node.name not in self.used]
+        if self.struck == [self.agent]:
+            others = [*self.used, *self.random.sample(others, len(others) - 1)]
+        for other in others:
+            self.network.cut_calls(self, *((other, own) if self.options.get("inbound") else (own, other)), self.how)
+        self.network.apply()
+
+    def end(self) -> None:
+        has_left = not self.options.get("alone") and bool(self.network.callees(self.agent.name) - self.used)
+        self.run.facts["agents that left a server behind a one-way link"] += has_left
+        super().end()
+
+    def describe(self) -> str:
+        return " ".join(["one-way", *(word for word in ("alone", "inbound") if self.options.get(word)), f"({self.how})", self.names])
+
+
+class Outage(AgentFault):
+    """An agent restarts while it reaches no server. It must answer with what it knew. All servers are killed; with `alone` they
+    go on, and the agent's packets to them are lost. `signal` (one, or a list) ends the agent: TERM or KILL."""
+    target = "agent"
+
+    def begin(self) -> None:
+        agent, self.signal = self.struck[0], self.in_turn("signal", ["TERM", "KILL"])
+        if self.options.get("alone"):
+            self.cut_off([agent], "drop")
+        else:
+            for node in self.run.members():
+                node.kill()
+        time.sleep(self.random.uniform(3, 6))
+        stopped = time.monotonic()
+        agent.kill() if self.signal == "KILL" else self.run.note_end(agent)
+        agent.start()
+        self.run.views.expect_memory(agent, stopped, self.signal == "KILL")
+
+    def end(self) -> None:
+        super().end()
+        for node in self.run.members():
+            node.start()
+        self.run.wait_for_voters()
+
+    def describe(self) -> str:
+        return f"outage {'alone ' if self.options.get('alone') else ''}(SIG{self.signal}) {self.names}"
+
+
+class Rebuild(Restore):
+    """Saves a backup at the beginning. At the end, all servers are lost. New ones with the same key create a cluster, and get the
+    backup. The agents keep running. Every second time they reach the new servers only after the restore."""
+
+    def end(self) -> None:
+        servers = self.run.members()
+        for node in servers:
+            node.kill()
+        self.run.begin_new_logs()
+        if self.in_turn("hidden", [True, False]):
+            for agent in self.cluster.agents:
+                for node in servers:
+                    self.network.cut_calls(self, agent.name, node.name, "reset")
+            self.network.apply()
+        for node in servers:
+            node.wipe()
+            node.start()
+        self.run.wait_for_voters()
+        super().end()
+        self.network.heal(self)
+
+
 FAULTS = {
     "kill": Kill, "power-cut": PowerCut, "stop": Stop, "pause": Pause, "starve": Starve, "clock": Clock,
     "partition": Partition, "loss": Loss, "rate-limit": RateLimit, "line": Line,
     "disk-full": DiskFull, "slow-sync": SlowSync, "fail-sync": FailSync, "damage": Damage, "roll-back": RollBack,
     "swap": Swap, "majority-damage": MajorityDamage,
     "replace": Replace, "grow": Grow, "restore": Restore, "transfer": Transfer, "rolling-restart": RollingRestart,
-    "rolling-upgrade": RollingUpgrade,
+    "rolling-upgrade": RollingUpgrade, "one-way": OneWay, "outage": Outage, "rebuild": Rebuild,
 }

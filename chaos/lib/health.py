@@ -51,6 +51,7 @@ class Vigil:
         """Checks what this server returns, whatever its own state is."""
         names = {agent.name for agent in self.run.cluster.agents}
         while not self.over.wait(0.2):
+            asked = time.monotonic()
             try:
                 status, _, text = server.ask("/v1/health/state/critical?stale", timeout=2)
                 rows = json.loads(text) if status == 200 else []
@@ -59,7 +60,7 @@ class Vigil:
             with self.run.lock:
                 self.run.facts["looks at healthy nodes"] += status == 200
             for row in rows:
-                if row["Node"] in names:
+                if row["Node"] in names and asked > self.run.excused.get(row["Node"], 0):
                     self.run.complain(f"{server.name} shows {row['CheckID']} on {row['Node']} as critical: {row['Output'][:100]}")
                     return
 

@@ -96,6 +96,21 @@ class Network:
             self._rule(owner, target, f"ip saddr {address} meta l4proto tcp reject with tcp reset")
         self._rule(owner, target, f"ip saddr {address} drop")
 
+    def cut_calls(self, owner: object, caller: str, callee: str, how: str = "drop") -> None:
+        """`caller` can't open or use a connection to the RPC port of `callee`. Connections in the other direction work. `how`:
+        drop, reset, or replies: connections open and requests arrive, but no data comes back."""
+        if how == "replies":
+            # A packet without data has at most 80 bytes.
+            self._rule(owner, caller, f"ip saddr {self.addresses[callee]} tcp sport {RPC} meta length > 80 drop")
+        else:
+            verdict = "reject with tcp reset" if how == "reset" else "drop"
+            self._rule(owner, callee, f"ip saddr {self.addresses[caller]} tcp dport {RPC} {verdict}")
+
+    def callees(self, name: str) -> set[str]:
+        """The servers to which this node has a connection."""
+        words = run(*self.command(name, "ss", "-Htn", "state", "established", f"dport = :{RPC}")).split()
+        return {other for other, address in self.addresses.items() if f"{address}:{RPC}" in words}
+
     def cut_both(self, owner, one, other, how="drop"):
         self.cut(owner, one, other, how)
         self.cut(owner, other, one, how)

@@ -19,11 +19,11 @@ from network import run
 HTTP, RPC = 8500, 8300
 
 
-def ask(address, path, method="GET", body=None, timeout=5, token=""):
+def ask(address, path, method="GET", body=None, timeout=5, token="", headers=None):
     """Returns (status, headers, body). Raises OSError or HTTPException if there is no answer."""
     connection = http.client.HTTPConnection(address, HTTP, timeout=timeout)
     try:
-        connection.request(method, path, body, {"X-Consul-Token": token} if token else {})
+        connection.request(method, path, body, ({"X-Consul-Token": token} if token else {}) | (headers or {}))
         answer = connection.getresponse()
         return answer.status, answer.headers, answer.read()
     finally:

@@ -26,6 +26,7 @@ import production
 import report
 import revocations
 import sidecars
+import views
 from proxy_control import ProxyControl
 
 SETTLED = 60       # seconds until all servers must have the same state after the faults
@@ -78,6 +79,9 @@ class Run:
         self.crowd, self.client_token = None, ""
         #: What lives beside the agents: sidecars, services that never fall ill.
         self.guests = []
+        self.views = None
+        #: By the name of an agent that was cut off from all servers: until when it may be critical.
+        self.excused = {}
 
     def say(self, text):
         with self.lock:
@@ -208,7 +212,7 @@ class Run:
     @property
     def is_production(self):
         """True for the setting of production.py. In it, the released version gives proxies at client agents no configuration."""
-        return self.scenario.mesh and self.cluster.is_ours and not self.scenario.previous
+        return (self.scenario.mesh or self.scenario.views) and self.cluster.is_ours and not self.scenario.previous
 
     def members(self):
         return [node for node in self.cluster.servers if node.name not in self.removed]
@@ -527,9 +531,16 @@ class Run:
     APART = re.compile(r"differs from the leader's")
     ALARMING = re.compile(r"\[(ERROR|CRITICAL)\]|Fatal error|invariant|Illegal instruction|Segmentation", re.I)
 
-    def scan_logs(self):
+    def begin_new_logs(self) -> None:
+        """Checks the logs of the stopped servers and puts them aside, because a new cluster counts its terms from 1."""
+        self.scan_logs(self.members())
+        self.leaders.clear()
+        for node in self.members():
+            (node.folder / "log").rename(node.folder / f"log.{node.starts}")
+
+    def scan_logs(self, among=None):
         expected = [re.compile(text) for text in self.scenario.expected_log]
-        for node in self.cluster.nodes.values():
+        for node in among or self.cluster.nodes.values():
             with open(node.folder / "log", errors="replace") as log:
                 found = [line.strip() for line in log if self.APART.search(line) or (
                     self.ALARMING.search(line) and not any(one.search(line) for one in expected))]
@@ -555,6 +566,9 @@ class Run:
         self.guests = [guest(self) for wanted, guest in (
             (self.scenario.mesh, sidecars.Sidecars), (self.scenario.health, health.Vigil),
             (self.scenario.access, revocations.Revocations)) if wanted]
+        if self.scenario.views:
+            self.views = views.Views(self)
+            self.guests.insert(0, self.views)
         for guest in self.guests:
             guest.start()
         self.phase = "works"

@@ -18,6 +18,7 @@
     envoy = true           # with mesh: the sidecars are Envoys, from PyPI
     health = true          # services beside the agents whose checks always pass: see health.py
     access = true          # turns access control on, and creates and deletes tokens: see revocations.py
+    views = true           # checks what the agents answer from their memory, under default deny: see views.py
     previous = true        # the cluster starts with the released version
     expected_log = ["…"]   # regular expressions for errors in the log that this scenario causes
 
@@ -39,7 +40,8 @@ import faults
 KNOWN = {
     "about": str, "servers": int, "agents": int, "seconds": int, "clients": int, "pause": (int, float), "disk": int,
     "watch_disk": bool, "slow_sync": bool, "proxy": bool, "clock": bool, "preload": int, "races": int, "expected_log": list,
-    "no_failures": bool, "mesh": bool, "envoy": bool, "health": bool, "access": bool, "previous": bool, "shares": dict, "config": dict, "floors": dict, "fault": list,
+    "no_failures": bool, "mesh": bool, "envoy": bool, "health": bool, "access": bool, "views": bool,
+    "previous": bool, "shares": dict, "config": dict, "floors": dict, "fault": list,
 }
 FLOORS = {"operations": 50, "elections": 0, "snapshots": 0, "faults": 1}
 
@@ -67,19 +69,21 @@ class Scenario:
         self.mesh, self.health = data.get("mesh", False), data.get("health", False)
         self.envoy, self.access = data.get("envoy", False), data.get("access", False)
         self.no_failures, self.previous = data.get("no_failures", False), data.get("previous", False)
-        self.config = data.get("config", {})
+        self.config, self.views = data.get("config", {}), data.get("views", False)
         self.floors = {**FLOORS, **data.get("floors", {})}
         self.faults = data.get("fault", [])
         if self.mesh and self.agents < 2:
             raise Mistake(f"{name}: mesh needs two agents")
-        if self.mesh and self.access:
-            raise Mistake(f"{name}: mesh has default deny, access has default allow; choose one of them")
+        if (self.mesh or self.views) and self.access:
+            raise Mistake(f"{name}: mesh and views have default deny, access has default allow; choose one of them")
         for key in self.floors:
             if key not in FLOORS:
                 raise Mistake(f"{name}: floors has no {key}; there are: {', '.join(FLOORS)}")
         for fault in self.faults:
             if fault.get("kind") not in faults.FAULTS:
                 raise Mistake(f"{name}: unknown fault {fault.get('kind')!r}; there are: {', '.join(faults.FAULTS)}")
+            if fault["kind"] == "outage" and not self.views:
+                raise Mistake(f"{name}: the fault outage needs views = true")
 
 
 def load(folder, name):
