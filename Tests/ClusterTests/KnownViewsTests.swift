@@ -266,12 +266,13 @@ private final class Agent {
         }
     }
 
-    @Test func anOlderServerThatNeverReachesTheAgentsIndexIsFollowed() throws {
+    @Test func anOlderServerThatIsBehindTakesNoViewBackButFillsNewOnes() throws {
         var refusal: PeerResponse = PeerResponse()
         (refusal.errorCode, refusal.error) = (503, "this server's state is too old")
         try self.agent.answer(.nodes, with: .success(refusal))
         self.agent.take(.renewed(LeaseRenewal(sent: self.agent.now, serverContact: .zero, position: nil)))
-        #expect(self.agent.questions[.nodes]?.request.view.applied == 0 && self.agent.save().position.applied == .zero)
+        #expect(self.agent.questions[.nodes]?.request.view.applied == self.agent.registry.appliedIndex.rawValue)
+        #expect(self.agent.look(.services) == "pending" && self.agent.questions[.services]?.request.view.applied == 0)
     }
 
     @Test func savedRowsCountOnlyWhenNoServerCanBeAsked() throws {

@@ -278,7 +278,13 @@ private func position(_ history: UInt64, _ applied: UInt64) -> HistoryPosition {
         (refusal.ack.history, refusal.ack.applied) = (history, applied)
         _ = core.start(at: .start)
         _ = core.lookedUp(1, places: ["a"], at: .start)
-        _ = core.answered(2, .success(refusal), at: .start)
+        var restarted = core
+        _ = restarted.answered(2, .success(refusal), at: .start)
+        #expect(restarted.server == nil && restarted.withoutServer == .noLeader)
+        _ = core.answered(2, .success(PeerResponse()), at: .start)
+        _ = core.lost("a", reason: "reset", at: .start)
+        _ = core.lookedUp(3, places: ["a"], at: .start)
+        _ = core.answered(4, .success(refusal), at: .start)
         #expect(core.server == (isUsed ? "a" : nil))
         // It must still catch up before its lease counts.
         let asksAsNew = core.tick(at: .start + .seconds(1)).contains {

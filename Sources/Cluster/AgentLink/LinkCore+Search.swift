@@ -20,6 +20,7 @@ extension LinkCore {
         var hasHeardServer: Bool = false
         /// The newest of the servers that have refused in this round, because they have no leader.
         var leaderless: (address: String, applied: LogIndex, refusal: String)?
+        var hasHeardLeaderless: Bool = false
         var isReported: Bool = false
 
         var nextDeadline: Instant? { self.steps.map(\.due).min() }
@@ -68,7 +69,7 @@ extension LinkCore {
     mutating func endSearch() {
         self.closePlaces()
         self.calls = self.calls.filter { !$0.value.isOfSearch }
-        self.search = nil
+        (self.search, self.hearsLeaderless) = (nil, false)
     }
 
     /// Usually another server takes over within moments. If all servers stay away, the pause becomes longer and random,
@@ -82,7 +83,9 @@ extension LinkCore {
         if self.server == nil, let (address, _, refusal) = search.leaderless {
             self.makeDo(with: address, refusal: refusal, at: now)
         }
+        self.hearsLeaderless = search.hasHeardLeaderless
         self.search?.leaderless = nil
+        self.search?.hasHeardLeaderless = false
         self.closePlaces()
         // An agent that starts during an outage does not let its clients wait.
         if !self.hadServer, !search.hasHeardServer { self.becomeAway() }

@@ -75,6 +75,8 @@ package struct LinkCore: Sendable {
     private(set) var refusals: [String: String] = [:]
     private(set) var lastFailure: String = "no address of a server is known"
     private(set) var hadServer: Bool = false
+    /// True if a server without a leader has answered in the last round of the search.
+    var hearsLeaderless: Bool = false
     var random: SplitMix64
     var directives: [Directive] = []
     private var position: HistoryPosition
@@ -95,7 +97,9 @@ package struct LinkCore: Sendable {
 
     /// Why no server is in use.
     package var withoutServer: ClusterError {
-        guard let refusal = self.refusals.min(by: { $0.key < $1.key }) else { return .noServers }
+        guard let refusal = self.refusals.min(by: { $0.key < $1.key }) else {
+            return self.hearsLeaderless ? .noLeader : .noServers
+        }
         return .notAccepted("The connection to the server at \(refusal.key) is refused: \(refusal.value)")
     }
 
@@ -220,10 +224,12 @@ package struct LinkCore: Sendable {
             address: address, renewAt: renewAt, refusal: reason, isCaughtUp: self.chosen?.isCaughtUp ?? false)
     }
 
-    /// A server without a leader is better than none, if it has all that the agent has seen.
+    /// A server without a leader is better than none, if it has all that the agent has seen. After a start, the agent
+    /// does not know that exactly.
     private mutating func noteLeaderless(_ address: String, _ response: PeerResponse) {
         let applied: LogIndex = LogIndex(response.ack.applied)
-        guard applied >= self.position.applied, applied > self.search?.leaderless?.applied ?? .zero,
+        if applied > .zero { self.search?.hasHeardLeaderless = true }
+        guard self.hadServer, applied >= self.position.applied, applied > self.search?.leaderless?.applied ?? .zero,
             self.position.history == nil || self.position.history == HistoryID(response.ack.history)
         else { return }
         self.search?.leaderless = (address, applied, response.error)

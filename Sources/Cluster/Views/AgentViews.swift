@@ -169,7 +169,7 @@ package final class AgentViews: Sendable {
                 metadata: ["view": "\(topic.text)", "reason": "\(error)"])
         case .serverIsBehind:
             self.logger.warning(
-                "a server of an older version has less than this agent has seen, as after a restore: the views follow it"
+                "a server of an older version has less than this agent has seen, so views get no changes. After a restore, restart this agent"
             )
         case .save(let time):
             state.saveTimer?.cancel()

@@ -14,7 +14,7 @@ package struct KnownViews: Sendable {
         case changed(ViewTopic)
         /// For the log.
         case refused(ViewTopic, ClusterError)
-        /// For the log: a server has less than the agent has seen, and its state is taken all the same.
+        /// For the log: a server of an older version has less than the agent has seen.
         case serverIsBehind
         /// Call `save` after this time, instead of at a later time that was asked for.
         case save(after: Nanoseconds)
@@ -67,6 +67,9 @@ package struct KnownViews: Sendable {
     var directives: [Directive] = []
     private var hasServer: Bool = false
     private var isAway: Bool = false
+    /// True if the server in use has an older version, and less than `position`. It may lag or have another history. Views
+    /// then keep their rows until it has caught up, but those without confirmed rows take what it has.
+    private var isServerBehind: Bool = false
     private var renewal: LeaseRenewal?
     private var lastNumber: UInt64 = 0
 
@@ -133,7 +136,7 @@ package struct KnownViews: Sendable {
             self.renewal = renewal
             self.note(renewal.position, at: now)
         case .using:
-            (self.hasServer, self.isAway) = (true, false)
+            (self.hasServer, self.isAway, self.isServerBehind) = (true, false, false)
             // This server may know or permit a topic that the last one has refused.
             self.askAgain(at: now) { topic, view in
                 view.asked = topic
@@ -180,9 +183,8 @@ package struct KnownViews: Sendable {
                 pause = self.refuse(&view, of: topic, error, at: now)
             }
         case .tooOld:
-            // Such a server can't say that its history is another one. Without this, the views would never change again.
-            if self.position.applied > .zero { self.directives.append(.serverIsBehind) }
-            (self.position.applied, pause) = (.zero, .milliseconds(50))
+            if !self.isServerBehind { self.directives.append(.serverIsBehind) }
+            (self.isServerBehind, pause) = (true, .milliseconds(50))
         case .failed(let error):
             (view.failure, view.failures) = (error, view.failures + 1)
             pause = .milliseconds(min(view.failures * 50, 1000))
@@ -236,7 +238,8 @@ package struct KnownViews: Sendable {
         request.view.key = .init(view.asked.key)
         request.view.digest = .init(view.digest)
         request.view.index = view.digest.isEmpty ? 0 : view.index
-        request.view.applied = self.position.applied.rawValue
+        let own: LogIndex = view.isRestored ? .zero : view.rows.registry.appliedIndex
+        request.view.applied = (self.isServerBehind ? own : self.position.applied).rawValue
         request.view.waitMs = view.isFollowed ? UInt32(clamping: self.settings.wait.rawValue / 1_000_000) : 0
         let question: ViewQuestion = ViewQuestion(
             number: self.nextNumber(), topic: topic, request: request, pause: pause,
