@@ -267,7 +267,10 @@ private func position(_ history: UInt64, _ applied: UInt64) -> HistoryPosition {
         _ = link.take()
         link.accept("b", history: history, applied: 99)
         #expect(link.take() == ["new history", "using b"])
-        #expect(link.renewals.last?.position == position(history, 99))
+        #expect(link.renewals.last?.position == position(1, 99))
+        link.cut("b")
+        link.accept("a", history: 2, applied: 120)
+        #expect(link.take().contains("new history"))
     }
 
     @Test(arguments: [(1, 100, true), (1, 99, false), (2, 200, false)] as [(UInt64, UInt64, Bool)])

@@ -37,8 +37,10 @@ def restart(*agents):
 @pytest.mark.parametrize("kind", ["dead", "silent"])
 def test_programs_and_proxies_go_on_when_everything_restarts_without_servers(cluster, mesh, kind):
     near, far = cluster.agents
-    job, monitor = cluster.service_token("job", "late"), cluster.token('agent_prefix "" { policy = "read" }')
-    near.put(REGISTER, {"Name": "job", "Check": {"TTL": "10m"}}, token=job)
+    # Both runs use the same agents, which must have no views of these names.
+    early, late = f"early-{kind}", f"late-{kind}"
+    job, monitor = cluster.service_token(early, late), cluster.token('agent_prefix "" { policy = "read" }')
+    near.put(REGISTER, {"Name": early, "Check": {"TTL": "10m"}}, token=job)
     near.get("/v1/agent/metrics", token=monitor)
 
     # Envoy calls the built-in proxy, and the other way round. With routes, the built-in proxy needs a second chain.
@@ -74,18 +76,18 @@ def test_programs_and_proxies_go_on_when_everything_restarts_without_servers(clu
     with outage(cluster, kind):
         restart_proxies()
         restart(near, far)
-        near.put("/v1/agent/check/pass/service:job", token=job)
+        near.put(f"/v1/agent/check/pass/service:{early}", token=job)
         near.get("/v1/agent/metrics", token=monitor)
 
         # Nobody has asked this agent for a name yet.
-        assert near.resolve("job.service.consul") == FOUND
+        assert near.resolve(f"{early}.service.consul") == FOUND
         assert near.resolve(f"{near}.node.consul") == FOUND
-        assert near.resolve("late.service.consul").code == SERVER_FAILURE
-        near.put(REGISTER, {"Name": "late"}, token=job)
-        assert near.resolve("late.service.consul") == FOUND
-        near.put("/v1/agent/service/deregister/late", token=job)
-        near.put("/v1/agent/check/fail/service:job", token=job)
-        assert {near.resolve(f"{name}.service.consul").code for name in ("late", "job")} == {SERVER_FAILURE}
+        assert near.resolve(f"{late}.service.consul").code == SERVER_FAILURE
+        near.put(REGISTER, {"Name": late}, token=job)
+        assert near.resolve(f"{late}.service.consul") == FOUND
+        near.put(f"/v1/agent/service/deregister/{late}", token=job)
+        near.put(f"/v1/agent/check/fail/service:{early}", token=job)
+        assert {near.resolve(f"{name}.service.consul").code for name in (late, early)} == {SERVER_FAILURE}
 
         # The agent's own state counts for more than an old view, which has this sidecar.
         sidecar = "web-sidecar-proxy.service.consul"

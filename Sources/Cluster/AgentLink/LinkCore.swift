@@ -209,7 +209,8 @@ package struct LinkCore: Sendable {
             told.history != nil && self.position.history != nil && told.history != self.position.history
         if hasOtherID || (call.isFirst && told.applied > .zero && told.applied < call.seen.applied) {
             self.directives += [.trace(.newHistory(from: self.position, to: told)), .announce(.newHistory)]
-            (self.position, self.newHistory) = (told, NewHistory(noticed: now))
+            // New servers may have no id yet. The old one stays, because a restore can come before the agent hears of theirs.
+            (self.position.applied, self.newHistory) = (told.applied, NewHistory(noticed: now))
         }
         self.position.history = told.history ?? self.position.history
         self.position.applied = max(self.position.applied, told.applied)
