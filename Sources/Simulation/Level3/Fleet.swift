@@ -107,7 +107,9 @@ final class Fleet: @unchecked Sendable {
             self.world.record(.agent, slot: self.slot(at: address), UInt64(agent), note: "is used")
         case .renewed(let renewal):
             self.world.record(.agent, UInt64(agent), renewal.position?.applied.rawValue ?? 0, note: "renewed")
-        case .lost: self.world.record(.agent, UInt64(agent), 1, note: "has lost its server")
+        case .lost:
+            self.world.record(.agent, UInt64(agent), 1, note: "has lost its server")
+            self.agents[agent].hasLostServer()
         case .away: self.world.record(.agent, UInt64(agent), 2, note: "has no servers")
         case .newHistory:
             self.world.record(.agent, UInt64(agent), 3, note: "finds another history")
@@ -116,6 +118,12 @@ final class Fleet: @unchecked Sendable {
     }
 
     // MARK: - Watching
+
+    /// A leader may last for less than the time between two looks.
+    func leaderElected() {
+        self.sawLeaderAt = self.now
+        self.disturbances.append(self.now)
+    }
 
     /// Called for each committed entry, in order.
     func committed(_ envelope: LogEnvelope?, _ entry: Entry) {

@@ -62,6 +62,9 @@ final class ObservedAgent {
 
     func told(_ token: Int, asked: UInt64) { self.learnt[token] = max(self.learnt[token], asked) }
 
+    /// It may have had one for less than the time between two looks.
+    func hasLostServer() { self.hadServerAt = self.fleet.now }
+
     /// The agent has found another history. It need not know anything of the old one.
     func beginsAnew() { self.knownSince = [:] }
 

@@ -152,6 +152,7 @@ final class World {
         switch event {
         case .becameLeader(let term):
             self.tally.elections += 1
+            self.fleet?.leaderElected()
             self.record(.role, slot: slot, term.rawValue, note: "leader")
             self.invariants.becameLeader(slot: slot, term: term.rawValue)
             if self.options.faults.contains(.clocks) { self.setClock(slot) }
