@@ -177,6 +177,7 @@ class Run:
         for node in servers:
             node.kill()
             node.wipe()
+        self.begin_new_logs()
 
     def fill(self, megabytes):
         for number in range(2 * megabytes):
