@@ -271,14 +271,15 @@ class Node:
             return None
 
     def resources(self):
-        """Returns the number of open file descriptors, threads and resident KiB of the process. None if it does not run."""
+        """Returns the number of open file descriptors, threads and resident KiB of the process. None if it does not run.
+        The pages of the program don't count: an agent unmaps them after its start, and they come back one by one."""
         pid = self.pid
         try:
             status = pathlib.Path(f"/proc/{pid}/status").read_text()
             return {
                 "descriptors": len(os.listdir(f"/proc/{pid}/fd")),
                 "threads": int(status.split("Threads:")[1].split()[0]),
-                "memory": int(status.split("VmRSS:")[1].split()[0]),
+                "memory": int(status.split("RssAnon:")[1].split()[0]),
             }
         except (OSError, IndexError):
             return None
