@@ -186,11 +186,11 @@ final class Invariants {
             self.checkQuorum(slot: slot, index: status.commit, lastBefore: before.last)
             while self.committed < status.commit {
                 let index = self.committed + 1
-                guard let term = log.term(at: index), let chain = log.chain(at: index) else {
+                guard let entryTerm = log.term(at: index), let chain = log.chain(at: index) else {
                     self.fail("I8", "s\(slot) commits \(index), which its log does not hold")
                     return
                 }
-                self.committedTerms.append(term)
+                self.committedTerms.append(entryTerm)
                 self.committedChains.append(chain)
                 self.committingTerms.append(term)
             }

@@ -247,6 +247,11 @@ final class CoreNode: SimulatedNode {
         case .storeSnapshotChunk(let chunk, let from): self.enqueue(.storeChunk(chunk, from: from))
         case .installSnapshot(let meta, let from): self.enqueue(.install(meta, from: from))
         case .proposed(let token, let first, let term):
+            // Proposals of an earlier term whose entries were cut off would hold back the answers to all later ones.
+            while let last = self.proposals.last, last.index >= first.rawValue {
+                self.proposals.removeLast()
+                self.world.respond(attempt: last.attempt, .uncertain)
+            }
             self.proposals.append((Int(token), first.rawValue, term.rawValue))
         case .proposalRefused(let token, let reason):
             self.world.respond(attempt: Int(token), .refused(leader: reason.leader))
