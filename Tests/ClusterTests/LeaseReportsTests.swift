@@ -32,4 +32,13 @@ struct LeaseReportsTests {
         reports.sent(to: self.next, at: self.at(20))
         #expect(!reports.isCutOff(from: self.next, at: self.at(23)))
     }
+
+    @Test(arguments: [(2, false), (3, true)])
+    func onlyALongSilenceOutlastsATimeWithoutALeader(unanswered: Int, isCutOff: Bool) {
+        var reports = LeaseReports()
+        for second in 0..<unanswered { reports.sent(to: NodeID(1), at: .start + .seconds(UInt64(second))) }
+        reports.leaderLost()
+        reports.sent(to: NodeID(1), at: .start + .seconds(7))
+        #expect(reports.isCutOff(from: NodeID(1), at: .start + .seconds(7)) == isCutOff)
+    }
 }

@@ -76,9 +76,13 @@ package struct AgentService<Ports: AgentPorts>: Sendable {
         let now: Instant = self.ports.surroundings.now()
         let names: [String] = self.ports.withLeases { $0.alive(at: now) }
         let known: (member: Member, isSelf: Bool)? = self.ports.leader
-        guard let known, !known.isSelf else {
+        guard let known else {
+            self.ports.withLeases { $0.reports.leaderLost() }
+            return nil
+        }
+        if known.isSelf {
             self.ports.withLeases { $0.reports = LeaseReports() }
-            if known != nil { self.take(leasesOf: names) }
+            self.take(leasesOf: names)
             return nil
         }
         let leader: Member = known.member

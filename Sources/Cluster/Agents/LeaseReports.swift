@@ -30,6 +30,11 @@ package struct LeaseReports: Sendable {
         if self.silence?.leader == leader { self.silence = nil }
     }
 
+    /// This server knows no leader. A long silence still counts if the same leader is heard again, because its leases ran on.
+    package mutating func leaderLost() {
+        if self.silence?.reports ?? 0 < Self.fewestReports { self.silence = nil }
+    }
+
     /// A new leader gives all agents a full lease, so reports to the one before don't count.
     package func isCutOff(from leader: NodeID?, at now: Instant) -> Bool {
         guard let silence = self.silence, silence.leader == leader else { return false }
