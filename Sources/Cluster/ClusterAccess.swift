@@ -196,7 +196,7 @@ public protocol ClusterAccess: Sendable {
     /// Nil unless this process has seen the cluster begin another history.
     var newHistory: NewHistory? { get }
 
-    /// Calls `observer` each time that the cluster begins another history. Whoever keeps an index or a copy of the cluster's
+    /// Calls `observer` each time that the cluster begins another history. Code that keeps an index or a copy of the cluster's
     /// state must then start anew. It must return quickly.
     func observeHistory(_ observer: @escaping @Sendable () -> Void)
 

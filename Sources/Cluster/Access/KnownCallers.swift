@@ -197,7 +197,7 @@ package struct KnownCallers: Sendable {
             asked: moment)
     }
 
-    /// Nobody waits for the answer anymore.
+    /// Ends a question whose answer is no longer needed.
     package mutating func abandon(_ question: Question) {
         self.open[question.token]?.count -= 1
         if self.open[question.token]?.count == 0 { self.open[question.token] = nil }

@@ -11,7 +11,7 @@ extension LinkCore {
         }
 
         let began: Instant
-        /// What is still to do in this round, or the beginning of the next one.
+        /// The remaining steps of this round, or the start of the next one.
         var steps: [(due: Instant, step: Step)]
         var lookUps: Set<UInt64> = []
         /// The addresses of this round. Two names may lead to the same server.

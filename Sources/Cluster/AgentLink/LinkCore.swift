@@ -20,7 +20,7 @@ package struct LinkCore: Sendable {
         case trace(Trace)
     }
 
-    /// What the log must say.
+    /// An event for the log.
     package enum Trace: Sendable {
         case lost(String, reason: String)
         case leaving(String, reason: String)
@@ -47,7 +47,7 @@ package struct LinkCore: Sendable {
         /// False for the server in use.
         let isOfSearch: Bool
         let sent: Instant
-        /// What the agent had seen by then.
+        /// The agent's position when the request was sent.
         let seen: HistoryPosition
     }
 

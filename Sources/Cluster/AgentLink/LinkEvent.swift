@@ -1,7 +1,7 @@
 import Registry
 import Units
 
-/// What the rest of a client agent learns about its link to the servers.
+/// A change of a client agent's link to the servers.
 package enum LinkEvent: Sendable, Equatable {
     /// The server at this address is in use now. It has caught up with the leader. If there is no such server, it is one that
     /// has all which the agent had seen at its last lease.
@@ -9,7 +9,7 @@ package enum LinkEvent: Sendable, Equatable {
     case renewed(LeaseRenewal)
     /// No server is in use. Usually another one takes over within moments.
     case lost
-    /// No server has been in use for a while. Nobody should wait for one.
+    /// No server has been in use for a while. Requests should not wait for one.
     case away
     /// The servers have another history. All that the agent knows of the cluster may be wrong, and its indexes mean nothing.
     case newHistory
@@ -29,7 +29,7 @@ package struct HistoryPosition: Sendable, Equatable {
 
 /// The server in use has renewed the lease.
 package struct LeaseRenewal: Sendable, Equatable {
-    /// When the request left. Nobody knows how long the answer was under way.
+    /// The time at which the request was sent. The answer may have been delayed.
     package var sent: Instant
     /// How old the server's own state may have been.
     package var serverContact: Nanoseconds

@@ -15,7 +15,7 @@ package protocol AgentPorts: RouterPorts {
     func withLeases<Value: Sendable>(_ body: (inout AgentLeases) -> Value) -> Value
 }
 
-/// What a server does for its client agents: it keeps their leases, and answers their views.
+/// Keeps the leases of a server's client agents, and answers their views.
 package struct AgentService<Ports: AgentPorts>: Sendable {
     let ports: Ports
     var router: RequestRouter<Ports> { RequestRouter(self.ports) }

@@ -30,7 +30,7 @@ package struct SavedViews: Sendable {
         var views: [View] = []
     }
 
-    /// The most bytes of rows. What does not fit is left out.
+    /// The maximum size of all rows. Views that don't fit are left out.
     private static let rowBytesMax: Int = 16 << 20
     /// The rows are in Base64, and each of 4,096 views may have a key of 4 KiB.
     package static let fileBytesMax: Int = 64 << 20
