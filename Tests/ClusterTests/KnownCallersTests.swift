@@ -269,6 +269,13 @@ private let silence: Result<Caller, ClusterError> = .failure(.noServers)
         }
     }
 
+    @Test func aNewHistoryEndsAnOutageForTheDownPolicy() {
+        let agent = Agent(.allow)
+        agent.take(.away)
+        agent.take(.newHistory)
+        #expect(agent.use() == "waits")
+    }
+
     @Test func aLateReportOfAChangeInTheOldHistoryIsIgnored() throws {
         let inquiry = self.agent.callers.nextChange(wait: .seconds(60))
         self.agent.take(.newHistory)

@@ -317,6 +317,13 @@ private final class Agent {
         #expect(throws: (any Error).self) { try SavedViews(bytes: Array(bytes.dropLast(10)), at: 0) }
     }
 
+    @Test func aSavedViewThatCantBeReadIsCounted() throws {
+        let bytes = try self.agent.save().encoded(at: 0).bytes
+        #expect(try SavedViews(bytes: bytes, at: 0).unreadable == 0)
+        let text = String(decoding: bytes, as: UTF8.self).replacing("\"kind\":", with: "\"kind\":99")
+        #expect(try SavedViews(bytes: Array(text.utf8), at: 0).unreadable == 1)
+    }
+
     // MARK: - Histories
 
     @Test func aNewHistoryDropsAllRowsInMemoryAndInTheFile() throws {
@@ -333,6 +340,13 @@ private final class Agent {
         try self.agent.register("other")
         try self.agent.answer(.nodes)
         #expect(self.agent.look() == "other")
+    }
+
+    @Test func aReaderThatANewHistoryWakesAfterAnOutageWaitsForTheNewRows() {
+        self.agent.take(.lost)
+        self.agent.take(.away)
+        self.agent.take(.newHistory)
+        #expect(self.agent.look() == "pending")
     }
 
     @Test func aLateAnswerFromTheOldHistoryIsNotShown() throws {

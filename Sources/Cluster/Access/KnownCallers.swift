@@ -96,6 +96,9 @@ package struct KnownCallers: Sendable {
         case .away: self.reach = .away
         case .renewed: break
         case .newHistory:
+            // A server has just answered. Requests that come before `using` must wait for it.
+            if self.reach == .away { self.reach = .searching }
+            self.loss = nil
             self.entries.removeAll { _ in true }
             self.forget(Set(self.stored?.proofs ?? []))
             self.changes = Changes(after: self.changes)

@@ -108,11 +108,18 @@ package struct AgentService<Ports: AgentPorts>: Sendable {
     // MARK: - The history
 
     /// Gives the state's history an id, if it has none. After a failure, the leader's next call tries again.
-    package func nameHistory() async {
+    /// - Returns: why the id was not written.
+    @discardableResult
+    package func nameHistory() async -> ClusterError? {
         guard let id = HistoryID(self.ports.surroundings.random(.max)), let view = self.ports.view(mustBeReady: true),
             let document = view.reading({ $0.naming(id, ofCluster: self.ports.clusterID) })
-        else { return }
+        else { return nil }
         let command: LogCommand = DocumentStore.replacing(document, by: document, newestKept: 1)
-        _ = try? await self.router.propose(command, identity: "history", timeout: .seconds(5), number: nil)
+        do throws(ClusterError) {
+            _ = try await self.router.propose(command, identity: "history", timeout: .seconds(5), number: nil)
+            return nil
+        } catch {
+            return error
+        }
     }
 }

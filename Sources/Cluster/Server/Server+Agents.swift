@@ -27,9 +27,16 @@ extension Server: AgentPorts {
 
     /// Runs until cancelled.
     func nameHistories() async {
+        var hasFailed: Bool = false
         while !Task.isCancelled {
             do { try await EverySecond.shared.next() } catch { return }
-            if self.isLeader { await self.agentService.nameHistory() }
+            let failure: ClusterError? = self.isLeader ? await self.agentService.nameHistory() : nil
+            if let failure, !hasFailed, !Task.isCancelled {
+                self.logger.warning(
+                    "can't write the id of this history, by which agents notice a restore: trying again each second",
+                    metadata: ["reason": "\(failure)"])
+            }
+            hasFailed = failure != nil
         }
     }
 }

@@ -38,10 +38,13 @@ package struct SavedViews: Sendable {
     package let position: HistoryPosition
     /// The most important ones first.
     let views: [View]
+    /// How many views of the file were left out. A newer version may have written them.
+    package let unreadable: Int
 
     init(position: HistoryPosition, views: [View]) {
         self.position = position
         self.views = views
+        self.unreadable = 0
     }
 
     /// - Parameter wallTime: in nanoseconds since 1970.
@@ -60,6 +63,7 @@ package struct SavedViews: Sendable {
                 topic: topic, rows: rows, index: view.index, lastContact: aged(view.lastContact),
                 unconfirmed: aged(view.unconfirmed))
         }
+        self.unreadable = file.views.count - self.views.count
     }
 
     /// - Parameter wallTime: when this value was made, in nanoseconds since 1970.

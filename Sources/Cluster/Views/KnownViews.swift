@@ -152,7 +152,8 @@ package struct KnownViews: Sendable {
             self.isAway = true
             self.directives += self.topics.map { .changed($0) }
         case .newHistory:
-            self.position = HistoryPosition()
+            // A server has just answered. Readers that wake before `using` must wait for its rows.
+            (self.position, self.isAway) = (HistoryPosition(), false)
             self.askAgain(at: now) { _, view in view.dropRows() }
             self.directives += self.topics.map { .changed($0) }
             self.wantSave(within: .zero, at: now)

@@ -19,8 +19,14 @@ struct ViewsFile: Sendable {
     func read(_ logger: Logger) -> SavedViews? {
         do {
             let sealed: [UInt8] = try SecretFile.read(self.path, secret: true, bytesMax: SavedViews.fileBytesMax)
-            return try SavedViews(
+            let saved: SavedViews = try SavedViews(
                 bytes: try self.sealer.open(sealed, context: Self.context), at: SystemClock.wallTime())
+            if saved.unreadable > 0 {
+                logger.warning(
+                    "can't read some of the saved views: they have no answers until a server is found",
+                    metadata: ["file": "\(self.path)", "views": "\(saved.unreadable)"])
+            }
+            return saved
         } catch CertificatesError.fileMissing {
             return nil
         } catch {
