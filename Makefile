@@ -54,7 +54,7 @@ test: needs-test build-all
 	Tests/rooms
 	Tests/Processes/run
 
-# A real Nomad runs the jobs of docs/nomad.md. NOMAD=path names it; else micromamba installs it.
+# A real Nomad runs the jobs of docs/guides/nomad.md. NOMAD=path names it; else micromamba installs it.
 test-nomad: needs-test build
 	@.ci/need containernetworking-plugins iptables
 	Tests/Nomad/run
@@ -100,7 +100,7 @@ format:
 	find Package.swift Sources Tests Benchmarks -name '*.swift' -not -path '*/Generated/*' -print0 \
 	    | xargs -0 $(SWIFT) format format --in-place --configuration .swift-format
 
-# Makes the pictures of docs/ui.md anew.
+# Makes the pictures of docs/guides/ui.md anew.
 pictures: build
 	@.ci/need chromium
 	Tests/Processes/isolated docs/pictures/make

@@ -16,7 +16,7 @@ public struct AgentFailure: Error, Sendable, CustomStringConvertible {
 /// Runs a server or a client agent in this process until SIGTERM, SIGINT, or a leave request over the API. Throws when
 /// the agent can't start. A later fatal error is logged and ends the process with exit code 1.
 ///
-/// - Parameter reload: reads the configuration again, for SIGHUP and for the API. `docs/configuration.md` shows which
+/// - Parameter reload: reads the configuration again, for SIGHUP and for the API. `docs/reference/configuration.md` shows which
 ///   keys a reload applies.
 public func runAgent(
     _ configuration: AgentConfiguration,

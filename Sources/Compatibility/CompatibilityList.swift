@@ -1,7 +1,7 @@
 import Foundation
 
-/// The file `docs/compatibility.tsv`: Consul's features, whether Serai has them, and the differences. It is written by hand.
-/// Tests compare its lines with the program's behaviour, and a part of `docs/compatibility.md` is generated from it.
+/// The file `docs/reference/compatibility.tsv`: Consul's features, whether Serai has them, and the differences. It is written by hand.
+/// Tests compare its lines with the program's behaviour, and a part of `docs/reference/compatibility.md` is generated from it.
 package struct CompatibilityList: Sendable {
     package enum Kind: String, Sendable {
         /// Methods and a path, for example `GET PUT /v1/kv/*`. A star stands for the rest of the path or for one part of it.
@@ -69,6 +69,6 @@ package struct CompatibilityList: Sendable {
 
     package static var documents: URL {
         URL(fileURLWithPath: #filePath).deletingLastPathComponent().deletingLastPathComponent()
-            .deletingLastPathComponent().appendingPathComponent("docs")
+            .deletingLastPathComponent().appendingPathComponent("docs/reference")
     }
 }

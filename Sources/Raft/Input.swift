@@ -60,7 +60,7 @@ public struct MembershipChange: Sendable, Equatable {
     }
 }
 
-/// What the shell must do. It must follow the directives in the given order. See `docs/raft-contract.md`.
+/// What the shell must do. It must follow the directives in the given order. See `docs/internals/raft-contract.md`.
 public enum Directive: Sendable, Equatable {
     /// Make the batch durable in one transaction, in the order of the batches, then send the input `.persisted(batch)`.
     /// The node holds back all messages that depend on the batch until then.

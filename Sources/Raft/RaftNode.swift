@@ -2,7 +2,7 @@ import DequeModule
 import Units
 
 /// One server's part in Raft as a value: inputs go in, directives come out, and there are no other effects.
-/// `docs/raft-contract.md` says what must be durable before which message is sent, what may overlap, and where this
+/// `docs/internals/raft-contract.md` says what must be durable before which message is sent, what may overlap, and where this
 /// implementation differs from the dissertation.
 ///
 /// The shell calls `step` for every event, then `flush` once, and then follows the directives in order.

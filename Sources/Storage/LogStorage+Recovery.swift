@@ -54,7 +54,7 @@ extension LogStorage {
     }
 
     /// Ends the quarantine, so this server may vote again. The server must first have every entry that was committed
-    /// with its help (`docs/raft-contract.md`).
+    /// with its help (`docs/internals/raft-contract.md`).
     public func liftQuarantine() throws(StorageError) {
         try self.ensureUsable()
         guard self.promise.quarantinedUntil != nil else { return }

@@ -2,7 +2,7 @@ import Agent
 import Compatibility
 import Testing
 
-/// Checks that `docs/compatibility.tsv` is correct about watches.
+/// Checks that `docs/reference/compatibility.tsv` is correct about watches.
 @Suite struct CompatibilityTests {
     @Test func everyWatchStandsInTheListAsWhatItIs() throws {
         let offered = try CompatibilityList.read(.watch).filter(\.isOffered).map(\.name)

@@ -2,11 +2,11 @@ import Agent
 import Foundation
 import Testing
 
-/// Checks that `docs/configuration.md` contains all current keys. `SERAI_WRITE_DOCS=1` generates the page again.
+/// Checks that `docs/reference/configuration.md` contains all current keys. `SERAI_WRITE_DOCS=1` generates the page again.
 @Suite struct ConfigurationTableTests {
     @Test func thePageOfKeysIsMadeFromTheirTable() throws {
         let path = URL(fileURLWithPath: #filePath).deletingLastPathComponent().deletingLastPathComponent()
-            .deletingLastPathComponent().appendingPathComponent("docs/configuration.md").path
+            .deletingLastPathComponent().appendingPathComponent("docs/reference/configuration.md").path
         let page = try String(contentsOfFile: path, encoding: .utf8)
         var wanted = page
         for part in ConfigurationTable.parts {
@@ -19,7 +19,7 @@ import Testing
         if ProcessInfo.processInfo.environment["SERAI_WRITE_DOCS"] != nil {
             try wanted.write(toFile: path, atomically: true, encoding: .utf8)
         } else {
-            Issue.record("docs/configuration.md is not what the table of keys says; SERAI_WRITE_DOCS=1 writes it anew")
+            Issue.record("docs/reference/configuration.md is not what the table of keys says; SERAI_WRITE_DOCS=1 writes it anew")
         }
     }
 }

@@ -2,7 +2,7 @@ import Compatibility
 import Foundation
 import Testing
 
-/// Checks that `docs/compatibility.md` contains the current list. `SERAI_WRITE_DOCS=1` generates the page again.
+/// Checks that `docs/reference/compatibility.md` contains the current list. `SERAI_WRITE_DOCS=1` generates the page again.
 @Suite struct CompatibilityListTests {
     @Test func thePageForReadersIsMadeFromTheList() throws {
         let path = CompatibilityList.documents.appendingPathComponent("compatibility.md")
@@ -15,7 +15,7 @@ import Testing
         if ProcessInfo.processInfo.environment["SERAI_WRITE_DOCS"] != nil {
             try wanted.write(to: path, atomically: true, encoding: .utf8)
         } else {
-            Issue.record("docs/compatibility.md is not what compatibility.tsv says; SERAI_WRITE_DOCS=1 writes it anew")
+            Issue.record("docs/reference/compatibility.md is not what compatibility.tsv says; SERAI_WRITE_DOCS=1 writes it anew")
         }
     }
 

@@ -3,7 +3,7 @@ import DNSCodec
 import DNSServer
 import Testing
 
-/// Checks that `docs/compatibility.tsv` is right about DNS names.
+/// Checks that `docs/reference/compatibility.tsv` is right about DNS names.
 @Suite struct CompatibilityTests {
     /// An example for each part of a name. A prepared query would have to be stored first, so the test uses only the
     /// name above it.

@@ -14,7 +14,7 @@ struct AccessRow: Sendable {
         case says(String)
     }
 
-    /// As in `docs/compatibility.tsv`.
+    /// As in `docs/reference/compatibility.tsv`.
     var route: String
     /// A request that succeeds. `$query` stands for the id of the query in `AccessWorld`, and so on.
     var target: String

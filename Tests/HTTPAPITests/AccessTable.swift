@@ -1,5 +1,5 @@
 extension AccessRow {
-    /// The rights of every route in `docs/compatibility.tsv`.
+    /// The rights of every route in `docs/reference/compatibility.tsv`.
     static let all: [AccessRow] = accessLists + agent + registrations + catalog + mesh + keys + cluster
 
     private static let accessLists: [AccessRow] = [

@@ -3,7 +3,7 @@ import HTTPAPI
 import TestSupport
 import Testing
 
-/// Checks that `docs/compatibility.tsv` is right about routes and parameters.
+/// Checks that `docs/reference/compatibility.tsv` is right about routes and parameters.
 @Suite(.inBothRoles) struct CompatibilityTests {
     private let desk: Desk
 

@@ -1,6 +1,6 @@
 # takes: 180 s
 # needs: envoy
-"""A real Nomad runs the commands and jobs of docs/nomad.md, on two machines with client agents, under default deny.
+"""A real Nomad runs the commands and jobs of docs/guides/nomad.md, on two machines with client agents, under default deny.
 
 The jobs start once, and the tests run in their order. The last ones update and stop the jobs.
 """
@@ -21,7 +21,7 @@ from harness import ROOT, Cluster, Load, Node, Workload, eventually, request, st
 from harness.machines import Machines, ip
 from nomads import Host, nomad
 
-PAGE = page.read(ROOT / "docs/nomad.md")
+PAGE = page.read(ROOT / "docs/guides/nomad.md")
 PREPARE, SET_UP, SERVICE = PAGE["Prepare the machines"], PAGE["Set it up"], PAGE["A service"]
 MESH, INGRESS, API = PAGE["Two services in the mesh"], PAGE["An ingress gateway"], PAGE["An API gateway"]
 TRANSPARENT, TERMINATING, DOCKER = PAGE["A transparent proxy"], PAGE["A terminating gateway"], PAGE["With Docker"]

@@ -120,7 +120,7 @@ def test_the_proxy_ignores_splits_and_says_so_once(mesh, web):
 
 
 def test_the_entries_of_the_guide_are_accepted_in_their_order_and_do_what_it_says(web):
-    guide = (ROOT / "docs/mesh-routing.md").read_text()
+    guide = (ROOT / "docs/guides/mesh/routing.md").read_text()
     for entry in re.findall(r"^ *```hcl\n(.*?)^ *```", guide, re.DOTALL | re.MULTILINE):
         web.node.serai("config", "write", "-", stdin=entry)
     status, report = explain(web, "-path=/cart", "-header=X-Canary:1")

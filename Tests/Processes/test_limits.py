@@ -1,5 +1,5 @@
 # takes: 30 s
-"""Each row of docs/limits.md is tried. The answer must be its refusal, and cost little memory and time."""
+"""Each row of docs/reference/limits.md is tried. The answer must be its refusal, and cost little memory and time."""
 
 import base64
 import contextlib
@@ -15,7 +15,7 @@ from harness.processes import run
 from harness.web import Connection
 
 ROOT = pathlib.Path(__file__).resolve().parents[2]
-LINES = [line for line in (ROOT / "docs/limits.md").read_text().splitlines() if line.startswith("| ")]
+LINES = [line for line in (ROOT / "docs/reference/limits.md").read_text().splitlines() if line.startswith("| ")]
 #: The refusal of each row, by the row's name.
 ROWS = {cells[0]: cells[2] for cells in (line[2:-2].split(" | ") for line in LINES[2:])}
 #: What a node may use for one trial. Processor time does not depend on the load of the machine.

@@ -56,7 +56,7 @@ import Units
         #expect(recovery.findings.contains { $0.contains("frame 20") })
     }
 
-    /// The limit in docs/consistency.md. A power failure before the sync leaves the same bytes.
+    /// The limit in docs/reference/consistency.md. A power failure before the sync leaves the same bytes.
     @Test(arguments: [false, true])
     func aLostSectorOfTheLastTransactionLooksLikeATornWriteUntilThePromiseIsWritten(promised: Bool) throws {
         let disk = freshDisk()

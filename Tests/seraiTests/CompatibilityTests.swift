@@ -3,7 +3,7 @@ import Compatibility
 import Testing
 import serai
 
-/// Checks that `docs/compatibility.tsv` is correct about the commands of the command line.
+/// Checks that `docs/reference/compatibility.tsv` is correct about the commands of the command line.
 @Suite struct CompatibilityTests {
     /// Returns all commands below `command`, for example `kv get`, and whether each is supported. The abstract of an
     /// unsupported command begins with "Explains why". A default subcommand has the name of its parent.

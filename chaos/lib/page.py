@@ -1,4 +1,4 @@
-"""The results of all scenarios as Markdown, for docs/chaos.md. `chaos/matrix --page` writes them."""
+"""The results of all scenarios as Markdown, for docs/internals/chaos.md. `chaos/matrix --page` writes them."""
 import pathlib
 import re
 from collections.abc import Iterable

@@ -1,5 +1,5 @@
 /// All keys of configuration files: one row for each key that Consul 1.22 has and for each of our own. The table in
-/// `docs/configuration.md` is generated from this list.
+/// `docs/reference/configuration.md` is generated from this list.
 enum ConfigurationKeys {
     static let all: [ConfigurationKey] =
         identity + addresses + tls + joining + logging + raft + limits + dns + http + webUI + checks + policy + access

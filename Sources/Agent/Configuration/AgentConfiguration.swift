@@ -175,7 +175,7 @@ public struct AgentConfiguration: Sendable, Equatable {
         /// How long a stopping agent waits for active requests.
         public var leaveDrainTime: Nanoseconds = .seconds(5)
         /// The number of threads that serve connections. One processor is left for the replica and the log. With one thread
-        /// more, each wake-up would handle fewer requests, which makes each write more expensive (see `docs/benchmarks.md`).
+        /// more, each wake-up would handle fewer requests, which makes each write more expensive (see `docs/reference/benchmarks.md`).
         public var eventLoops = max(1, System.coreCount - 1)
         public init() {}
     }

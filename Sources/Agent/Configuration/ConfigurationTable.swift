@@ -1,4 +1,4 @@
-/// Generates the tables of configuration keys in `docs/configuration.md`. A test compares that page with them.
+/// Generates the tables of configuration keys in `docs/reference/configuration.md`. A test compares that page with them.
 package enum ConfigurationTable {
     /// The generated parts of the page by name. Each is between `<!-- NAME -->` and `<!-- end -->`.
     package static var parts: [(name: String, text: String)] {

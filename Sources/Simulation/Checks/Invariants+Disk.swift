@@ -2,7 +2,7 @@ import Raft
 import Units
 
 // Checks what nodes write to their disks, what the disks contain, and what nodes may send in between. The names I1 to
-// I26 are explained in docs/simulation.md.
+// I26 are explained in docs/internals/simulation.md.
 extension Invariants {
     /// A node starts with the contents of its disk.
     func started(slot: Int, status: NodeStatus, restored: RestoredState) {
@@ -242,7 +242,7 @@ extension Invariants {
     /// A node may confirm in a term that it has the log up to an index. At that moment, its disk must contain the same
     /// entries as the log of that term's leader. A late message is harmless, so messages may be delayed. But a node
     /// waits for its disk before it sends, and never sends the confirmation of an older term (see
-    /// `docs/raft-contract.md`). So this check allows no exceptions. It finds a node that confirms entries which its
+    /// `docs/internals/raft-contract.md`). So this check allows no exceptions. It finds a node that confirms entries which its
     /// disk has lost or truncated, even if no leader counts the confirmation.
     private func checkHeld(slot: Int, through index: UInt64, term: Term) {
         let subject = self.subjects[slot]

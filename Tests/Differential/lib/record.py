@@ -1,4 +1,4 @@
-"""The causes of differences, the lists that later runs must find again, and docs/differences.md.
+"""The causes of differences, the lists that later runs must find again, and Tests/Differential/differences.md.
 
 `causes.txt` is written by hand; what clients need most comes first:
 

@@ -4,7 +4,7 @@ import Registry
 import TestSupport
 import Units
 
-// Says whether a token may have made a change, from the rows before and after it, as docs/access.md describes it. It uses nothing
+// Says whether a token may have made a change, from the rows before and after it, as docs/guides/access.md describes it. It uses nothing
 // of AccessPolicy.
 
 struct Right: Hashable, CustomStringConvertible {

@@ -7,7 +7,7 @@ from .browsers import Browser, Page, element
 from .nodes import Node, Token
 from .waiting import eventually
 
-#: The rules that docs/ui.md demands for all pages.
+#: The rules that docs/guides/ui.md demands for all pages.
 READER = 'service_prefix "" { policy = "read" }\nnode_prefix "" { policy = "read" }\n'
 
 
