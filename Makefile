@@ -51,23 +51,23 @@ mesh-demo: build
 
 # What each change must pass: the Swift tests, and tests with real processes.
 test: needs-test build-all
-	Tests/rooms
-	Tests/Processes/run
+	scripts/test-modules
+	Tests/Integration/processes/run
 
 # A real Nomad runs the jobs of docs/guides/nomad.md. NOMAD=path names it; else micromamba installs it.
 test-nomad: needs-test build
 	@.ci/need containernetworking-plugins iptables
-	Tests/Nomad/run
+	Tests/Integration/nomad/run
 
 # Logins with a real Kubernetes and a real Vault. PROVIDERS=folder has their programs; else micromamba installs them.
 test-providers: needs-test build
-	Tests/Providers/run
+	Tests/Integration/providers/run
 
 # `test`, and slower tests that rarely find anything.
 verify: test needs-chaos
 	@.ci/need protobuf-compiler
-	Tests/EnvoySchemas/run
-	Tests/Fuzzers/run --seconds 10
+	Tests/Integration/envoy-schemas/run
+	Tests/Integration/fuzzers/run --seconds 10
 	Benchmarks/growth
 	chaos/run standard --seconds 180
 
@@ -90,9 +90,9 @@ simulate: needs-build
 
 lint:
 	@.ci/need python3 python3-venv node-typescript
-	Tests/lint
+	scripts/lint
 	tsc --noEmit --allowJs --checkJs --target es2022 --module es2022 --lib es2022,dom,dom.iterable Sources/WebUI/files/main.js
-	Tests/lint-scripts
+	scripts/lint-scripts
 	find Package.swift Sources Tests Benchmarks -name '*.swift' -not -path '*/Generated/*' -print0 \
 	    | xargs -0 $(SWIFT) format lint --strict --configuration .swift-format
 
@@ -103,11 +103,11 @@ format:
 # Makes the pictures of docs/guides/ui.md anew.
 pictures: build
 	@.ci/need chromium
-	Tests/Processes/isolated docs/pictures/make
+	Tests/Integration/processes/isolated docs/pictures/make
 
 # MINUTES=60 is a first look within the time; without it all parts run to their end.
 acceptance:
-	Tests/acceptance $(if $(MINUTES),--minutes $(MINUTES))
+	scripts/acceptance $(if $(MINUTES),--minutes $(MINUTES))
 
 package: build
 	packaging/build

@@ -267,7 +267,7 @@ for room in rooms where wanted?.contains(room.name) ?? true {
     }
 }
 
-// SERAI_FUZZ=1: the fuzzers of Tests/Fuzzers and nothing else. The rooms are cut down to what reads bytes from outside, so
+// SERAI_FUZZ=1: the fuzzers of Tests/Integration/fuzzers and nothing else. The rooms are cut down to what reads bytes from outside, so
 // that the build is short, and compiled to tell libFuzzer which code an input reaches.
 if Context.environment["SERAI_FUZZ"] != nil {
     let parts: [(room: String, files: [String]?, needs: [Target.Dependency])] = [
@@ -315,7 +315,7 @@ if Context.environment["SERAI_FUZZ"] != nil {
             sources: part.files, swiftSettings: instrumented)
     }
     targets.append(.systemLibrary(name: "COpenSSL", path: "Sources/COpenSSL"))
-    targets.append(.target(name: "FuzzDriver", path: "Tests/Fuzzers/driver", swiftSettings: settings))
+    targets.append(.target(name: "FuzzDriver", path: "Tests/Integration/fuzzers/driver", swiftSettings: settings))
     let fuzzers: [(name: String, needs: [Target.Dependency])] = [
         ("rpc", ["Units", "Protocol", "Raft", "Transport", nioCore, protobuf]),
         ("http", ["Units", "HTTPAPI", nioCore]),
@@ -332,7 +332,7 @@ if Context.environment["SERAI_FUZZ"] != nil {
         targets.append(
             .executableTarget(
                 name: "fuzz-\(fuzzer.name)", dependencies: fuzzer.needs + ["FuzzDriver"],
-                path: "Tests/Fuzzers/\(fuzzer.name)",
+                path: "Tests/Integration/fuzzers/\(fuzzer.name)",
                 swiftSettings: instrumented + [.unsafeFlags(["-parse-as-library"])],
                 linkerSettings: [.unsafeFlags(["-sanitize=fuzzer,address"])]))
     }

@@ -321,7 +321,7 @@ enum ConfigurationKeys {
             "certificates that one server signs in a second; 0: no limit"),
         .used(
             "connect.ca_config.private_key", .text,
-            "key in PEM for [your own CA](mesh-certificates.md#use-your-own-ca)"),
+            "key in PEM for [your own CA](../guides/mesh/certificates.md#use-your-own-ca)"),
         .used("connect.ca_config.root_cert", .text, "its root certificate in PEM"),
         .used("connect.ca_config.intermediate_cert", .text, "its intermediate certificate in PEM"),
         .used(

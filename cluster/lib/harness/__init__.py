@@ -7,7 +7,7 @@
         eventually(lambda: web.call("api").text == "api")
 
 A cluster has the setting of production unless you choose another one. A step that fails raises `Failed`.
-`Tests/conftest.py` offers the same as fixtures of pytest.
+`Tests/Integration/conftest.py` offers the same as fixtures of pytest.
 """
 
 from .browsers import Browser, Page, element, elements

@@ -7,7 +7,7 @@
 
 Servers have the addresses from 10.7.0.1 on, client agents from 10.7.0.11 on. The test itself is at `OUTSIDE`.
 The rules of nftables tell programs apart by user: agents run as `AGENT`, Envoys as `PROXY`, and the test is `SERVICE`.
-A test file that uses this module needs a `# root:` line; see Tests/Processes/run.
+A test file that uses this module needs a `# root:` line; see Tests/Integration/processes/run.
 """
 
 import contextlib
@@ -95,7 +95,7 @@ class Machine(Node):
 class Machines(Cluster):
     def __init__(self, folder: pathlib.Path, *arguments: Any, **options: Any) -> None:
         if os.geteuid() or b"isolated" not in pathlib.Path("/proc/1/cmdline").read_bytes():
-            raise Failed("machines change the network and /etc/resolv.conf: use Tests/Processes/run and `# root:`")
+            raise Failed("machines change the network and /etc/resolv.conf: use Tests/Integration/processes/run and `# root:`")
         ip("link add switch type bridge", "link set switch up", f"address add {OUTSIDE}/24 dev switch")
         super().__init__(folder, *arguments, **options)
 
