@@ -19,7 +19,8 @@ import Testing
         if ProcessInfo.processInfo.environment["SERAI_WRITE_DOCS"] != nil {
             try wanted.write(toFile: path, atomically: true, encoding: .utf8)
         } else {
-            Issue.record("docs/reference/configuration.md is not what the table of keys says; SERAI_WRITE_DOCS=1 writes it anew")
+            Issue.record(
+                "docs/reference/configuration.md is not what the table of keys says; SERAI_WRITE_DOCS=1 writes it anew")
         }
     }
 }

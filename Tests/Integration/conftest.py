@@ -31,7 +31,7 @@ def pytest_generate_tests(metafunc: pytest.Metafunc) -> None:
 
 def new_folder() -> pathlib.Path:
     if "TEST_DIR" not in os.environ:
-        pytest.exit("these tests need a network of their own: run them with Tests/Integration/processes/run", returncode=2)
+        pytest.exit("these tests need a network of their own: use Tests/Integration/processes/run", returncode=2)
     made = pathlib.Path(os.environ["TEST_DIR"]) / str(next(NUMBERS))
     made.mkdir()
     return made

@@ -1,8 +1,9 @@
 # takes: 180 s
 # needs: envoy
-"""A real Nomad runs the commands and jobs of docs/guides/nomad.md, on two machines with client agents, under default deny.
+"""A real Nomad runs the commands and jobs of docs/guides/nomad.md, under default deny.
 
-The jobs start once, and the tests run in their order. The last ones update and stop the jobs.
+Two machines have client agents. The jobs start once, and the tests run in their order. The last ones update and stop
+the jobs.
 """
 
 import dataclasses

@@ -95,7 +95,9 @@ class Machine(Node):
 class Machines(Cluster):
     def __init__(self, folder: pathlib.Path, *arguments: Any, **options: Any) -> None:
         if os.geteuid() or b"isolated" not in pathlib.Path("/proc/1/cmdline").read_bytes():
-            raise Failed("machines change the network and /etc/resolv.conf: use Tests/Integration/processes/run and `# root:`")
+            raise Failed(
+                "machines change the network and /etc/resolv.conf: use Tests/Integration/processes/run and `# root:`"
+            )
         ip("link add switch type bridge", "link set switch up", f"address add {OUTSIDE}/24 dev switch")
         super().__init__(folder, *arguments, **options)
 
