@@ -99,7 +99,7 @@ let rooms: [Room] = [
         rooms: ["Cryptography", "Units", "AccessPolicy", "Certificates", "Transport", "WebClient", "Gzip"],
         products: [nioCore, nioPosix, nioSSL, logging],
         testRooms: ["Processes"]),
-    // ways
+    // features
     Room(
         name: "Cluster",
         rooms: [
@@ -141,7 +141,7 @@ let rooms: [Room] = [
             "Cluster",
         ],
         products: [nioCore, nioPosix, logging], testRooms: ["Compatibility"]),
-    // a program of its own, beside the agent
+    // A program of its own, beside the agent.
     Room(
         name: "SidecarProxy", rooms: ["Units", "MeshPolicy"], products: [nioCore, nioPosix, nioSSL, nioTLS, logging],
         testRooms: ["Certificates"]),
