@@ -3,8 +3,9 @@ import HTTPAPI
 import TestSupport
 import Testing
 
-/// Where an answer may depend on a row that its token may not see, because Consul's clients rely on it. docs/guides/access.md lists
-/// the same. Beside these, each answer may have another index, and may say that it is filtered.
+/// Where an answer may depend on a row that its token may not see, because Consul's clients rely on it.
+/// docs/reference/access-control.md lists the same. Beside these, each answer may have another index, and may say that
+/// it is filtered.
 enum HiddenRowsException: CaseIterable {
     /// `service:read` alone shows the name and the tags of a service, and whether the `*` of a gateway includes it.
     case serviceName

@@ -4,8 +4,8 @@ import Registry
 import TestSupport
 import Units
 
-// Says whether a token may have made a change, from the rows before and after it, as docs/guides/access.md describes it. It uses nothing
-// of AccessPolicy.
+// Says whether a token may have made a change, from the rows before and after it, as
+// docs/reference/access-control.md describes it. It uses nothing of AccessPolicy.
 
 struct Right: Hashable, CustomStringConvertible {
     /// The word of the rule, or `intentions`.
