@@ -48,10 +48,16 @@ def run(
 
 
 class Process:
-    """A program in the background. Its output is appended to `log`."""
+    """A program in the background. Its output is appended to `log`.
 
-    def __init__(self, words: Iterable[object], log: pathlib.Path, env: Mapping[str, str] | None = None) -> None:
-        self.words, self.log, self.env = [str(word) for word in words], log, env
+    Linux shares the CPU among sessions. With one for each node, a test with a browser would starve. Benchmarks ask for
+    a `session`, because `cluster/local` gives one to each node of Serai.
+    """
+
+    def __init__(
+        self, words: Iterable[object], log: pathlib.Path, env: Mapping[str, str] | None = None, *, session: bool = False
+    ) -> None:
+        self.words, self.log, self.env, self.session = [str(word) for word in words], log, env, session
         self.start()
 
     def start(self) -> None:
@@ -63,8 +69,8 @@ class Process:
                 stdin=subprocess.DEVNULL,
                 stdout=output,
                 stderr=output,
-                # Linux shares the CPU among sessions. With one for each node, a test with a browser would starve.
-                process_group=0,
+                start_new_session=self.session,
+                process_group=None if self.session else 0,
             )
 
     @property
