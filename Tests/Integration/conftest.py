@@ -1,6 +1,7 @@
 """The fixtures of all tests with real processes. CONTRIBUTING.md shows a test that uses them.
 
-The tests of one file share a `cluster` for each setting. To change a fixture, a file defines one of that name.
+The tests of one file share a `cluster` for each setting. `SETTING` in a file replaces the setting of production.
+To change a fixture, a file defines one of that name.
 """
 
 import itertools
@@ -25,7 +26,8 @@ def pytest_configure(config: pytest.Config) -> None:
 
 def pytest_generate_tests(metafunc: pytest.Metafunc) -> None:
     if "setting" in metafunc.fixturenames:
-        settings = [PRODUCTION, OPEN] if metafunc.definition.get_closest_marker("also_open") else [PRODUCTION]
+        usual = getattr(metafunc.module, "SETTING", PRODUCTION)
+        settings = [usual, OPEN] if metafunc.definition.get_closest_marker("also_open") else [usual]
         metafunc.parametrize("setting", settings, indirect=True, scope="module", ids=lambda setting: setting.name)
 
 

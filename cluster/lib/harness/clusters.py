@@ -24,6 +24,11 @@ class Setting:
     acl: bool = True
     #: HTTP and xDS are served only over TLS, with the certificates of the nodes.
     tls: bool = True
+    #: No configuration has a token, not even for DNS. The operator gets one from `/v1/acl/bootstrap` of the last node.
+    bootstrap: bool = False
+
+    def sized(self, servers: int, agents: int = 0) -> Self:
+        return dataclasses.replace(self, servers=servers, agents=agents)
 
 
 PRODUCTION = Setting()
@@ -54,7 +59,7 @@ class Cluster:
         folder.mkdir(mode=0o700, parents=True, exist_ok=True)
         run(SERAI, "cluster", "init", "-out", folder / "keys")
         #: The management token.
-        self.operator = self.keep(str(uuid.uuid4())) if setting.acl else Token()
+        self.operator = self.keep(str(uuid.uuid4())) if setting.acl and not setting.bootstrap else Token()
         self.dns_secret = str(uuid.uuid4())
         self.service_tokens: dict[tuple[str, ...], Token] = {}
         self.logs = LogWatch()
@@ -90,7 +95,9 @@ class Cluster:
                 "dns": self.dns_secret,
                 **({"initial_management": self.operator.secret} if role == "server" else {}),
             }
-            config["acl"] = {"enabled": True, "default_policy": "deny", "tokens": tokens}
+            config["acl"] = {"enabled": True, "default_policy": "deny"}
+            if not self.setting.bootstrap:
+                config["acl"]["tokens"] = tokens
         group.append(Node(self.folder / name, merged(config, self.config), self.operator))
         return group[-1]
 
@@ -132,7 +139,10 @@ class Cluster:
             for node in group:
                 node.wait_for_leader()
         server = self.servers[0]
-        if self.setting.acl:
+        if self.setting.bootstrap:
+            if not self.operator.secret:
+                self.operate_with(self.keep(self.nodes[-1].put("/v1/acl/bootstrap")["SecretID"]))
+        elif self.setting.acl:
             eventually(lambda: server.get("/v1/acl/token/self"), what="the management token exists")
             if not server.ask("/v1/acl/token/self", token=Token(self.dns_secret)).ok:
                 dns = {"SecretID": self.dns_secret, "TemplatedPolicies": [{"TemplateName": "builtin/dns"}]}
@@ -142,10 +152,15 @@ class Cluster:
             lambda names: names >= {node.name for node in self.nodes},
             what="all nodes are alive",
         )
+        eventually(server.voters, lambda names: len(names) == len(self.servers), what="all servers vote")
+
+    def wait_until_healthy(self) -> None:
+        """Returns when all servers that run say that no server is missing or behind."""
         eventually(
-            lambda: server.get("/v1/operator/raft/configuration")["Servers"],
-            lambda servers: sum(one["Voter"] for one in servers) == len(self.servers),
-            what="all servers vote",
+            lambda: [server.ask("/v1/operator/autopilot/health") for server in self.servers if server.is_running],
+            lambda answers: all(answer.ok for answer in answers),
+            what="the servers are healthy",
+            seconds=60,
         )
 
     def __exit__(self, kind: object, *_: object) -> None:
@@ -189,6 +204,12 @@ class Cluster:
         file.touch(mode=0o600)
         file.write_text(secret)
         return Token(secret, accessor, file)
+
+    def operate_with(self, token: Token) -> None:
+        """Makes this the operator's token on all nodes."""
+        self.operator = token
+        for node in self.nodes:
+            node.operator = token
 
     def token(self, rules: str = "", *, services: Sequence[str] = (), **fields: object) -> Token:
         """Creates a token with these rules, service identities and other fields of the API."""

@@ -4,6 +4,7 @@ import contextlib
 import dataclasses
 import json
 import pathlib
+import shutil
 import signal
 import ssl
 import subprocess
@@ -36,13 +37,16 @@ class Node:
         #: The command before `agent`. Change it for another version, or to enter a namespace.
         self.program: Sequence[object] = [SERAI]
         self.process: Process | None = None
-        self.name: str = config["node_name"]
         self.log, self.data = folder / "log", pathlib.Path(config["data_dir"])
         self.ca_file = self.data / "ca.pem"
         self.tls: ssl.SSLContext | None = None
 
     def __repr__(self) -> str:
         return self.name
+
+    @property
+    def name(self) -> str:
+        return str(self.config["node_name"])
 
     @property
     def host(self) -> str:
@@ -98,6 +102,24 @@ class Node:
         if wait:
             self.wait_for_leader()
 
+    def refusal_to_start(self) -> str:
+        """Starts one more process of this node, which must end with the exit status 1. Returns its output."""
+        with self.inside():
+            done = run(*self.program, "agent", "-config-file", self.write_config(), check=False, timeout=60)
+        if done.returncode != 1:
+            raise Failed(f"{self}: exit status {done.returncode}, not 1: {done.stdout}{done.stderr}")
+        return done.stdout + done.stderr
+
+    def known_leader(self) -> str:
+        """The leader's address. It is empty if the node knows no leader, or does not answer."""
+        answer = self.ask("/v1/status/leader")
+        return str(answer.json()) if answer.ok else ""
+
+    def voters(self) -> list[str]:
+        """The names of the servers that vote, sorted. Waits during an election."""
+        servers = eventually(lambda: self.get("/v1/operator/raft/configuration"))["Servers"]
+        return sorted(server["Node"] for server in servers if server["Voter"])
+
     def wait_for_leader(self) -> None:
         def is_settled(answer: Answer) -> bool:
             return not self.is_running or (answer.ok and ":" in answer.text)
@@ -110,14 +132,22 @@ class Node:
         self.write_config()
         self.serai("reload")
 
-    def stop(self) -> None:
-        """A client agent leaves the cluster when it is stopped so."""
-        if self.process:
+    def stop(self, *, within: float = 0) -> None:
+        """A client agent leaves the cluster when it is stopped so. With `within`, it must end in so many seconds."""
+        if within:
+            self.send(signal.SIGTERM)
+            eventually(lambda: not self.is_running, what=f"{self} ends after SIGTERM", seconds=within, pause=0.05)
+        elif self.process:
             self.process.stop()
 
     def kill(self) -> None:
         if self.process:
             self.process.kill()
+
+    def wipe(self) -> None:
+        """Kills the node, and deletes its data."""
+        self.kill()
+        shutil.rmtree(self.data, ignore_errors=True)
 
     def send(self, number: signal.Signals) -> None:
         if self.process:
@@ -138,17 +168,18 @@ class Node:
         token: Token | None = None,
         headers: Mapping[str, str] | None = None,
         timeout: float = 20,
+        source: str = "",
     ) -> Answer:
         """Returns any answer. `get`, `put`, `post` and `delete` demand the status 200."""
         if not self.tls and self.url.startswith("https"):
             try:
                 self.tls = tls_context(self.ca_file.read_text())
             except (OSError, ValueError) as error:
-                return Answer(0, f"{self} has no certificate yet: {error}".encode())
+                return Answer(0, f"{self} has no certificate yet: {error}".encode(), error=error, was_sent=False)
         secret = (token or self.operator).secret
         sent = {**({"X-Consul-Token": secret} if secret else {}), **(headers or {})}
         with self.inside():
-            return request(self.url + path, method, body, headers=sent, tls=self.tls, timeout=timeout)
+            return request(self.url + path, method, body, headers=sent, tls=self.tls, timeout=timeout, source=source)
 
     def demand(self, path: str, method: str, body: object, token: Token | None) -> Any:
         """Returns the JSON of the answer, or None if it is empty."""
@@ -196,5 +227,5 @@ class Node:
         # dig reports a lost first attempt in a comment.
         return sorted(line for line in done.stdout.splitlines() if not line.startswith(";"))
 
-    def resolve(self, name: str) -> Resolution:
-        return resolve(self.host, self.port("dns"), name)
+    def resolve(self, name: str, timeout: float = 15) -> Resolution:
+        return resolve(self.host, self.port("dns"), name, timeout)

@@ -41,7 +41,12 @@ def eventually(
 
 
 def stays(
-    look: Callable[[], Value], fits: Callable[[Value], object] = bool, *, what: str = "", seconds: float = 2.0
+    look: Callable[[], Value],
+    fits: Callable[[Value], object] = bool,
+    *,
+    what: str = "",
+    seconds: float = 2.0,
+    pause: float = 0.1,
 ) -> None:
     """Calls `look` again and again for this time. Each result must fit."""
     end = time.monotonic() + seconds
@@ -50,7 +55,7 @@ def stays(
             raise Failed(f"did not stay so{f': {what}' if what else ''}; seen: {repr(found)[:2000]}")
         if time.monotonic() > end:
             return
-        time.sleep(0.1)
+        time.sleep(pause)
 
 
 class Outcome(Protocol):

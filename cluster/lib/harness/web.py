@@ -21,6 +21,10 @@ class Answer:
     body: bytes
     #: Names are compared without regard to case.
     headers: email.message.Message = dataclasses.field(default_factory=email.message.Message)
+    #: Why there was no answer.
+    error: Exception | None = None
+    #: False if there was no connection. Such a request has had no effect.
+    was_sent: bool = True
 
     @property
     def ok(self) -> bool:
@@ -45,15 +49,21 @@ class Answer:
 class Connection:
     """Carries one request after another to the host and port of `url`. It opens again after it was closed.
 
-    `server_name` replaces the URL's host in the TLS handshake.
+    `server_name` replaces the URL's host in the TLS handshake. `source` is the client's own address.
     """
 
     def __init__(
-        self, url: str, tls: ssl.SSLContext | None = None, server_name: str | None = None, timeout: float = 20
+        self,
+        url: str,
+        tls: ssl.SSLContext | None = None,
+        server_name: str | None = None,
+        timeout: float = 20,
+        source: str = "",
     ) -> None:
         parts = urllib.parse.urlsplit(url)
         is_secure = parts.scheme == "https"
-        self.http = http.client.HTTPConnection(parts.hostname or "", parts.port or (443 if is_secure else 80), timeout)
+        port = parts.port or (443 if is_secure else 80)
+        self.http = http.client.HTTPConnection(parts.hostname or "", port, timeout, (source, 0) if source else None)
         self.tls = (tls or ssl.create_default_context()) if is_secure else None
         self.server_name = server_name or self.http.host
         #: What the server showed in the latest handshake, in DER.
@@ -65,6 +75,19 @@ class Connection:
     def __exit__(self, *_: object) -> None:
         self.http.close()
 
+    def open(self) -> None:
+        if not self.http.sock:
+            self.http.connect()
+            if self.tls:
+                self.http.sock = self.tls.wrap_socket(self.http.sock, server_hostname=self.server_name)
+                self.certificate = self.http.sock.getpeercert(binary_form=True)
+
+    def follow(self, path: str) -> http.client.HTTPResponse:
+        """Returns after the head of the answer. The caller reads the lines of its body as they come."""
+        self.open()
+        self.http.request("GET", path)
+        return self.http.getresponse()
+
     def ask(self, path: str = "/", method: str = "GET", body: object = None, *, headers: Headers = ()) -> Answer:
         """Sends the path as it is, and follows no redirect. `body` is sent as JSON unless it is text or bytes."""
         if body is not None and not isinstance(body, bytes):
@@ -73,18 +96,16 @@ class Connection:
         lines: Any = email.message.Message()
         for name, value in headers.items() if isinstance(headers, Mapping) else headers:
             lines[name] = value
+        is_open = False
         try:
-            if not self.http.sock:
-                self.http.connect()
-                if self.tls:
-                    self.http.sock = self.tls.wrap_socket(self.http.sock, server_hostname=self.server_name)
-                    self.certificate = self.http.sock.getpeercert(binary_form=True)
+            self.open()
+            is_open = True
             self.http.request(method, path, body, lines)
             answer = self.http.getresponse()
             return Answer(answer.status, answer.read(), answer.headers)
         except (OSError, http.client.HTTPException) as error:
             self.http.close()
-            return Answer(0, repr(error).encode())
+            return Answer(0, repr(error).encode(), error=error, was_sent=is_open)
 
 
 def request(
@@ -96,11 +117,12 @@ def request(
     tls: ssl.SSLContext | None = None,
     server_name: str | None = None,
     timeout: float = 20,
+    source: str = "",
 ) -> Answer:
     """Sends one request on a new `Connection`."""
     parts = urllib.parse.urlsplit(url)
     path = url.removeprefix(f"{parts.scheme}://{parts.netloc}") or "/"
-    with Connection(url, tls, server_name, timeout) as connection:
+    with Connection(url, tls, server_name, timeout, source) as connection:
         return connection.ask(path, method, body, headers=headers or ())
 
 

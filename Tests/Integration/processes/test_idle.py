@@ -1,4 +1,3 @@
-#!/usr/bin/env python3
 # takes: 40 s
 """Servers and agents that have nothing to do sleep: nobody asks again and again whether something has happened.
 
@@ -8,12 +7,9 @@ They also give back the parts of the program that only their start needed.
 import os
 import pathlib
 import shutil
-import sys
 import time
 
-sys.dont_write_bytecode = True
-sys.path.insert(0, str(pathlib.Path(os.environ["LOCAL"]).parent / "lib"))
-from harness import Cluster, Failed, Setting  # noqa: E402
+from harness import OPEN, SERAI, Cluster
 
 #: How often the threads of a process may wake up in a second. Raft's heartbeats keep servers busier than agents.
 MOST = {"server": 200, "agent": 60}
@@ -49,36 +45,24 @@ def code(cluster: Cluster) -> dict[str, int]:
 
 def installed(folder: pathlib.Path) -> str:
     """A copy of the program that must be read from the disk. Of a file that was just linked, the kernel maps more."""
-    copy = shutil.copy(os.environ["SERAI"], folder / "serai")
+    copy = shutil.copy(SERAI, folder / "serai")
     with open(copy, "rb") as file:
         os.fsync(file)
         os.posix_fadvise(file.fileno(), 0, 0, os.POSIX_FADV_DONTNEED)
     return str(copy)
 
 
-def main() -> None:
-    setting = Setting("open", agents=1, acl=False, tls=False)
-    folder = pathlib.Path(os.environ["TEST_DIR"])
-    program, cluster = installed(folder), Cluster(folder, setting, {"ports": {"https": 8501}})
+def test_idle_nodes_sleep_and_give_back_their_code(folder):
+    program, cluster = installed(folder), Cluster(folder, OPEN.sized(3, agents=1), {"ports": {"https": 8501}})
     for node in cluster.nodes:
         node.program = [program]
     with cluster:
-        # After the start, nodes measure their distances.
+        # After the start, nodes measure their distances. A question about their progress would wake them.
         time.sleep(12)
         before = switches(cluster)
         time.sleep(SECONDS)
         rates = {name: (count - before[name]) / SECONDS for name, count in switches(cluster).items()}
         sizes = code(cluster)
-    print({name: round(rate) for name, rate in rates.items()})
-    if len(rates) != 4:
-        raise Failed("not all processes were found")
-    for name, rate in rates.items():
-        if rate > MOST[name.partition("-")[0]]:
-            raise Failed(f"{name} wakes up {rate:.0f} times a second")
-    print(sizes)
-    for name, size in sizes.items():
-        if size > MOST_CODE:
-            raise Failed(f"{name} still has {size} kB of its program in memory")
-
-
-main()
+    assert len(rates) == 4
+    assert not {name: rate for name, rate in rates.items() if rate > MOST[name.partition("-")[0]]}
+    assert max(sizes.values()) <= MOST_CODE, sizes

@@ -1,0 +1,50 @@
+# takes: 50 s
+"""Three servers start in every order, with pauses and kills in between. They create exactly one cluster each time."""
+
+import itertools
+import random
+import time
+
+import pytest
+from harness import OPEN, eventually
+
+SETTING = OPEN.sized(servers=3)
+
+
+def start_and_pause(server):
+    """The next step hits the server at a random point of its start."""
+    server.start(wait=False)
+    time.sleep(random.uniform(0, 0.8))
+
+
+def wait_for_one_leader(cluster):
+    eventually(
+        lambda: {server.known_leader() for server in cluster.servers},
+        lambda leaders: len(leaders) == 1 and leaders != {""},
+        what="all servers know the same leader",
+        pause=0.2,
+    )
+
+
+@pytest.mark.parametrize(("number", "order"), list(enumerate(itertools.permutations(range(3)), 1)))
+def test_servers_create_one_cluster_and_a_wiped_server_creates_no_second(cluster, number, order):
+    cluster.expect("missing on its disk", "refus")
+    first, second, third = (cluster.servers[place] for place in order)
+    for server in cluster.servers:
+        server.wipe()
+    start_and_pause(first)
+    assert not first.known_leader()
+    start_and_pause(second)
+    second.kill()
+    if number % 2:
+        second.wipe()
+    start_and_pause(third)
+    assert not third.known_leader()
+    second.start(wait=False)
+    wait_for_one_leader(cluster)
+    assert cluster.servers[1].put("/v1/kv/round", number) is True
+
+    first.wipe()
+    first.start(wait=False)
+    wait_for_one_leader(cluster)
+    assert first.get("/v1/kv/round?raw") == number
