@@ -1,7 +1,7 @@
 import Foundation
 
 /// The file `docs/reference/compatibility.tsv`: Consul's features, whether Serai has them, and the differences. It is written by hand.
-/// Tests compare its lines with the program's behaviour, and a part of `docs/reference/compatibility.md` is generated from it.
+/// Tests compare its lines with the program's behaviour, and tables in the pages beside it are generated from it.
 package struct CompatibilityList: Sendable {
     package enum Kind: String, Sendable {
         /// Methods and a path, for example `GET PUT /v1/kv/*`. A star stands for the rest of the path or for one part of it.

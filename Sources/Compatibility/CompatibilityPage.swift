@@ -1,6 +1,15 @@
 extension CompatibilityList {
-    /// The list in Markdown: identical, different, missing and additional features.
-    package var page: String {
+    /// The generated part of each page in Markdown, by the page's name.
+    package var pages: [(name: String, text: String)] {
+        let commands = self.remarks(.added) { $0.kind == .command }
+        return [
+            ("compatibility.md", self.features),
+            ("command-line.md", Self.table(Row("command", "purpose"), commands) + "\n"),
+        ]
+    }
+
+    /// Identical, different, missing and additional features. Additional commands have a table of their own.
+    private var features: String {
         let same = self.groups(.same, by: \.area).map { Row($0.label, $0.lines.map { "`\($0.name)`" }) }
         // Features that are missing for the same reason share a row. The largest groups come first.
         let missing = self.groups(.missing, by: \.remark).sorted { $0.lines.count > $1.lines.count }.map {
@@ -10,7 +19,7 @@ extension CompatibilityList {
             "## Same as in Consul", Self.table(Row("area", "routes and names"), same),
             "## Different from Consul", Self.table(Row("what", "difference"), self.remarks(.differs)),
             "## Not available", Self.table(Row("reason", "what"), missing),
-            "## Only in Serai", Self.table(Row("what", "purpose"), self.remarks(.added)),
+            "## Only in Serai", Self.table(Row("what", "purpose"), self.remarks(.added) { $0.kind != .command }),
         ].joined(separator: "\n\n") + "\n"
     }
 
@@ -26,8 +35,10 @@ extension CompatibilityList {
         ([head, Row("---", "---")] + rows).map { "| \($0.left) | \($0.right) |" }.joined(separator: "\n")
     }
 
-    private func remarks(_ state: State) -> [Row] {
-        self.groups(state, by: \.remark).map { Row($0.lines.map(\.shown).joined(separator: ", "), $0.label) }
+    private func remarks(_ state: State, where isWanted: (Line) -> Bool = { _ in true }) -> [Row] {
+        var list = self
+        list.lines = self.lines.filter(isWanted)
+        return list.groups(state, by: \.remark).map { Row($0.lines.map(\.shown).joined(separator: ", "), $0.label) }
     }
 
     /// Groups the lines of one state by a label. The groups are in the order of their first lines.

@@ -2,21 +2,21 @@ import Compatibility
 import Foundation
 import Testing
 
-/// Checks that `docs/reference/compatibility.md` contains the current list. `SERAI_WRITE_DOCS=1` generates the page again.
+/// Checks that the pages in `docs/reference` contain the current list. `SERAI_WRITE_DOCS=1` generates them again.
 @Suite struct CompatibilityListTests {
-    @Test func thePageForReadersIsMadeFromTheList() throws {
-        let path = CompatibilityList.documents.appendingPathComponent("compatibility.md")
-        let page = try String(contentsOf: path, encoding: .utf8)
-        let start = try #require(page.range(of: "<!-- made from compatibility.tsv: begin -->\n"))
-        let end = try #require(page.range(of: "<!-- end -->", range: start.upperBound..<page.endIndex))
-        let wanted = page.replacingCharacters(
-            in: start.upperBound..<end.lowerBound, with: try CompatibilityList.read().page)
-        if wanted == page { return }
-        if ProcessInfo.processInfo.environment["SERAI_WRITE_DOCS"] != nil {
-            try wanted.write(to: path, atomically: true, encoding: .utf8)
-        } else {
-            Issue.record(
-                "docs/reference/compatibility.md is not what compatibility.tsv says; SERAI_WRITE_DOCS=1 writes it anew")
+    @Test func thePagesForReadersAreMadeFromTheList() throws {
+        for (name, text) in try CompatibilityList.read().pages {
+            let path = CompatibilityList.documents.appendingPathComponent(name)
+            let page = try String(contentsOf: path, encoding: .utf8)
+            let start = try #require(page.range(of: "<!-- made from compatibility.tsv: begin -->\n"))
+            let end = try #require(page.range(of: "<!-- end -->", range: start.upperBound..<page.endIndex))
+            let wanted = page.replacingCharacters(in: start.upperBound..<end.lowerBound, with: text)
+            if wanted == page { continue }
+            if ProcessInfo.processInfo.environment["SERAI_WRITE_DOCS"] != nil {
+                try wanted.write(to: path, atomically: true, encoding: .utf8)
+            } else {
+                Issue.record("docs/reference/\(name) is not what compatibility.tsv says; SERAI_WRITE_DOCS=1 writes it anew")
+            }
         }
     }
 

@@ -1,14 +1,16 @@
 import Compatibility
 import DNSCodec
 import DNSServer
+import MeshPolicy
+import Registry
 import Testing
 
 /// Checks that `docs/reference/compatibility.tsv` is right about DNS names.
 @Suite struct CompatibilityTests {
-    /// An example for each part of a name. A prepared query would have to be stored first, so the test uses only the
-    /// name above it.
+    /// An example for each part of a name. The catalog must have what it names: else a form that exists would
+    /// look like a missing one.
     private static let examples = [
-        ("<query>.", ""), ("<node>", "n1"), ("<service>", "web"), ("<tag>", "v1"), ("<dc>", "dc1"),
+        ("<query>", "nearest"), ("<node>", "n1"), ("<service>", "web"), ("<tag>", "v1"), ("<dc>", "dc1"),
         ("<hex>", "0a000001"), ("<port>", "http"),
         ("<peer>", "other"), ("<group>", "group"), ("<reversed IPv4>", "1.0.0.10"),
         ("<reversed IPv6>", "6.0.0.0.0.0.0.0.0.0.0.0.0.0.0.0.0.0.0.0.0.0.0.0.8.b.d.0.1.0.0.2"),
@@ -34,12 +36,16 @@ import Testing
         try catalog.node("n1", "10.0.0.1")
         try catalog.node("n6", "2001:db8::6")
         try catalog.service("consul", on: "n1", port: 8300)
-        try catalog.service("web", on: "n1", port: 80, tags: ["v1"])
+        try catalog.service("web", on: "n1", port: 80, ports: [ServicePort(name: "http", port: 80, isDefault: true)], tags: ["v1"])
         try catalog.sidecar(of: "web", on: "n1", port: 21000)
         try catalog.gateway("gw", on: "n1", to: "web")
+        try catalog.query("nearest") { _ in }
+        let address = VirtualAddress(for: "web", attempt: 0).document(of: "web")
+        try catalog.document(VirtualAddress.kind, "web", String(decoding: address.body, as: UTF8.self))
         for line in try CompatibilityList.read(.name) {
             for name in try Self.names(of: line.name) {
-                #expect(try await catalog.ask(name, .a).isUnknown != line.isOffered, "\(name)")
+                let answer = try await catalog.ask(name, name.hasSuffix(".arpa.") ? .ptr : name == "consul." ? .soa : .a)
+                #expect(line.isOffered ? !answer.answers.isEmpty : answer.isUnknown, "\(name)")
             }
         }
     }

@@ -37,6 +37,8 @@ import Testing
                     let reply = await self.desk.ask(method, target, "{}").short
                     let isRefused = reply == "401 ACL support disabled" || reply.hasPrefix("404 Invalid URL path: ")
                     #expect(isRefused, "\(method) \(path): \(reply)")
+                    // Without access control, working routes below /v1/acl answer 401 too.
+                    #expect(reply.hasPrefix("404") || HTTPAPI.refusedRouteNames.contains("\(method) \(path)"))
                 }
             }
         }
@@ -60,6 +62,12 @@ import Testing
             let place = #"{"Node":"n\#(number)","Coord":{"Error":1,"Height":0.00001,"Vec":[\#(number),0,0,0,0,0,0,0]}}"#
             _ = await self.desk.put("/v1/coordinate/update", place)
         }
+        // `?merge-central-config` would change only a proxy, and only if there are defaults.
+        let proxy = #""ID":"proxy","Service":"web","Kind":"connect-proxy","Port":90,"Proxy":{"DestinationServiceName":"api"}"#
+        let registration = #"{"Node":"n1","SkipNodeUpdate":true,"Service":{\#(proxy)}}"#
+        #expect(await self.desk.put("/v1/catalog/register", registration).short == "200 true")
+        let defaults = #"{"Kind":"proxy-defaults","Name":"global","Config":{"protocol":"http"}}"#
+        #expect(await self.desk.put("/v1/config", defaults).short == "200 true")
         let plain = await self.desk.get(Self.list).full
         for line in try CompatibilityList.read(.parameter) {
             let value = Self.values[line.name].map { "=" + $0 } ?? ""

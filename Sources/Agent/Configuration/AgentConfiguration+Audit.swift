@@ -68,8 +68,8 @@ extension ConfigurationKeys {
     static let audit: [ConfigurationKey] = [
         .used(
             "audit.enabled", .flag, default: "false",
-            "write who changed something, and who was refused, into a [file](audit.md)"),
-        .used("audit.sink", .map("<sink>"), "one block with a name: [the file](audit.md#settings)"),
+            "write who changed something, and who was refused, into a [file](../guides/audit.md)"),
+        .used("audit.sink", .map("<sink>"), "one block with a name: [the file](../guides/audit.md#settings)"),
         .ignored("audit.rpc_enabled", "each agent writes the requests of its own clients"),
     ]
 

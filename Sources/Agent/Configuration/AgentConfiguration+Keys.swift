@@ -250,7 +250,7 @@ enum ConfigurationKeys {
         .used("http_config.response_headers", .textMap, "headers for every answer that does not have them"),
         .used(
             "http_config.allowed_hosts", .texts,
-            "names under which browsers may use this agent: [The web interface](ui.md#under-another-name)"),
+            "names under which browsers may use this agent: [The web interface](../guides/ui.md#under-another-name)"),
         .used("http_config.block_endpoints", .texts, "paths with one of these prefixes are answered with 403"),
         .used(
             "http_config.allow_write_http_from", .texts, default: "all",
@@ -262,7 +262,7 @@ enum ConfigurationKeys {
 
     private static let webUI: [ConfigurationKey] = [
         .used(
-            "ui_config.enabled", .flag, default: "false; with `-dev`: true", "serve the [web interface](ui.md)"),
+            "ui_config.enabled", .flag, default: "false; with `-dev`: true", "serve the [web interface](../guides/ui.md)"),
         .used("ui_config.content_path", .text, default: "`/ui/`", "path of the web interface"),
         .used(
             "ui_config.dashboard_url_templates", .textMap,
