@@ -262,7 +262,7 @@ for room in rooms where wanted?.contains(room.name) ?? true {
                 name: "\(room.name)Tests",
                 dependencies: [own] + more.map { Target.Dependency(stringLiteral: $0) } + room.products
                     + room.testProducts,
-                path: "Tests/\(room.name)Tests", exclude: room.name == "Raft" ? ["Scenarios"] : [],
+                path: "Tests/\(room.name)Tests", exclude: room.name == "Raft" ? ["README.md", "Scenarios"] : [],
                 swiftSettings: settings + (room.testsCompute ? [] : [.unsafeFlags(["-Onone"])])))
     }
 }

@@ -15,7 +15,8 @@ import Testing
             if ProcessInfo.processInfo.environment["SERAI_WRITE_DOCS"] != nil {
                 try wanted.write(to: path, atomically: true, encoding: .utf8)
             } else {
-                Issue.record("docs/reference/\(name) is not what compatibility.tsv says; SERAI_WRITE_DOCS=1 writes it anew")
+                Issue.record(
+                    "docs/reference/\(name) is not what compatibility.tsv says; SERAI_WRITE_DOCS=1 writes it anew")
             }
         }
     }

@@ -36,7 +36,8 @@ import Testing
         try catalog.node("n1", "10.0.0.1")
         try catalog.node("n6", "2001:db8::6")
         try catalog.service("consul", on: "n1", port: 8300)
-        try catalog.service("web", on: "n1", port: 80, ports: [ServicePort(name: "http", port: 80, isDefault: true)], tags: ["v1"])
+        try catalog.service(
+            "web", on: "n1", port: 80, ports: [ServicePort(name: "http", port: 80, isDefault: true)], tags: ["v1"])
         try catalog.sidecar(of: "web", on: "n1", port: 21000)
         try catalog.gateway("gw", on: "n1", to: "web")
         try catalog.query("nearest") { _ in }
@@ -44,7 +45,8 @@ import Testing
         try catalog.document(VirtualAddress.kind, "web", String(decoding: address.body, as: UTF8.self))
         for line in try CompatibilityList.read(.name) {
             for name in try Self.names(of: line.name) {
-                let answer = try await catalog.ask(name, name.hasSuffix(".arpa.") ? .ptr : name == "consul." ? .soa : .a)
+                let answer = try await catalog.ask(
+                    name, name.hasSuffix(".arpa.") ? .ptr : name == "consul." ? .soa : .a)
                 #expect(line.isOffered ? !answer.answers.isEmpty : answer.isUnknown, "\(name)")
             }
         }

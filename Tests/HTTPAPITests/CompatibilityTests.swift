@@ -63,7 +63,8 @@ import Testing
             _ = await self.desk.put("/v1/coordinate/update", place)
         }
         // `?merge-central-config` would change only a proxy, and only if there are defaults.
-        let proxy = #""ID":"proxy","Service":"web","Kind":"connect-proxy","Port":90,"Proxy":{"DestinationServiceName":"api"}"#
+        let proxy =
+            #""ID":"proxy","Service":"web","Kind":"connect-proxy","Port":90,"Proxy":{"DestinationServiceName":"api"}"#
         let registration = #"{"Node":"n1","SkipNodeUpdate":true,"Service":{\#(proxy)}}"#
         #expect(await self.desk.put("/v1/catalog/register", registration).short == "200 true")
         let defaults = #"{"Kind":"proxy-defaults","Name":"global","Config":{"protocol":"http"}}"#

@@ -142,8 +142,8 @@ enum ConfigurationKeys {
             "raft.election_timeout_max", .duration, default: "2s × `raft_multiplier`", "… to here; only in Serai"),
         .used(
             "raft.snapshot_threshold", .count, default: "65536",
-            "entries between two snapshots; with more than twice as many rows in the state, half the number of rows; "
-                + "only in Serai"),
+            "entries between two snapshots; with more than twice as many rows in the state, half the number of rows. "
+                + "Fewer are enough if they have 256 MiB and are larger than the last snapshot; only in Serai"),
         .used(
             "raft.trailing_logs", .count, default: "10240",
             "entries that are kept behind a snapshot for followers that lag; only in Serai"),
@@ -262,7 +262,8 @@ enum ConfigurationKeys {
 
     private static let webUI: [ConfigurationKey] = [
         .used(
-            "ui_config.enabled", .flag, default: "false; with `-dev`: true", "serve the [web interface](../guides/ui.md)"),
+            "ui_config.enabled", .flag, default: "false; with `-dev`: true",
+            "serve the [web interface](../guides/ui.md)"),
         .used("ui_config.content_path", .text, default: "`/ui/`", "path of the web interface"),
         .used(
             "ui_config.dashboard_url_templates", .textMap,
