@@ -49,7 +49,7 @@ extension ConfigurationKeys {
             "acl.default_policy", .text, default: "`allow`", "`allow` or `deny`: decides where no rule of a token does"),
         .used(
             "acl.down_policy", .text, default: "`extend-cache`",
-            "what an agent does with a token while no server answers: `extend-cache` uses the last known rights; or `allow`, `deny`"
+            "what an agent does with a token while no server answers: `extend-cache` and `async-cache` use the last known rights; or `allow`, `deny`"
         ),
         .used(
             "acl.token_ttl", .duration, default: "30s",
