@@ -69,8 +69,12 @@ extension AgentCore {
     /// While another node has this node's name, everything stays due. Otherwise a refused write waits for the next full sync,
     /// because the catalog would refuse it again.
     mutating func take(_ refusals: [Refusal], of write: Write, nameIsTaken: Bool, at now: Instant) {
+        if !nameIsTaken, self.sync.nameTaken != nil {
+            // The other node may have lost the name between the refusal and the read.
+            (self.sync.nameTaken, self.sync.retryAt) = (nil, now + self.settings.nameInterval)
+            return self.endExchange(isFullSync: write.isFullSync, succeeded: true, at: now)
+        }
         guard nameIsTaken else {
-            self.sync.nameTaken = nil
             for refusal in refusals { self.reject(refusal) }
             return self.write(write, at: now)
         }

@@ -272,6 +272,24 @@ import Units
         #expect(agent.proposed() == ["answer 1"])
     }
 
+    @Test func aNameThatBecomesFreeJustAfterARefusalIsClaimedAtTheNextAttempt() {
+        var agent = self.refused()
+        #expect(agent.pass(.seconds(1)) == ["propose +web"])
+        _ = agent.refused("reserved")
+        #expect(agent.read(nil) == [])
+        #expect(agent.pass(.seconds(1)) == ["propose +web"])
+        #expect(agent.proposed() == ["answer 1"])
+    }
+
+    @Test func aRefusalForAnotherReasonEndsTheAttemptsOnceTheNameIsFree() {
+        var agent = self.refused()
+        for isLast in [false, true] {
+            #expect(agent.pass(.seconds(1)) == ["propose +web"])
+            _ = agent.refused("too large")
+            #expect(agent.read(nil).contains { $0.hasPrefix("refuse 1") } == isLast)
+        }
+    }
+
     @Test func whoeverWaitsForLongLearnsWhoHasTheName() {
         var agent = self.refused()
         var said: [String] = []
