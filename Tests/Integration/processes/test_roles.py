@@ -1,29 +1,23 @@
-#!/usr/bin/env python3
-# takes: 120 s
+# takes: 55 s
 """A client agent gives the same answers as a server.
 
-The test sends all requests of ../consul-http and the plain questions of ../consul-dns to a server in one
-cluster and to a client agent in another. Both of these nodes are called n1. Each cluster has a second node in the other
-role, n2. KNOWN lists the differences that are intended.
+The test sends all requests of ../consul-http and the plain questions of ../consul-dns to a server in one cluster and to
+a client agent in another. Both of these nodes are called n1. Each cluster has a second node in the other role, n2.
+KNOWN lists the differences that are intended.
 """
 
 import concurrent.futures
-import contextlib
 import fnmatch
 import io
-import json
-import os
 import pathlib
 import re
-import signal
-import subprocess
 import sys
 import tarfile
 import time
-import urllib.request
+
+from harness import OPEN, Cluster, eventually
 
 TESTS = pathlib.Path(__file__).resolve().parent.parent
-sys.dont_write_bytecode = True
 sys.path[:0] = [str(TESTS / "consul-dns/lib")]
 import compare as names_compare  # noqa: E402
 
@@ -37,11 +31,8 @@ import script  # noqa: E402
 import servers  # noqa: E402
 import wire  # noqa: E402
 
-SERAI = os.environ["SERAI"]
-FOLDER = pathlib.Path(os.environ["TEST_DIR"])
 ASKED = ("127.0.2.1", "127.0.2.2")
 OTHERS = ("127.0.4.1", "127.0.4.2")
-PORTS = {"http": 8500, "dns": 8600, "server": 8300, "grpc": -1}
 
 # (request, field): patterns. The first group follows from n1 being the server in one cluster and n2 in the other.
 KNOWN = [
@@ -100,63 +91,34 @@ WRITES = [
 ]
 
 
-def configuration(folder: pathlib.Path, name: str, address: str, server: str) -> dict[str, object]:
-    role = "server" if address == server else "agent"
-    return {
-        "node_name": name,
-        "datacenter": "dc1",
-        "data_dir": str(folder / name),
-        "bind_addr": address,
-        "client_addr": address,
-        "ports": PORTS,
-        "join_token_file": str(folder / f"keys/{role}.token"),
-        **({"server": True, "bootstrap_expect": 1} if role == "server" else {"retry_join": [f"{server}:8300"]}),
-    }
+def two_nodes(folder, side):
+    """Returns a cluster that does not run yet, its n1, and its n2. n1 is the server on side 0."""
+    cluster = Cluster(folder, OPEN.sized(servers=1, agents=1), {"ports": {"grpc": -1}})
+    asked, other = cluster.nodes[side], cluster.nodes[1 - side]
+    for node, name, address in ((asked, "n1", ASKED[side]), (other, "n2", OTHERS[side])):
+        node.config |= {"node_name": name, "bind_addr": address, "client_addr": address}
+        del node.config["ui_config"], node.config["retry_join"]
+    cluster.agent().config["retry_join"] = [f"{cluster.servers[0].host}:8300"]
+    return cluster, asked, other
 
 
-@contextlib.contextmanager
-def cluster(side: int):
-    """Starts two nodes. n1 is the server on side 0 and the client agent on side 1."""
-    folder = FOLDER / str(side)
-    folder.mkdir()
-    subprocess.run([SERAI, "cluster", "init", "-out", folder / "keys"], check=True, stdout=subprocess.DEVNULL)
-    server = (ASKED, OTHERS)[side][side]
-    running = []
-    try:
-        for name, address in (("n1", ASKED[side]), ("n2", OTHERS[side])):
-            path = folder / f"{name}.json"
-            path.write_text(json.dumps(configuration(folder, name, address, server)))
-            with open(folder / f"{name}.log", "wb") as log:
-                running.append(subprocess.Popen([SERAI, "agent", "-config-file", path], stdout=log, stderr=log))
-        if not exchange.wait_until(lambda: is_ready((ASKED[side], PORTS["http"])), 60):
-            raise SystemExit(f"no cluster: {servers.tail(folder / 'n1.log')}")
-        yield (ASKED[side], PORTS["http"])
-    finally:
-        for process in running:
-            process.send_signal(signal.SIGKILL)
-            process.wait()
-
-
-def is_ready(address: tuple[str, int]) -> bool:
-    """Whether both nodes are in the catalog, and the leader has written what it writes after its start."""
-    try:
-        found = [exchange.send(address, "GET", f"/v1/health/node/{name}", seconds=2).text for name in ("n1", "n2")]
-        services = exchange.send(address, "GET", "/v1/catalog/services", seconds=2).text
-        autopilot = exchange.send(address, "GET", "/v1/operator/autopilot/configuration", seconds=2).text
-        roots = exchange.send(address, "GET", "/v1/connect/ca/roots", seconds=2).text
-        own = exchange.send(address, "GET", "/v1/agent/self", seconds=2).text
-    except exchange.NoAnswer:
-        return False
+def is_ready(node):
+    """Whether the leader has written all that it writes after its start."""
+    for name in ("n1", "n2"):
+        assert "serfHealth" in [check["CheckID"] for check in node.get(f"/v1/health/node/{name}")]
+    assert "consul" in node.get("/v1/catalog/services")
+    assert node.get("/v1/operator/autopilot/configuration")["CreateIndex"]
+    assert any(root["CreateIndex"] for root in node.get("/v1/connect/ca/roots")["Roots"] or [])
     # A server gets its coordinate about a second after its start.
-    if re.search(r'"Coord":\s*null', own):
-        return False
-    is_stored = all(re.search(r'"CreateIndex":\s*[1-9]', text) for text in (autopilot, roots))
-    return is_stored and '"consul"' in services and all("serfHealth" in text for text in found)
+    return node.get("/v1/agent/self")["Coord"] is not None
 
 
-def play(side: int):
+def play(folder, side):
     """Returns the answers of one cluster."""
-    with cluster(side) as address:
+    cluster, node, other = two_nodes(folder / str(side), side)
+    with cluster:
+        eventually(lambda: is_ready(node), seconds=60)
+        address = (node.host, node.port("http"))
         started = servers.last_index(address)
         sets = {path.stem: script.read(path) for path in sorted((TESTS / "consul-http/requests").glob("*.txt"))}
         answers = {
@@ -171,44 +133,38 @@ def play(side: int):
         names = []
         for question in asked:
             try:
-                names.append(wire.ask((address[0], PORTS["dns"]), question.at(address[0])))
+                names.append(wire.ask((node.host, node.port("dns")), question.at(node.host)))
             except wire.NoAnswer as reason:
                 names.append(reason)
-        check_backup(address)
-        return started, sets, answers, asked, names, missed(address, (OTHERS[side], PORTS["http"]))
+        check_backup(node)
+        assert missed(node, other) == []
+        return started, sets, answers, asked, names
 
 
-def check_backup(address: tuple[str, int]) -> None:
+def check_backup(node):
     """An archive is compressed once, also for clients that accept gzip."""
-    request = urllib.request.Request(
-        f"http://{address[0]}:{address[1]}/v1/snapshot", headers={"Accept-Encoding": "gzip"}
-    )
-    with urllib.request.urlopen(request, timeout=30) as answer:
-        with tarfile.open(fileobj=io.BytesIO(answer.read()), mode="r:gz") as archive:
-            names = archive.getnames()
-        if answer.headers["Content-Encoding"] or "state.bin" not in names:
-            raise SystemExit(f"{address[0]} sent {answer.headers['Content-Encoding']}, {names}")
+    answer = node.ask("/v1/snapshot", headers={"Accept-Encoding": "gzip"})
+    assert answer.ok and not answer.headers["Content-Encoding"]
+    with tarfile.open(fileobj=io.BytesIO(answer.body), mode="r:gz") as archive:
+        assert "state.bin" in archive.getnames()
 
 
-def missed(address: tuple[str, int], other: tuple[str, int]) -> list[str]:
+def missed(node, other):
     """Returns the blocking queries of which the answer did not show the write within ten seconds."""
     targets = [target + ("&" if "?" in target else "?") + mode for target in WAITS for mode in ("", "stale", "cached")]
 
-    def wait(target: str, index: str) -> bool:
-        answer = exchange.Answer(0, [], b"")
-        end = time.monotonic() + 10
-        while "wait-" not in answer.text and "wait/" not in answer.text and time.monotonic() < end:
-            answer = exchange.send(address, "GET", f"{target}&index={index}&wait=10s")
-            index = answer.header("X-Consul-Index") or "1"
+    def wait(target, index):
+        text, end = "", time.monotonic() + 10
+        while "wait-" not in text and "wait/" not in text and time.monotonic() < end:
+            answer = node.ask(f"{target}&index={index}&wait=10s")
+            text, index = answer.text, answer.index or 1
         return time.monotonic() < end
 
-    indexes = [exchange.send(address, "GET", target).header("X-Consul-Index") or "1" for target in targets]
+    indexes = [node.ask(target).index or 1 for target in targets]
     with concurrent.futures.ThreadPoolExecutor(len(targets)) as pool:
         woken = pool.map(wait, targets, indexes)
         for path, body in WRITES:
-            answer = exchange.send(other, "PUT", path, body=body.encode())
-            if answer.status != 200:
-                raise SystemExit(f"PUT {path}: {answer.status} {answer.text}")
+            other.put(path, body)
         return [target for target, is_woken in zip(targets, woken, strict=True) if not is_woken]
 
 
@@ -235,28 +191,14 @@ def differences(left, right):
             yield f"name {question.line}", field, theirs, ours
 
 
-def main() -> int:
-    begun = time.monotonic()
+def test_a_server_and_a_client_agent_differ_only_as_is_known(folder):
     with concurrent.futures.ThreadPoolExecutor(2) as pool:
-        left, right = pool.map(play, (0, 1))
-    used, unknown = set(), 0
+        left, right = pool.map(play, (folder, folder), (0, 1))
+    used, unknown = set(), []
     for request, field, theirs, ours in differences(left, right):
         fits = {one for one in KNOWN if fnmatch.fnmatchcase(request, one[0]) and fnmatch.fnmatchcase(field, one[1])}
         used |= fits
         if not fits:
-            unknown += 1
-            print(f"{request} | {field} | a server: {theirs} | a client agent: {ours}")
-    for who, side in (("a server", left), ("a client agent", right)):
-        for target in side[5]:
-            unknown += 1
-            print(f"{target}: a blocking query to {who} did not return after the change")
-    for one in KNOWN:
-        if one not in used:
-            unknown += 1
-            print(f"listed in KNOWN, but not found: {one}")
-    count = sum(len(requests) for requests in left[1].values()) + len(left[3])
-    print(f"{count} requests and questions, {unknown} unknown differences, {time.monotonic() - begun:.0f} s")
-    return 1 if unknown else 0
-
-
-sys.exit(main())
+            unknown.append(f"{request} | {field} | a server: {theirs} | a client agent: {ours}")
+    assert not unknown, "\n".join(unknown)
+    assert used == set(KNOWN)
