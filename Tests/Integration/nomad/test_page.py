@@ -16,13 +16,13 @@ import time
 from collections.abc import Iterator
 
 import nomads
-import page
+import pages
 import pytest
-from harness import ROOT, Cluster, Load, Node, Workload, eventually, request, stays
+from harness import Cluster, Load, Node, Workload, eventually, request, stays
 from harness.machines import Machines, ip
 from nomads import Host, nomad
 
-PAGE = page.read(ROOT / "docs/guides/nomad.md")
+PAGE = pages.read("docs/guides/nomad.md").sections
 PREPARE, SET_UP, SERVICE = PAGE["Prepare the machines"], PAGE["Set it up"], PAGE["A service"]
 MESH, INGRESS, API = PAGE["Two services in the mesh"], PAGE["An ingress gateway"], PAGE["An API gateway"]
 TRANSPARENT, TERMINATING, DOCKER = PAGE["A transparent proxy"], PAGE["A terminating gateway"], PAGE["With Docker"]
@@ -46,12 +46,12 @@ class Site:
     def shell(self, script: str) -> str:
         return self.machines[0].shell(script).stdout
 
-    def shows(self, section: page.Section) -> bool:
+    def shows(self, section: pages.Text) -> bool:
         """Whether the section's example prints what the page says."""
         (example,) = section.examples
         return self.machines[0].shell(example.command, check=False).stdout.strip() == example.output
 
-    def wait_for(self, section: page.Section) -> None:
+    def wait_for(self, section: pages.Text) -> None:
         (example,) = section.examples
         eventually(
             lambda: self.shell(example.command).strip(),
@@ -160,7 +160,7 @@ def test_a_task_reads_a_key_with_its_own_token(site: Site) -> None:
     [MESH, INGRESS, API, TRANSPARENT, TERMINATING],
     ids=["upstream", "ingress_gateway", "api_gateway", "transparent_proxy", "terminating_gateway"],
 )
-def test_a_request_passes_only_while_an_intention_allows_it(site: Site, section: page.Section) -> None:
+def test_a_request_passes_only_while_an_intention_allows_it(site: Site, section: pages.Text) -> None:
     allow = section.commands[1]
     stays(lambda: not site.shows(section), what="refused without an intention", seconds=1)
     site.shell(allow)
@@ -280,7 +280,7 @@ def test_nomad_setup_consul_does_the_first_three_steps(site: Site) -> None:
         serai acl role delete -name nomad-default-tasks
         serai acl policy delete -name nomad-tasks"""
     )
-    site.shell(re.search(r"`(nomad setup consul .*?)`", SET_UP.text)[1])
+    site.shell(SET_UP.span("nomad setup consul "))
     site.shell(SERVICE.commands[0])
     site.wait_for(SERVICE)
 

@@ -2,10 +2,10 @@
 """The built-in proxy follows resolvers: subsets, redirects, failover. `connect explain` says the same."""
 
 import json
-import re
 
+import pages
 import pytest
-from harness import ROOT, Load, Mesh, eventually
+from harness import Load, Mesh, eventually
 
 SUBSETS = {version: {"Filter": f"Service.Meta.version == {version}"} for version in ("v1", "v2")}
 
@@ -120,8 +120,7 @@ def test_the_proxy_ignores_splits_and_says_so_once(mesh, web):
 
 
 def test_the_entries_of_the_guide_are_accepted_in_their_order_and_do_what_it_says(web):
-    guide = (ROOT / "docs/guides/mesh/routing.md").read_text()
-    for entry in re.findall(r"^ *```hcl\n(.*?)^ *```", guide, re.DOTALL | re.MULTILINE):
+    for entry in pages.read("docs/guides/mesh/routing.md").entries:
         web.node.serai("config", "write", "-", stdin=entry)
     status, report = explain(web, "-path=/cart", "-header=X-Canary:1")
     assert (status, report["Route"]["Place"], report["Ways"][0]["Targets"][0]["Subset"]) == (0, 1, "v2")
