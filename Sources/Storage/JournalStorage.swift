@@ -36,7 +36,7 @@ public final class JournalStorage {
     /// - Throws: `.newerFormat`; `.corrupt` when the file is damaged.
     public init(path: String) throws(StorageError) {
         do {
-            let file = try SQLiteFile(path: path, firstStatements: ["PRAGMA page_size=4096"])
+            let file = try Self.connect(to: path)
             let format = Int(try file.integer("PRAGMA user_version") ?? 0)
             if format > Self.format {
                 throw StorageError.newerFormat(file: path, found: format, supported: Self.format)
@@ -58,6 +58,14 @@ public final class JournalStorage {
         } catch {
             throw Self.error(error)
         }
+    }
+
+    /// With `unix-excl`, the connections of this process share the index of the write-ahead log on the heap. The default is a
+    /// mapped file with holes, and a write to one of them ends the process with SIGBUS if the disk is full. Readers open
+    /// the file for writing, too, because SQLite ignores `unix-excl` otherwise.
+    private static func connect(to path: String) throws(SQLiteFailure) -> SQLiteFile {
+        PrivateFiles.prepare(database: path)
+        return try SQLiteFile(path: path, vfs: "unix-excl", firstStatements: ["PRAGMA page_size=4096"])
     }
 
     private static let insertion =
@@ -232,9 +240,7 @@ public final class JournalStorage {
     /// Copies the journal at `path` into a snapshot that is being written. The journal may go on meanwhile: the copy is
     /// from one moment. A journal that can't be read does not spoil the snapshot.
     static func copy(from path: String, into snapshot: SQLiteFile) throws(SQLiteFailure) {
-        guard let journal = try? SQLiteFile(path: path, readOnly: true), (try? journal.execute("BEGIN")) != nil else {
-            return
-        }
+        guard let journal = try? self.connect(to: path), (try? journal.execute("BEGIN")) != nil else { return }
         try self.copy(from: journal, into: snapshot)
     }
 

@@ -28,6 +28,15 @@ import Units
         #expect(try journal.rows([2]) == [row])
     }
 
+    /// A write to a mapped file ends the process if the disk is full.
+    @Test func theJournalMapsNoFile() throws {
+        let directory = try TemporaryDirectory()
+        let journal = try JournalStorage(path: "\(directory.path)/journal.db")
+        try journal.write([], ["through": 1])
+        let maps = try withExtendedLifetime(journal) { try String(contentsOfFile: "/proc/self/maps", encoding: .utf8) }
+        #expect(maps.contains("[stack]") && !maps.contains(directory.path))
+    }
+
     @Test func rowsShareLongNames() throws {
         let directory = try TemporaryDirectory()
         let journal = try JournalStorage(path: "\(directory.path)/journal.db")

@@ -530,7 +530,7 @@ class Run:
 
     #: This is an error in every scenario.
     APART = re.compile(r"differs from the leader's")
-    ALARMING = re.compile(r"\[(ERROR|CRITICAL)\]|Fatal error|invariant|Illegal instruction|Segmentation", re.I)
+    ALARMING = re.compile(r"\[(ERROR|CRITICAL)\]|Fatal error|invariant|Program crashed|Illegal instruction|Segmentation", re.I)
 
     def begin_new_logs(self) -> None:
         """Checks the logs of the stopped servers and puts them aside, because a new cluster counts its terms from 1."""
