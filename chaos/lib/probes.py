@@ -25,6 +25,8 @@ class Probes:
         self.run, self.nodes = run, run.members() + run.cluster.agents
         self.thread = threading.Thread(target=self.work, daemon=True)
         self.session = None
+        #: When a probe had moved the leadership. The new leader gives each session its full time.
+        self.moved = 0.0
 
     def begin(self):
         self.lose_a_node()
@@ -117,6 +119,7 @@ class Probes:
         end = time.monotonic() + 5
         while time.monotonic() < end and self.run.cluster.leader() in (None, leader):
             time.sleep(0.05)
+        self.moved = time.monotonic()
 
     # --- sessions ---
 

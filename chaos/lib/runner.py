@@ -473,7 +473,7 @@ class Run:
         if not self.cluster.is_ours:
             return
         left = None
-        while time.monotonic() < deadline + 1 and (left or left is None):
+        while left is None or (left and time.monotonic() < deadline + 1):
             left = self.answer(self.members()[0], "/v1/session/list") or []
             time.sleep(0.5 if left else 0)
         if left:
@@ -599,7 +599,7 @@ class Run:
             guest.end()
         if asked:
             asked.end()
-        self.expect_no_sessions(healed + ENDING)
+        self.expect_no_sessions(max(healed, asked.moved if asked else 0) + ENDING)
         records = self.survey()
         for node in self.cluster.agents + self.cluster.servers:  # agents first, because the servers must record that they leave
             self.note_end(node)
