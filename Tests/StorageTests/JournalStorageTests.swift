@@ -28,13 +28,13 @@ import Units
         #expect(try journal.rows([2]) == [row])
     }
 
-    /// A write to a mapped file ends the process if the disk is full.
+    /// SQLite would map `journal.db-shm`. A write to a mapped file ends the process if the disk is full.
     @Test func theJournalMapsNoFile() throws {
         let directory = try TemporaryDirectory()
         let journal = try JournalStorage(path: "\(directory.path)/journal.db")
         try journal.write([], ["through": 1])
-        let maps = try withExtendedLifetime(journal) { try String(contentsOfFile: "/proc/self/maps", encoding: .utf8) }
-        #expect(maps.contains("[stack]") && !maps.contains(directory.path))
+        let names = try withExtendedLifetime(journal) { try PosixFileSystem().list(directory.path) }
+        #expect(names.sorted() == ["journal.db", "journal.db-wal"])
     }
 
     @Test func rowsShareLongNames() throws {
