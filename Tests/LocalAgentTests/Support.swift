@@ -127,7 +127,10 @@ final class MemoryCluster: ServerAccess, CatalogReader {
                 state.commands.append(command)
             }
         }
-        while self.state.withLock({ $0.holdsAnswers }) { try? await Task.sleep(for: .milliseconds(2)) }
+        // A cancelled task would not sleep, and would keep the only thread of a machine with one core.
+        while self.state.withLock({ $0.holdsAnswers }) {
+            await Task { _ = try? await Task.sleep(for: .milliseconds(2)) }.value
+        }
         return result
     }
 
