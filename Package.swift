@@ -47,18 +47,19 @@ let deque = product("DequeModule", "swift-collections")
 let rooms: [Room] = [
     // pure: no I/O, no clock, no random number
     Room(name: "Units"),
+    Room(name: "JSON", rooms: ["Units"]),
     Room(name: "PersistentMap", rooms: ["Units"], testsCompute: true),
     Room(name: "Pattern"),
     Room(name: "Filter", rooms: ["Pattern"]),
-    Room(name: "HCL", optimized: .no),
+    Room(name: "HCL", rooms: ["JSON"], optimized: .no),
     Room(name: "Protocol", rooms: ["Units"], products: [protobuf], tested: false, skipsAccessChecks: true),
     Room(name: "EnvoyProtocol", products: [protobuf], tested: false, optimized: .no),
     Room(name: "DNSCodec", rooms: ["Units"]),
     Room(name: "Raft", rooms: ["Units"], products: [deque], testsCompute: true),
-    Room(name: "Registry", rooms: ["Units", "PersistentMap", "Protocol"]),
-    Room(name: "CatalogFilters", rooms: ["Units", "Filter", "Registry"], tested: false),
+    Room(name: "Registry", rooms: ["Units", "JSON", "PersistentMap", "Protocol"]),
+    Room(name: "CatalogFilters", rooms: ["Units", "JSON", "Filter", "Registry"], tested: false),
     Room(
-        name: "MeshPolicy", rooms: ["Units", "Pattern", "Filter", "HCL", "Registry", "CatalogFilters"],
+        name: "MeshPolicy", rooms: ["Units", "JSON", "Pattern", "Filter", "HCL", "Registry", "CatalogFilters"],
         testRooms: ["Protocol"]),
     Room(name: "PreparedQueries", rooms: ["Units", "Pattern", "Registry", "MeshPolicy"], testRooms: ["Protocol"]),
     Room(
@@ -77,7 +78,7 @@ let rooms: [Room] = [
     Room(name: "COpenSSL", tested: false, kind: .system),
     Room(name: "Cryptography", rooms: ["COpenSSL", "Units"]),
     Room(
-        name: "Storage", rooms: ["CSQLite", "Cryptography", "Units", "Protocol", "Raft", "Registry"],
+        name: "Storage", rooms: ["CSQLite", "Cryptography", "Units", "JSON", "Protocol", "Raft", "Registry"],
         testRooms: ["FaultDisk"], testsCompute: true),
     Room(name: "FaultDisk", rooms: ["Storage", "CFaultVFS"], tested: false),
     Room(
@@ -96,21 +97,23 @@ let rooms: [Room] = [
         testRooms: ["Cryptography"], testProducts: [nioHTTP1], optimized: .no),
     Room(
         name: "IdentityProviders",
-        rooms: ["Cryptography", "Units", "AccessPolicy", "Certificates", "Transport", "WebClient", "Gzip"],
+        rooms: ["Cryptography", "Units", "JSON", "AccessPolicy", "Certificates", "Transport", "WebClient", "Gzip"],
         products: [nioCore, nioPosix, nioSSL, logging],
         testRooms: ["Processes"]),
     // features
     Room(
         name: "Cluster",
         rooms: [
-            "Cryptography", "Units", "Protocol", "Raft", "Registry", "PreparedQueries", "MeshPolicy", "AccessPolicy",
+            "Cryptography", "Units", "JSON", "Protocol", "Raft", "Registry", "PreparedQueries", "MeshPolicy",
+            "AccessPolicy",
             "Replica", "Storage", "Certificates", "Transport",
         ],
         products: [nioCore, nioPosix, logging, protobuf]),
     Room(
         name: "LocalAgent",
         rooms: [
-            "Units", "PersistentMap", "Protocol", "Registry", "Storage", "Certificates", "HealthChecks", "AccessPolicy",
+            "Units", "JSON", "PersistentMap", "Protocol", "Registry", "Storage", "Certificates", "HealthChecks",
+            "AccessPolicy",
             "Cluster",
         ],
         products: [logging, protobuf],
@@ -118,7 +121,8 @@ let rooms: [Room] = [
     Room(
         name: "Xds",
         rooms: [
-            "Cryptography", "Units", "Pattern", "Filter", "Protocol", "EnvoyProtocol", "Registry", "CatalogFilters",
+            "Cryptography", "Units", "JSON", "Pattern", "Filter", "Protocol", "EnvoyProtocol", "Registry",
+            "CatalogFilters",
             "MeshPolicy", "AccessPolicy", "Certificates", "GRPC", "Cluster", "LocalAgent",
         ],
         products: [protobuf, nioCore, nioPosix, nioSSL, logging],
@@ -128,7 +132,7 @@ let rooms: [Room] = [
     Room(
         name: "HTTPAPI",
         rooms: [
-            "Cryptography", "Units", "Pattern", "Filter", "HCL", "Protocol", "Registry", "CatalogFilters",
+            "Cryptography", "Units", "JSON", "Pattern", "Filter", "HCL", "Protocol", "Registry", "CatalogFilters",
             "PreparedQueries", "MeshPolicy", "AccessPolicy", "CZlib", "Certificates", "Cluster", "LocalAgent", "WebUI",
             "Gzip", "WebClient",
         ],
@@ -143,13 +147,15 @@ let rooms: [Room] = [
         products: [nioCore, nioPosix, logging], testRooms: ["Compatibility"]),
     // A program of its own, beside the agent.
     Room(
-        name: "SidecarProxy", rooms: ["Units", "MeshPolicy"], products: [nioCore, nioPosix, nioSSL, nioTLS, logging],
+        name: "SidecarProxy", rooms: ["Units", "JSON", "MeshPolicy"],
+        products: [nioCore, nioPosix, nioSSL, nioTLS, logging],
         testRooms: ["Certificates"]),
     // whole
     Room(
         name: "Agent",
         rooms: [
-            "Units", "Pattern", "HCL", "DNSCodec", "Protocol", "Raft", "Registry", "Replica", "Storage", "Certificates",
+            "Units", "JSON", "Pattern", "HCL", "DNSCodec", "Protocol", "Raft", "Registry", "Replica", "Storage",
+            "Certificates",
             "Transport", "Processes", "WebClient", "HealthChecks", "MeshPolicy", "AccessPolicy", "Cluster",
             "IdentityProviders", "LocalAgent", "Xds", "HTTPAPI", "DNSServer",
         ],
@@ -158,7 +164,7 @@ let rooms: [Room] = [
     Room(
         name: "serai",
         rooms: [
-            "Units", "Pattern", "HCL", "Protocol", "Raft", "Registry", "MeshPolicy", "AccessPolicy", "Agent",
+            "Units", "JSON", "Pattern", "HCL", "Protocol", "Raft", "Registry", "MeshPolicy", "AccessPolicy", "Agent",
             "Certificates", "Storage", "Cluster", "Replica", "HTTPAPI", "SidecarProxy", "Processes", "WebClient",
             "Allocator", "LocalAgent", "Gzip",
         ],
@@ -168,7 +174,7 @@ let rooms: [Room] = [
     Room(name: "Compatibility", optimized: .no),
     // Shared by the tests of several rooms.
     Room(name: "TestSupport", rooms: ["Units"], tested: false),
-    Room(name: "Linearizability", testsCompute: true),
+    Room(name: "Linearizability", rooms: ["JSON"], testsCompute: true),
     Room(
         name: "Simulation",
         rooms: [
@@ -272,10 +278,11 @@ for room in rooms where wanted?.contains(room.name) ?? true {
 if Context.environment["SERAI_FUZZ"] != nil {
     let parts: [(room: String, files: [String]?, needs: [Target.Dependency])] = [
         ("Units", nil, []),
+        ("JSON", nil, ["Units"]),
         ("Protocol", nil, ["Units", protobuf]),
         ("Raft", nil, ["Units", deque]),
         ("DNSCodec", nil, ["Units"]),
-        ("HCL", nil, []),
+        ("HCL", nil, ["JSON"]),
         ("Pattern", nil, []),
         ("Filter", nil, ["Pattern"]),
         ("Cryptography", nil, ["COpenSSL", "Units"]),
@@ -284,23 +291,23 @@ if Context.environment["SERAI_FUZZ"] != nil {
         (
             "IdentityProviders",
             ["SignedToken", "KeySet", "ClaimChecks", "ClaimMapping", "IdentityError"].map { "\($0).swift" },
-            ["Cryptography", "Units", "AccessPolicy", "Certificates"]
+            ["Cryptography", "Units", "JSON", "AccessPolicy", "Certificates"]
         ),
         (
             "Transport", ["Framing.swift", "RaftWire.swift", "RaftWire+Decoding.swift"],
             ["Units", "Protocol", "Raft", nioCore, protobuf]
         ),
-        ("Registry", ["Locality.swift", "ServicePort.swift"], ["Units"]),
+        ("Registry", ["Locality.swift", "ServicePort.swift"], ["Units", "JSON"]),
         (
             "LocalAgent",
             ["Definitions.swift", "Maintenance.swift", "MeshRules.swift", "MetadataLimits.swift"].map {
                 "Definitions/\($0)"
             },
-            ["Units", "Protocol", "Registry"]
+            ["Units", "JSON", "Protocol", "Registry"]
         ),
         (
             "HTTPAPI", ["JSON", "Routes/RequestTarget.swift", "Handlers/DefinitionDecoder.swift"],
-            ["Units", "Registry", "LocalAgent", nioCore]
+            ["Units", "JSON", "Registry", "LocalAgent", nioCore]
         ),
     ]
     // Built for debugging, so that packages come fast; ours are optimized all the same.
@@ -311,15 +318,15 @@ if Context.environment["SERAI_FUZZ"] != nil {
             exclude: part.room == "Protocol"
                 ? ["Schemas", "generate", "Generated/Envoy"]
                 : part.room == "HTTPAPI"
-                    ? ["DiscoveryChainJSON", "ModelJSON", "RFC3339"].map { "JSON/\($0).swift" } : [],
+                    ? ["DiscoveryChainJSON", "ModelJSON"].map { "JSON/\($0).swift" } : [],
             sources: part.files, swiftSettings: instrumented)
     }
     targets.append(.systemLibrary(name: "COpenSSL", path: "Sources/COpenSSL"))
     targets.append(.target(name: "FuzzDriver", path: "Tests/Integration/fuzzers/driver", swiftSettings: settings))
     let fuzzers: [(name: String, needs: [Target.Dependency])] = [
         ("rpc", ["Units", "Protocol", "Raft", "Transport", nioCore, protobuf]),
-        ("http", ["Units", "HTTPAPI", nioCore]),
-        ("definitions", ["Units", "HTTPAPI", "LocalAgent", nioCore]),
+        ("http", ["Units", "JSON", "HTTPAPI", nioCore]),
+        ("definitions", ["Units", "JSON", "HTTPAPI", "LocalAgent", nioCore]),
         ("dns", ["Units", "DNSCodec"]),
         ("hcl", ["Units", "HCL"]),
         ("filter", ["Units", "Filter"]),

@@ -1,4 +1,5 @@
 import Filter
+import JSON
 import Registry
 import Units
 

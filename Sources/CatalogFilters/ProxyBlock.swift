@@ -1,5 +1,5 @@
 import Filter
-import Units
+import JSON
 
 // The fields of the `Proxy` block of a registration, which is stored as JSON.
 

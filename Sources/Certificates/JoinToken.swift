@@ -1,4 +1,5 @@
 import Cryptography
+import Units
 
 /// The credentials with which a new node joins a cluster, as one line of text: `serai-agent-1.<base64url>` or
 /// `serai-server-1.<base64url>`. A token names the cluster and the hash of its CA key. It also contains a MAC, so

@@ -57,8 +57,8 @@ public enum HCLDocument {
     }
 
     private static func json(_ cursor: Cursor, _ limits: Limits) throws(HCLError) -> HCLValue {
-        var parser = JSONDocumentParser(cursor, limits)
-        return try parser.document()
+        var document = JSONDocument(cursor, limits)
+        return try document.read()
     }
 }
 

@@ -1,47 +1,48 @@
+import JSON
+
 extension HCLValue {
     /// The value as compact JSON, with the fields in their order. Parsing it gives an equal value.
-    public var json: String {
-        var bytes: [UInt8] = []
-        self.write(to: &bytes)
-        return String(decoding: bytes, as: UTF8.self)
-    }
+    public var json: String { String(decoding: JSONValue(self).encoded(escaping: .minimal), as: UTF8.self) }
 
-    private func write(to bytes: inout [UInt8]) {
-        switch self.content {
-        case .null: bytes += Array("null".utf8)
-        case .bool(let value): bytes += Array((value ? "true" : "false").utf8)
-        case .integer(let value): bytes += Array("\(value)".utf8)
-        case .number(let value): bytes += Array("\(value)".utf8)
-        case .text(let text): Self.write(text, to: &bytes)
-        case .list(let items):
-            bytes.append(UInt8(ascii: "["))
-            for (place, item) in items.enumerated() {
-                if place > 0 { bytes.append(UInt8(ascii: ",")) }
-                item.write(to: &bytes)
+    /// Converts JSON to the tree type of configuration files.
+    public init(json: JSONValue) { self.init(Self.content(of: json), at: .start) }
+
+    private static func content(of json: JSONValue) -> Content {
+        switch json {
+        case .null: return .null
+        case .bool(let flag): return .bool(flag)
+        case .number(let text):
+            // A number that does not fit stays text. Code that expects a number then refuses it.
+            if let number = Int64(text) {
+                return .integer(number)
+            } else if let number = Double(text), number.isFinite {
+                return .number(number)
+            } else {
+                return .text(text)
             }
-            bytes.append(UInt8(ascii: "]"))
+        case .string(let text): return .text(text)
+        case .array(let elements): return .list(elements.map { HCLValue(json: $0) })
         case .object(let fields):
-            bytes.append(UInt8(ascii: "{"))
-            for (place, field) in fields.enumerated() {
-                if place > 0 { bytes.append(UInt8(ascii: ",")) }
-                Self.write(field.name, to: &bytes)
-                bytes.append(UInt8(ascii: ":"))
-                field.value.write(to: &bytes)
-            }
-            bytes.append(UInt8(ascii: "}"))
+            // If a field occurs twice, the last one counts.
+            var last: [[UInt8]: Int] = [:]
+            for (place, field) in fields.enumerated() { last[Array(field.name.utf8)] = place }
+            return .object(
+                fields.enumerated().filter { last[Array($0.element.name.utf8)] == $0.offset }
+                    .map { HCLField($0.element.name, HCLValue(json: $0.element.value)) })
         }
     }
+}
 
-    private static func write(_ text: String, to bytes: inout [UInt8]) {
-        let digits = Array("0123456789abcdef".utf8)
-        bytes.append(UInt8(ascii: "\""))
-        for byte in text.utf8 {
-            switch byte {
-            case UInt8(ascii: "\""), UInt8(ascii: "\\"): bytes += [UInt8(ascii: "\\"), byte]
-            case 0..<0x20: bytes += Array("\\u00".utf8) + [digits[Int(byte >> 4)], digits[Int(byte & 15)]]
-            default: bytes.append(byte)
-            }
+extension JSONValue {
+    public init(_ value: HCLValue) {
+        switch value.content {
+        case .null: self = .null
+        case .bool(let flag): self = .bool(flag)
+        case .integer(let number): self = .number("\(number)")
+        case .number(let number): self = .number("\(number)")
+        case .text(let text): self = .string(text)
+        case .list(let items): self = .array(items.map { JSONValue($0) })
+        case .object(let fields): self = .object(fields.map { Field(name: $0.name, value: JSONValue($0.value)) })
         }
-        bytes.append(UInt8(ascii: "\""))
     }
 }

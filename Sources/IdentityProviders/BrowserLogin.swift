@@ -1,5 +1,6 @@
 import AccessPolicy
 import Certificates
+import JSON
 import Units
 import WebClient
 

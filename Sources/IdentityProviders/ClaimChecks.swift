@@ -1,6 +1,6 @@
 import AccessPolicy
 import Cryptography
-import Units
+import JSON
 
 extension AuthMethodSettings {
     /// RS256 alone when the method names none. Names that we don't know are left out.

@@ -1,5 +1,5 @@
 import AccessPolicy
-import Units
+import JSON
 
 extension AuthMethodSettings {
     /// The names of binding rules, from the claims of a checked token. A claim that is missing has no name.

@@ -1,6 +1,7 @@
 import AccessPolicy
 import Certificates
 import Cryptography
+import JSON
 import Logging
 import Synchronization
 import Units

@@ -1,5 +1,6 @@
 import Certificates
 import Cryptography
+import JSON
 import Units
 
 /// The public keys of an identity provider.

@@ -1,4 +1,5 @@
 import AccessPolicy
+import JSON
 import Units
 
 #if canImport(FoundationEssentials)

@@ -1,6 +1,7 @@
 import AccessPolicy
 import Certificates
 import Cryptography
+import Units
 
 #if canImport(FoundationEssentials)
 import FoundationEssentials

@@ -1,4 +1,5 @@
 import AccessPolicy
+import JSON
 import Units
 
 /// What a provider publishes about itself: its keys, and with discovery its addresses.

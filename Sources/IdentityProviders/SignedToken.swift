@@ -1,5 +1,6 @@
 import Certificates
 import Cryptography
+import JSON
 import Units
 
 /// A JSON Web Token in its compact form (RFC 7515 §3.1, RFC 7519), parsed but not checked.

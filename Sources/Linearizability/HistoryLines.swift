@@ -1,3 +1,5 @@
+import JSON
+
 /// Histories as JSON lines: one flat object for each operation, without absent fields, and with the keys in a fixed order.
 public enum HistoryLines {
     public static func encode(_ records: [HistoryRecord]) -> String {
@@ -47,35 +49,34 @@ public enum HistoryLines {
     }
 
     private static func record(_ bytes: [UInt8]) throws(LineError) -> HistoryRecord {
-        var reader = LineReader(bytes: bytes)
-        let fields = try reader.object()
         var record = HistoryRecord(client: 0, key: "", kind: .get, call: 0)
         var seen: Set<String> = []
-        for (name, value) in fields {
+        for field in try LineField.all(in: bytes) {
+            let name = field.name
             guard seen.insert(name).inserted else { throw LineError("the field \(name) stands twice") }
             switch name {
             case "client":
-                guard let client = Int(exactly: try value.number(name)) else { throw LineError("client is too large") }
+                guard let client = Int(exactly: try field.number()) else { throw LineError("client is too large") }
                 record.client = client
-            case "key": record.key = try value.string(name)
+            case "key": record.key = try field.string()
             case "kind":
-                guard let kind = HistoryRecord.Kind(rawValue: try value.string(name)) else {
+                guard let kind = HistoryRecord.Kind(rawValue: try field.string()) else {
                     throw LineError("unknown kind")
                 }
                 record.kind = kind
-            case "call": record.call = try value.number(name)
-            case "returned": record.returned = try value.number(name)
-            case "value": record.value = try value.string(name)
-            case "index": record.index = try value.number(name)
-            case "session": record.session = try value.string(name)
-            case "ok": record.ok = try value.bool(name)
-            case "result": record.result = try value.string(name)
-            case "resultIndex": record.resultIndex = try value.number(name)
-            case "elements": record.elements = try value.numbers(name)
-            case "names": record.names = try value.strings(name)
-            case "view": record.view = try value.string(name)
-            case "seenIndex": record.seenIndex = try value.number(name)
-            case "position": record.position = try value.number(name)
+            case "call": record.call = try field.number()
+            case "returned": record.returned = try field.number()
+            case "value": record.value = try field.string()
+            case "index": record.index = try field.number()
+            case "session": record.session = try field.string()
+            case "ok": record.ok = try field.bool()
+            case "result": record.result = try field.string()
+            case "resultIndex": record.resultIndex = try field.number()
+            case "elements": record.elements = try field.numbers()
+            case "names": record.names = try field.strings()
+            case "view": record.view = try field.string()
+            case "seenIndex": record.seenIndex = try field.number()
+            case "position": record.position = try field.number()
             default: throw LineError("unknown field \(name)")
             }
         }
@@ -109,26 +110,7 @@ private struct LineWriter {
         if let value { self.raw(name, Self.quoted(value)) }
     }
 
-    private static func quoted(_ value: String) -> String {
-        var quoted = "\""
-        for scalar in value.unicodeScalars {
-            switch scalar {
-            case "\"": quoted += "\\\""
-            case "\\": quoted += "\\\\"
-            case "\n": quoted += "\\n"
-            case "\t": quoted += "\\t"
-            case "\r": quoted += "\\r"
-            default:
-                if scalar.value < 0x20 {
-                    let digits = String(scalar.value, radix: 16)
-                    quoted += "\\u" + String(repeating: "0", count: 4 - digits.count) + digits
-                } else {
-                    quoted.unicodeScalars.append(scalar)
-                }
-            }
-        }
-        return quoted + "\""
-    }
+    private static func quoted(_ value: String) -> String { "\"\(JSONEscaping.readable.escaped(value))\"" }
 
     private mutating func raw(_ name: String, _ value: String) {
         if self.text.utf8.count > 1 { self.text += "," }

@@ -1,3 +1,4 @@
+import JSON
 import Units
 
 /// The rules about who may talk to one destination, in order of evaluation. The first rule that names the source decides. All

@@ -1,4 +1,5 @@
 import HCL
+import JSON
 import Units
 
 /// A `Config` block: of the `proxy-defaults`, of a proxy's registration, or of one of its upstreams. These blocks are stored as

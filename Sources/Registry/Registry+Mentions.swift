@@ -1,3 +1,4 @@
+import JSON
 import Units
 
 // Config entries name each other and services. An index finds the entries that mention a name, so that nobody has to read
@@ -59,10 +60,10 @@ extension Document {
         /// The end of the last text, if that text is the name of an indexed field.
         var fieldEnd: Int?
         while let start = body[place...].firstIndex(of: mark) {
-            place = jsonTextEnd(body, from: start)
+            place = JSONScan.endOfString(in: body, from: start)
             let text = body[start..<place]
             if let fieldEnd, body[fieldEnd..<start].lazy.filter({ $0 > 0x20 }).elementsEqual(":".utf8),
-                let name = jsonText(text)
+                let name = JSONScan.text(text)
             {
                 found.append(name)
             }

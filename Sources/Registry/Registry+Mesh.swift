@@ -1,3 +1,4 @@
+import JSON
 import Units
 
 // Finds the mesh endpoints of a service: its sidecar proxies, and its instances that speak the mesh protocol
@@ -13,60 +14,13 @@ extension ServiceInstance {
     public var proxiedInstance: String? { self.proxyText("DestinationServiceID") }
 
     private func proxyText(_ field: StaticString) -> String? {
-        self.kind == Self.sidecarKind ? jsonValue(of: field, in: self.proxyJSON).flatMap(jsonText) : nil
+        self.kind == Self.sidecarKind ? JSONScan.scalar(field, in: self.proxyJSON).flatMap(JSONScan.text) : nil
     }
 
     /// True when the instance speaks the mesh protocol itself and needs no sidecar.
     public var isMeshNative: Bool {
-        jsonValue(of: "Native", in: self.connectJSON)?.elementsEqual("true".utf8) ?? false
+        JSONScan.scalar("Native", in: self.connectJSON)?.elementsEqual("true".utf8) ?? false
     }
-}
-
-/// The raw value of a field in a JSON object that was written without spaces. Nil when the field is missing, or when
-/// its value is an object or an array.
-private func jsonValue(of field: StaticString, in object: [UInt8]) -> ArraySlice<UInt8>? {
-    var depth = 0
-    var place = 0
-    while place < object.count {
-        switch object[place] {
-        case UInt8(ascii: "{"), UInt8(ascii: "["): depth += 1
-        case UInt8(ascii: "}"), UInt8(ascii: "]"): depth -= 1
-        case UInt8(ascii: "\""):
-            let end = jsonTextEnd(object, from: place)
-            let isField =
-                depth == 1 && end < object.count && object[end] == UInt8(ascii: ":")
-                && object[place + 1..<end - 1].elementsEqual(
-                    UnsafeBufferPointer(start: field.utf8Start, count: field.utf8CodeUnitCount))
-            if isField { return scalar(object, from: end + 1) }
-            place = end
-            continue
-        default: break
-        }
-        place += 1
-    }
-    return nil
-}
-
-/// The content of a JSON string with its quotation marks. Nil for an empty string, and for other values.
-func jsonText(_ value: ArraySlice<UInt8>) -> String? {
-    guard value.count > 2, value.first == UInt8(ascii: "\"") else { return nil }
-    if !value.contains(UInt8(ascii: "\\")) { return String(decoding: value.dropFirst().dropLast(), as: UTF8.self) }
-    return (try? JSONValue.parse(Array(value)))?.text
-}
-
-/// The position after the closing quotation mark of the string that begins at `start`.
-func jsonTextEnd(_ bytes: [UInt8], from start: Int) -> Int {
-    var place = start + 1
-    while place < bytes.count, bytes[place] != UInt8(ascii: "\"") {
-        place += bytes[place] == UInt8(ascii: "\\") ? 2 : 1
-    }
-    return min(place + 1, bytes.count)
-}
-
-private func scalar(_ bytes: [UInt8], from start: Int) -> ArraySlice<UInt8>? {
-    guard start < bytes.count, bytes[start] != UInt8(ascii: "{"), bytes[start] != UInt8(ascii: "[") else { return nil }
-    if bytes[start] == UInt8(ascii: "\"") { return bytes[start..<jsonTextEnd(bytes, from: start)] }
-    return bytes[start...].prefix { $0 != UInt8(ascii: ",") && $0 != UInt8(ascii: "}") }
 }
 
 // MARK: - Queries

@@ -1,3 +1,4 @@
+import JSON
 import Units
 
 /// One of several ports of a service (see Consul's documentation, "Service definition reference", `ports`).

@@ -1,3 +1,4 @@
+import JSON
 import Registry
 import Units
 
@@ -69,9 +70,9 @@ final class SnapshotRowWriter {
         try statement.run()
     }
 
-    private static func json(_ list: [String]) -> Value { .text(SmallJSON.list(list.map { .text($0) }).encoded) }
+    private static func json(_ list: [String]) -> Value { .text(JSONValue.array(list.map { .string($0) }).column) }
     private static func json(_ map: StringMap) -> Value {
-        .text(SmallJSON.object(map.pairs.map { .init(key: $0.key, value: .text($0.value)) }).encoded)
+        .text(JSONValue.object(map.pairs.map { .init(name: $0.key, value: .string($0.value)) }).column)
     }
 
     /// The checks of a service share its tags in memory, and these may be large.
@@ -124,13 +125,13 @@ final class SnapshotRowWriter {
     }
 
     private func write(_ service: ServiceInstance) throws(SQLiteFailure) {
-        let addresses = SmallJSON.object(
+        let addresses = JSONValue.object(
             service.taggedAddresses.map {
-                .init(key: $0.tag, value: .list([.text($0.address), .number(UInt64($0.port))]))
+                .init(name: $0.tag, value: .array([.string($0.address), .number("\($0.port)")]))
             })
         try self.insert(
             "services", .text(service.node), .text(service.id), .text(service.name), .text(service.kind),
-            Self.json(service.tags), .text(service.address), .number(UInt64(service.port)), .text(addresses.encoded),
+            Self.json(service.tags), .text(service.address), .number(UInt64(service.port)), .text(addresses.column),
             Self.json(service.meta), .number(UInt64(service.weightPassing)), .number(UInt64(service.weightWarning)),
             .number(service.enableTagOverride ? 1 : 0), .text(service.socketPath), .bytes(service.proxyJSON),
             .bytes(service.connect.bytes), .number(service.createIndex), .number(service.modifyIndex))
@@ -229,34 +230,49 @@ struct SnapshotRowReader {
     }
 
     private static func list(_ text: String) throws(StorageError) -> [String] {
-        guard case .list(let items) = SmallJSON(text) else { throw .corrupt("a list in a snapshot: \(text)") }
+        guard case .array(let items) = JSONValue(column: text) else { throw .corrupt("a list in a snapshot: \(text)") }
         var list: [String] = []
         for item in items {
-            guard case .text(let text) = item else { throw .corrupt("a list in a snapshot: \(text)") }
+            guard case .string(let text) = item else { throw .corrupt("a list in a snapshot: \(text)") }
             list.append(text)
         }
         return list
     }
 
     private static func map(_ text: String) throws(StorageError) -> StringMap {
-        guard case .object(let pairs) = SmallJSON(text) else { throw .corrupt("a map in a snapshot: \(text)") }
+        guard case .object(let pairs) = JSONValue(column: text) else { throw .corrupt("a map in a snapshot: \(text)") }
         var list: [StringMap.Pair] = []
         for pair in pairs {
-            guard case .text(let value) = pair.value else { throw .corrupt("a map in a snapshot: \(text)") }
-            list.append(StringMap.Pair(key: pair.key, value: value))
+            guard case .string(let value) = pair.value else { throw .corrupt("a map in a snapshot: \(text)") }
+            list.append(StringMap.Pair(key: pair.name, value: value))
         }
         return StringMap(list)
     }
 
     private static func addresses(_ text: String) throws(StorageError) -> [TaggedServiceAddress] {
-        guard case .object(let pairs) = SmallJSON(text) else { throw .corrupt("addresses in a snapshot: \(text)") }
+        guard case .object(let pairs) = JSONValue(column: text) else {
+            throw .corrupt("addresses in a snapshot: \(text)")
+        }
         var list: [TaggedServiceAddress] = []
         for pair in pairs {
-            guard case .list(let parts) = pair.value, parts.count == 2, case .text(let address) = parts[0],
-                case .number(let number) = parts[1], let port = UInt32(exactly: number)
+            guard case .array(let parts) = pair.value, parts.count == 2, case .string(let address) = parts[0],
+                case .number(let number) = parts[1], let port = UInt32(number)
             else { throw .corrupt("addresses in a snapshot: \(text)") }
-            list.append(TaggedServiceAddress(tag: pair.key, address: address, port: port))
+            list.append(TaggedServiceAddress(tag: pair.name, address: address, port: port))
         }
         return list
+    }
+}
+
+// Maps are read as lists of fields, never as dictionaries. Swift treats "é" and "e" + U+0301 as the same key, while the
+// registry distinguishes them.
+extension JSONValue {
+    /// The text of a column of a snapshot.
+    var column: String { String(decoding: self.encoded(escaping: .minimal), as: UTF8.self) }
+
+    fileprivate init?(column text: String) {
+        var reader = JSONReader(Array(text.utf8), refusesHalfPairs: true)
+        guard let value = try? reader.value(maximumDepth: 2), (try? reader.end()) != nil else { return nil }
+        self = value
     }
 }

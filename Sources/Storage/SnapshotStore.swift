@@ -1,5 +1,6 @@
 import CSQLite
 import Cryptography
+import JSON
 import Raft
 import Registry
 import Units
@@ -108,16 +109,16 @@ public struct SnapshotStore: Sendable {
             text.bind(2, number)
             try text.run()
         }
-        let members = SmallJSON.list(
+        let members = JSONValue.array(
             meta.configuration.allMembers.map { member in
                 .object([
-                    .init(key: "id", value: .text("\(member.id)")), .init(key: "name", value: .text(member.name)),
-                    .init(key: "address", value: .text(member.address)),
-                    .init(key: "voter", value: .number(meta.configuration.isVoter(member.id) ? 1 : 0)),
+                    .init(name: "id", value: .string("\(member.id)")), .init(name: "name", value: .string(member.name)),
+                    .init(name: "address", value: .string(member.address)),
+                    .init(name: "voter", value: .number(meta.configuration.isVoter(member.id) ? "1" : "0")),
                 ])
             })
         text.bind(1, "members")
-        text.bind(2, members.encoded)
+        text.bind(2, members.column)
         try text.run()
     }
 

@@ -1,4 +1,4 @@
-import Units
+import JSON
 
 extension JSONValue {
     /// Nil if the value is not an integer from 0 on. In `Config` blocks, the number may be written as text.

@@ -1,5 +1,5 @@
+import JSON
 import MeshPolicy
-import Units
 
 /// The registration of a proxy or gateway on its machine.
 public struct ProxyRegistration: Sendable, Equatable {

@@ -1,8 +1,8 @@
 import HCL
+import JSON
 import MeshPolicy
 import Registry
 import Testing
-import Units
 
 @Suite struct DeepEntryTests {
     /// Its innermost value has this depth.

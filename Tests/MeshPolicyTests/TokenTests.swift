@@ -1,3 +1,4 @@
+import JSON
 import MeshPolicy
 import Registry
 import Testing

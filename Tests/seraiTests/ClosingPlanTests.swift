@@ -1,4 +1,5 @@
 import Foundation
+import JSON
 import Testing
 import Units
 import serai

@@ -1,5 +1,5 @@
 import Cryptography
-import Glibc
+import JSON
 import Units
 
 /// Numbers the lines of the audit file and chains them: each line names the hash of the one before. A line that is
@@ -26,7 +26,7 @@ package struct AuditChain: Sendable, Equatable {
     package mutating func line(_ record: AuditRecord, at time: UInt64, node: String) -> [UInt8] {
         self.number += 1
         var line = AuditLineWriter(number: self.number)
-        line.text("time", AuditTime.text(time), limit: 32)
+        line.text("time", RFC3339.format(time, digits: 6), limit: 32)
         line.text("node", node, limit: 128)
         record.write(to: &line)
         line.text("previous", self.hash, limit: 64)
@@ -64,7 +64,7 @@ extension AuditRecord {
             if event.index != 0 { line.number("index", event.index) }
             if let since {
                 line.number("count", UInt64(clamping: count))
-                line.text("since", AuditTime.text(since), limit: 32)
+                line.text("since", RFC3339.format(since, digits: 6), limit: 32)
             }
         case .opened(let torn):
             line.text("event", "opened", limit: 16)
@@ -73,7 +73,7 @@ extension AuditRecord {
         case .missing(let count, let since, let reason):
             line.text("event", "missing", limit: 16)
             line.number("count", UInt64(clamping: count))
-            line.text("since", AuditTime.text(since), limit: 32)
+            line.text("since", RFC3339.format(since, digits: 6), limit: 32)
             line.text("reason", reason, limit: 160)
         }
     }
@@ -99,51 +99,21 @@ private struct AuditLineWriter {
         if value.isEmpty { return }
         self.name(name)
         self.bytes.append(UInt8(ascii: "\""))
-        var escaped: [UInt8] = []
-        var fitting = 0
-        var isWhole = true
-        for scalar in value.unicodeScalars {
-            escaped += Self.escaped(scalar)
-            if escaped.count <= limit - Self.mark.count { fitting = escaped.count }
-            if escaped.count > limit {
-                isWhole = false
-                break
+        if value.utf8.count <= limit, case let escaped = Self.escaped(value), escaped.count <= limit {
+            self.bytes += escaped
+        } else {
+            let end = self.bytes.count + limit - Self.mark.count
+            for scalar in value.unicodeScalars {
+                let escaped = Self.escaped(String(scalar))
+                if self.bytes.count + escaped.count > end { break }
+                self.bytes += escaped
             }
+            self.bytes += Self.mark
         }
-        self.bytes += isWhole ? escaped : escaped[..<fitting] + Self.mark
         self.bytes.append(UInt8(ascii: "\""))
     }
 
     private mutating func name(_ name: StaticString) { self.bytes += Array(",\"\(name)\":".utf8) }
 
-    private static func escaped(_ scalar: Unicode.Scalar) -> [UInt8] {
-        switch scalar {
-        case "\"": Array("\\\"".utf8)
-        case "\\": Array("\\\\".utf8)
-        // Controls, and marks that change the order in which a terminal shows the text.
-        case "\u{0}"..."\u{1F}", "\u{7F}"..."\u{9F}", "\u{200B}"..."\u{200F}", "\u{2028}"..."\u{202E}",
-            "\u{2060}"..."\u{206F}":
-            Array(("\\u" + String(0x1_0000 + scalar.value, radix: 16).dropFirst()).utf8)
-        default: Array(String(scalar).utf8)
-        }
-    }
-}
-
-enum AuditTime {
-    /// RFC 3339 in UTC with microseconds.
-    static func text(_ time: UInt64) -> String {
-        var seconds = time_t(time / 1_000_000_000)
-        var parts = tm()
-        gmtime_r(&seconds, &parts)
-        func digits(_ value: Int, _ count: Int) -> String {
-            let text = String(value)
-            return String(repeating: "0", count: max(0, count - text.count)) + text
-        }
-        let day = [
-            digits(Int(parts.tm_year) + 1900, 4), digits(Int(parts.tm_mon) + 1, 2), digits(Int(parts.tm_mday), 2),
-        ]
-        let clock = [parts.tm_hour, parts.tm_min, parts.tm_sec].map { digits(Int($0), 2) }
-        let fraction = digits(Int(time % 1_000_000_000 / 1_000), 6)
-        return day.joined(separator: "-") + "T" + clock.joined(separator: ":") + ".\(fraction)Z"
-    }
+    private static func escaped(_ text: String) -> String.UTF8View { JSONEscaping.terminal.escaped(text).utf8 }
 }

@@ -1,3 +1,4 @@
+import JSON
 import Units
 
 /// A line of the audit file as a reader needs it: its place in the chain, and whether its hash is right.

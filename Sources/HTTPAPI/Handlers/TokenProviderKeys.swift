@@ -1,6 +1,7 @@
 import Certificates
 import Cryptography
 import MeshPolicy
+import Units
 
 /// The keys and the CA that are written in a `jwt-provider` entry. Files and addresses are read only by the agents.
 enum TokenProviderKeys {

@@ -262,7 +262,7 @@ private struct TxnDecoder {
         var kv = LogTxnKV()
         let verb = try fields.string("Verb")
         kv.key = .init(try fields.string("Key").utf8)
-        kv.value = .init(try Base64.decode(try fields.string("Value")))
+        kv.value = .init(try fields.bytes("Value"))
         kv.flags = try fields.uint64("Flags")
         kv.index = try fields.uint64("Index")
         kv.session = try fields.string("Session")

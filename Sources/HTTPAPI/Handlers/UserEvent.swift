@@ -109,7 +109,7 @@ extension UserEvent {
         let fields = try JSONFields(json, type: "agent.UserEvent")
         self.id = try fields.string("ID")
         self.name = try fields.string("Name")
-        self.payload = try Base64.decode(try fields.string("Payload"))
+        self.payload = try fields.bytes("Payload")
         self.nodeFilter = try fields.string("NodeFilter")
         self.serviceFilter = try fields.string("ServiceFilter")
         self.tagFilter = try fields.string("TagFilter")

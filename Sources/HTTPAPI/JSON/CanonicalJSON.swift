@@ -1,4 +1,3 @@
-import NIOCore
 import Units
 
 /// Encodes the JSON blocks that the catalog stores as text. Known fields are in Go's order and spelling, empty ones are
@@ -129,9 +128,7 @@ enum CanonicalJSON {
     }
 
     static func bytes(_ value: JSONValue) -> [UInt8] {
-        var writer = JSONWriter()
-        writer.value(value)
-        return Array(writer.finish().readableBytesView)
+        value.encoded()
     }
 
     /// Omits empty values of any type.

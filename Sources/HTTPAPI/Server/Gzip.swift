@@ -1,6 +1,7 @@
 import CZlib
 import NIOCore
 import NIOPosix
+import Units
 
 /// Compresses answers for clients that accept gzip (RFC 9110 §8.4.1.3). Like Consul, it compresses answers of any size
 /// and type, except streams. Unchecked: only one thread uses each encoder.

@@ -1,5 +1,6 @@
 import NIOCore
 import NIOHTTP1
+import Units
 
 /// The parts of requests that wait until earlier ones are answered.
 enum Incoming {

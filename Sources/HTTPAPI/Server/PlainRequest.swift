@@ -1,5 +1,6 @@
 import NIOCore
 import NIOHTTP1
+import Units
 
 /// A request that has arrived in one piece and is written as nearly all programs write it. Reading it here takes a quarter of
 /// the time that SwiftNIO's parser takes.

@@ -1,6 +1,7 @@
 import Glibc
 import NIOCore
 import NIOHTTP1
+import Units
 
 /// Corrects requests that SwiftNIO's parser refuses but Consul accepts: non-ASCII bytes in the request line, as curl
 /// sends them in a query; lines that end with a bare LF (RFC 9112 §2.2); and a repeated identical `Content-Length` (RFC

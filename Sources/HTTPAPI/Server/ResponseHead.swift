@@ -1,4 +1,5 @@
 import NIOCore
+import Units
 
 extension APIResponse {
     /// Encodes the status line and headers, with the final empty line. Without a length, the body is chunked or ends
@@ -10,7 +11,7 @@ extension APIResponse {
         contentLength: Int?, isChunked: Bool = true, closes: Bool, policy: String,
         common: [(name: String, value: String)], room: Int = 0
     ) -> ByteBuffer {
-        var output = AnswerBytes(capacity: 384)
+        var output = OutputBuffer(capacity: 384)
         if self.status == 200 {
             output.write("HTTP/1.1 200 OK\r\n")
         } else {
@@ -49,7 +50,22 @@ extension APIResponse {
     }
 }
 
-extension AnswerBytes {
+extension OutputBuffer {
+    /// Writes the line of an HTTP header. The value must not contain line breaks.
+    fileprivate mutating func write(header name: StaticString, _ value: String) {
+        let count = name.utf8CodeUnitCount
+        var value = value
+        value.withUTF8 { value in
+            let place = self.room(for: count + value.count + 4)
+            place.initialize(from: name.utf8Start, count: count)
+            place[count] = UInt8(ascii: ":")
+            place[count + 1] = UInt8(ascii: " ")
+            if let source = value.baseAddress { (place + count + 2).initialize(from: source, count: value.count) }
+            place[count + value.count + 2] = UInt8(ascii: "\r")
+            place[count + value.count + 3] = UInt8(ascii: "\n")
+        }
+    }
+
     /// Writes a value that may contain a client's data. Line breaks are replaced, because they would create further headers.
     fileprivate mutating func write(fieldValue value: String) {
         if value.utf8.allSatisfy({ $0 >= 0x20 && $0 != 0x7F }) {

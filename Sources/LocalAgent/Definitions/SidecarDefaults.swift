@@ -1,5 +1,5 @@
+import JSON
 import Registry
-import Units
 
 #if canImport(FoundationEssentials)
 import FoundationEssentials

@@ -1,3 +1,4 @@
+import JSON
 import Units
 
 /// A JSON Web Token that a request must carry.

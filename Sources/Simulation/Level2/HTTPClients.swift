@@ -44,7 +44,7 @@ enum HTTPClients {
 
     /// Writes the second key first. If the condition for the other key fails, this write must be rolled back.
     private static func transaction(_ request: ClientRequest) -> HTTPRequestText {
-        let value = Base64Text.encode("\(request.value)")
+        let value = Base64.encode("\(request.value)".utf8)
         let verb = request.kind == .cas ? "\"cas\",\"Index\":\(request.expectedIndex)" : "\"set\""
         return HTTPRequestText(
             "PUT", "/v1/txn",
@@ -89,7 +89,7 @@ enum HTTPClients {
     /// One key as the API shows it.
     static func row(_ row: JSONValue) -> (key: Int, value: UInt64, modifyIndex: UInt64)? {
         guard let name = row["Key"]?.text, name.hasPrefix("key/"), let key = Int(name.dropFirst("key/".count)),
-            let bytes = row["Value"]?.text.flatMap({ Base64Text.decode($0) }),
+            let bytes = row["Value"]?.text.flatMap({ try? Base64.decode($0) }),
             let value = UInt64(String(decoding: bytes, as: UTF8.self)), let index = row["ModifyIndex"]?.number
         else { return nil }
         return (key, value, index)

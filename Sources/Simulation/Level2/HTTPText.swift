@@ -107,39 +107,3 @@ extension JSONValue {
     var text: String? { if case .string(let text) = self { text } else { nil } }
     var number: UInt64? { if case .number(let text) = self { UInt64(text) } else { nil } }
 }
-
-/// RFC 4648 §4.
-enum Base64Text {
-    private static let alphabet = Array("ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789+/".utf8)
-
-    static func encode(_ text: String) -> String {
-        let bytes = Array(text.utf8)
-        var output: [UInt8] = []
-        for start in stride(from: 0, to: bytes.count, by: 3) {
-            let group = (0..<3).map { start + $0 < bytes.count ? UInt32(bytes[start + $0]) : 0 }
-            let bits = group[0] << 16 | group[1] << 8 | group[2]
-            for place in 0..<4 {
-                let isPadding = place > min(3, bytes.count - start)
-                output.append(isPadding ? UInt8(ascii: "=") : self.alphabet[Int(bits >> UInt32(18 - 6 * place) & 63)])
-            }
-        }
-        return String(decoding: output, as: UTF8.self)
-    }
-
-    /// Nil if the text is not valid Base64.
-    static func decode(_ text: String) -> [UInt8]? {
-        var output: [UInt8] = []
-        var bits: UInt32 = 0
-        var count: UInt32 = 0
-        for byte in text.utf8 where byte != UInt8(ascii: "=") {
-            guard let value = self.alphabet.firstIndex(of: byte) else { return nil }
-            bits = bits << 6 | UInt32(value)
-            count += 6
-            if count >= 8 {
-                count -= 8
-                output.append(UInt8(truncatingIfNeeded: bits >> count))
-            }
-        }
-        return output
-    }
-}

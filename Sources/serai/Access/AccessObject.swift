@@ -1,4 +1,5 @@
 import Foundation
+import JSON
 import Units
 
 /// A token, policy or role as the API returns it. Fields that this program does not know stay, so that an update sends

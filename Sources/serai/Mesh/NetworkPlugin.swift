@@ -1,4 +1,5 @@
 import Foundation
+import JSON
 import Units
 
 /// The CNI plugin `consul-cni`. Nomad runs it for each allocation with a transparent proxy, after the plugins that make

@@ -1,3 +1,4 @@
+import JSON
 import PreparedQueries
 import Protocol
 import Registry

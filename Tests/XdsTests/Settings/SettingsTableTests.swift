@@ -1,4 +1,5 @@
 import HCL
+import JSON
 import MeshPolicy
 import Testing
 import Units

@@ -22,7 +22,7 @@ private func check(_ input: [UInt8]) {
         for isPretty in [false, true] {
             var writer = JSONWriter(pretty: isPretty)
             writer.value(value)
-            let again = try JSONValue.parse(Array(writer.finish().readableBytesView))
+            let again = try JSONValue.parse(writer.bytes())
             invariant(again == value, "\(value) became \(again)")
         }
     } catch {

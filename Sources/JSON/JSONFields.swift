@@ -2,18 +2,18 @@ import Units
 
 /// Reads the fields of a JSON object like Go's decoder reads them into a struct. Names are compared without case, the
 /// last occurrence counts, `null` keeps the default, and unknown fields are ignored. Errors contain the field's name.
-struct JSONFields {
+public struct JSONFields: Sendable {
     private let fields: [JSONValue.Field]
     /// True to accept names in `snake_case` too, as in the definitions of services and checks.
     private let snake: Bool
 
-    init(_ fields: [JSONValue.Field], snake: Bool = false) {
+    public init(_ fields: [JSONValue.Field], snake: Bool = false) {
         self.fields = fields
         self.snake = snake
     }
 
     /// `type` is the expected type in the error message.
-    init(_ value: JSONValue, type: String, snake: Bool = false) throws(JSONError) {
+    public init(_ value: JSONValue, type: String, snake: Bool = false) throws(JSONError) {
         switch value {
         case .object(let fields): self.init(fields, snake: snake)
         case .null: self.init([], snake: snake)
@@ -23,7 +23,7 @@ struct JSONFields {
     }
 
     /// Throws for unknown fields, which transactions don't allow.
-    func refuseOthers(than names: [String]) throws(JSONError) {
+    public func refuseOthers(than names: [String]) throws(JSONError) {
         for field in self.fields where !names.contains(where: { self.matches(field.name, $0) }) {
             throw JSONError("json: unknown field \"\(field.name)\"")
         }
@@ -31,7 +31,7 @@ struct JSONFields {
 
     /// Refuses all namespaces and partitions except `default`, because others are part of Consul's enterprise edition.
     /// - Parameter why: true to include the reason in the error, false for only the field's name. Consul's routes differ.
-    func refuseEnterpriseFields(tellingWhy why: Bool = false) throws(JSONError) {
+    public func refuseEnterpriseFields(tellingWhy why: Bool = false) throws(JSONError) {
         for (name, what) in [("Namespace", "Namespaces"), ("Partition", "Partitions")] {
             guard let value = self[name], value != .string(""), value != .string("default") else { continue }
             throw JSONError(
@@ -40,7 +40,7 @@ struct JSONFields {
     }
 
     /// Nil when the field is missing or `null`.
-    subscript(name: String) -> JSONValue? {
+    public subscript(name: String) -> JSONValue? {
         for field in self.fields.reversed() where self.matches(field.name, name) {
             return field.value.isNull ? nil : field.value
         }
@@ -48,7 +48,7 @@ struct JSONFields {
     }
 
     /// The value of the first of these names that exists.
-    subscript(first names: String...) -> JSONValue? {
+    public subscript(first names: String...) -> JSONValue? {
         for name in names {
             if let value = self[name] { return value }
         }
@@ -56,7 +56,7 @@ struct JSONFields {
     }
 
     /// True even if the field is `null`.
-    func has(_ name: String) -> Bool {
+    public func has(_ name: String) -> Bool {
         self.fields.contains { self.matches($0.name, name) }
     }
 
@@ -72,19 +72,29 @@ struct JSONFields {
         }
     }
 
-    func string(_ name: String) throws(JSONError) -> String {
+    public func string(_ name: String) throws(JSONError) -> String {
         guard let value = self[name] else { return "" }
         guard case .string(let text) = value else { throw self.mismatch(value, name, "string") }
         return text
     }
 
-    func bool(_ name: String, default missing: Bool = false) throws(JSONError) -> Bool {
+    /// Decodes a string in Base64.
+    public func bytes(_ name: String) throws(JSONError) -> [UInt8] {
+        let text = try self.string(name)
+        do {
+            return try Base64.decode(text)
+        } catch {
+            throw JSONError("illegal base64 data at input byte \(error.position)")
+        }
+    }
+
+    public func bool(_ name: String, default missing: Bool = false) throws(JSONError) -> Bool {
         guard let value = self[name] else { return missing }
         guard case .bool(let flag) = value else { throw self.mismatch(value, name, "bool") }
         return flag
     }
 
-    func uint64(_ name: String) throws(JSONError) -> UInt64 {
+    public func uint64(_ name: String) throws(JSONError) -> UInt64 {
         guard let value = self[name] else { return 0 }
         guard case .number(let text) = value else { throw self.mismatch(value, name, "uint64") }
         guard let number = UInt64(text) else {
@@ -94,7 +104,7 @@ struct JSONFields {
     }
 
     /// Decodes a port, weight or count from 0 to 2^31-1.
-    func count(_ name: String, default missing: UInt32 = 0) throws(JSONError) -> UInt32 {
+    public func count(_ name: String, default missing: UInt32 = 0) throws(JSONError) -> UInt32 {
         guard let value = self[name] else { return missing }
         guard case .number(let text) = value else { throw self.mismatch(value, name, "int") }
         guard let number = Int32(text), number >= 0 else {
@@ -103,7 +113,7 @@ struct JSONFields {
         return UInt32(number)
     }
 
-    func strings(_ name: String) throws(JSONError) -> [String] {
+    public func strings(_ name: String) throws(JSONError) -> [String] {
         guard let value = self[name] else { return [] }
         guard case .array(let elements) = value else { throw self.mismatch(value, name, "[]string") }
         var texts: [String] = []
@@ -118,7 +128,7 @@ struct JSONFields {
         return texts
     }
 
-    func stringMap(_ name: String) throws(JSONError) -> [String: String] {
+    public func stringMap(_ name: String) throws(JSONError) -> [String: String] {
         guard let value = self[name] else { return [:] }
         guard case .object(let fields) = value else { throw self.mismatch(value, name, "map[string]string") }
         var map: [String: String] = [:]
@@ -132,14 +142,14 @@ struct JSONFields {
         return map
     }
 
-    func object(_ name: String, type: String) throws(JSONError) -> JSONFields? {
+    public func object(_ name: String, type: String) throws(JSONError) -> JSONFields? {
         guard let value = self[name] else { return nil }
         guard case .object(let fields) = value else { throw self.mismatch(value, name, type) }
         return JSONFields(fields, snake: self.snake)
     }
 
     /// Nil when the field is missing or `null`.
-    func objects(_ name: String, type: String) throws(JSONError) -> [JSONFields]? {
+    public func objects(_ name: String, type: String) throws(JSONError) -> [JSONFields]? {
         guard let value = self[name] else { return nil }
         guard case .array(let elements) = value else { throw self.mismatch(value, name, "[]\(type)") }
         var objects: [JSONFields] = []
@@ -154,14 +164,14 @@ struct JSONFields {
     }
 
     /// The fields of a map in their written order.
-    func entries(_ name: String, type: String) throws(JSONError) -> [JSONValue.Field] {
+    public func entries(_ name: String, type: String) throws(JSONError) -> [JSONValue.Field] {
         guard let value = self[name] else { return [] }
         guard case .object(let fields) = value else { throw self.mismatch(value, name, type) }
         return fields
     }
 
     /// Decodes a duration in Go's text format, or a number of nanoseconds. Nil when the field is missing.
-    func duration(_ name: String) throws(JSONError) -> Nanoseconds? {
+    public func duration(_ name: String) throws(JSONError) -> Nanoseconds? {
         guard let value = self[name] else { return nil }
         switch value {
         case .string(let text):
@@ -178,23 +188,13 @@ struct JSONFields {
         }
     }
 
-    func mismatch(_ value: JSONValue, _ name: String, _ type: String) -> JSONError {
+    public func mismatch(_ value: JSONValue, _ name: String, _ type: String) -> JSONError {
         JSONError("json: cannot unmarshal \(value.kind) into Go struct field .\(name) of type \(type)")
     }
 }
 
 /// The reason why a text is not a valid duration, in Go's wording.
-func durationFault(_ text: String) -> String {
+public func durationFault(_ text: String) -> String {
     let isNumber = !text.isEmpty && text.utf8.allSatisfy { (0x30...0x39).contains($0) }
     return "time: \(isNumber ? "missing unit in" : "invalid") duration \"\(text)\""
-}
-
-@inline(__always)
-func lowered(_ byte: UInt8) -> UInt8 {
-    byte >= UInt8(ascii: "A") && byte <= UInt8(ascii: "Z") ? byte | 0x20 : byte
-}
-
-/// Compares ASCII text without case.
-func equalsIgnoringCase(_ left: some Sequence<UInt8>, _ right: some Sequence<UInt8>) -> Bool {
-    left.elementsEqual(right) { lowered($0) == lowered($1) }
 }

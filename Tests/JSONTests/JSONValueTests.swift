@@ -1,5 +1,5 @@
+import JSON
 import Testing
-import Units
 
 #if canImport(FoundationEssentials)
 import FoundationEssentials

@@ -33,27 +33,38 @@ public enum JSONValue: Sendable, Equatable {
     public var isNull: Bool { self == .null }
 }
 
-/// The reason why a body was refused. The texts are those of Go's decoder, because clients and scripts compare them.
-public struct JSONError: Error, Sendable, Equatable {
-    public var text: String
-    public init(_ text: String) { self.text = text }
-}
-
 extension JSONValue {
     /// Parses the first JSON value in `bytes`. Like Go's stream decoder, this ignores everything after it.
     /// - Parameter maximumDepth: deeper nesting is refused, so that hostile input can't exhaust the stack.
     public static func parse(_ bytes: [UInt8], maximumDepth: Int = 128) throws(JSONError) -> JSONValue {
-        var parser = JSONParser(bytes: bytes, maximumDepth: maximumDepth)
-        return try parser.parseDocument()
+        try self.parse(bytes, maximumDepth: maximumDepth, isWhole: false)
     }
 
     /// Parses bytes that must be one JSON value and nothing else.
     public static func parseWhole(_ bytes: [UInt8], maximumDepth: Int = 128) throws(JSONError) -> JSONValue {
-        var parser = JSONParser(bytes: bytes, maximumDepth: maximumDepth)
-        return try parser.parseWholeDocument()
+        try self.parse(bytes, maximumDepth: maximumDepth, isWhole: true)
     }
 
     public static func parse(_ text: String) throws(JSONError) -> JSONValue {
         try self.parse(Array(text.utf8))
+    }
+
+    private static func parse(_ bytes: [UInt8], maximumDepth: Int, isWhole: Bool) throws(JSONError) -> JSONValue {
+        var reader = JSONReader(bytes)
+        if reader.isAtEnd { throw JSONError("EOF") }
+        do {
+            let value = try reader.value(maximumDepth: maximumDepth)
+            if isWhole { try reader.end() }
+            return value
+        } catch {
+            throw JSONError(error)
+        }
+    }
+
+    /// The value as compact JSON.
+    public func encoded(escaping: JSONEscaping = .go) -> [UInt8] {
+        var writer = JSONWriter(escaping: escaping)
+        writer.value(self)
+        return writer.bytes()
     }
 }

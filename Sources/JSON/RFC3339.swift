@@ -1,24 +1,28 @@
+import Units
+
 /// Times as Go writes and reads them in JSON: `2026-11-24T07:08:10.123456789Z` (RFC 3339).
-enum RFC3339 {
+public enum RFC3339 {
     private static let second: UInt64 = 1_000_000_000
 
-    /// - Parameter time: in nanoseconds since 1970.
-    static func format(_ time: UInt64) -> String {
-        let text = HTTPDate.rfc3339(second: Int(time / Self.second))
-        var fraction = time % Self.second
-        if fraction == 0 { return text }
-        var digits = 9
-        while fraction % 10 == 0 {
-            fraction /= 10
-            digits -= 1
-        }
-        let shown = String(fraction)
-        let zeros = String(repeating: "0", count: digits - shown.utf8.count)
-        return "\(text.dropLast()).\(zeros)\(shown)Z"
+    /// Formats seconds since 1970 like `2026-11-24T07:08:10Z`.
+    public static func format(second: Int) -> String { self.format(second: second, fraction: "") }
+
+    /// - Parameters:
+    ///   - time: in nanoseconds since 1970.
+    ///   - digits: how many of the nine decimal places to show. Nil shows all but the zeros at the end, like Go.
+    public static func format(_ time: UInt64, digits: Int? = nil) -> String {
+        let places = Int(time % Self.second).padded(to: 9)
+        let count = digits ?? 9 - places.utf8.reversed().prefix { $0 == UInt8(ascii: "0") }.count
+        return self.format(second: Int(time / Self.second), fraction: count > 0 ? ".\(places.prefix(count))" : "")
+    }
+
+    private static func format(second: Int, fraction: String) -> String {
+        let time = CivilTime(secondsSince1970: second)
+        return "\(time.dateText)T\(time.clockText)\(fraction)Z"
     }
 
     /// The time in nanoseconds since 1970. Nil for invalid text, and for times before 1970 and after 2500.
-    static func parse(_ text: String) -> UInt64? {
+    public static func parse(_ text: String) -> UInt64? {
         let bytes = Array(text.utf8)
         guard bytes.count >= 20, [4, 7].allSatisfy({ bytes[$0] == UInt8(ascii: "-") }),
             bytes[10] | 0x20 == UInt8(ascii: "t"),
@@ -26,12 +30,12 @@ enum RFC3339 {
             let year = number(bytes[0..<4]), let month = number(bytes[5..<7]), let day = number(bytes[8..<10]),
             let hour = number(bytes[11..<13]), let minute = number(bytes[14..<16]),
             let seconds = number(bytes[17..<19]),
-            (1969...2500).contains(year), (1...12).contains(month), (1...self.days(in: month, year)).contains(day),
-            hour < 24, minute < 60, seconds < 60
+            (1969...2500).contains(year),
+            let time = CivilTime(year: year, month: month, day: day, hour: hour, minute: minute, second: seconds)
         else { return nil }
         var rest = bytes[19...]
         guard let fraction = self.takeFraction(&rest), let offset = self.offset(rest) else { return nil }
-        let whole = self.days(before: year, month, day) * 86400 + hour * 3600 + minute * 60 + seconds - offset
+        let whole = time.secondsSince1970 - offset
         return whole < 0 ? nil : UInt64(whole) * Self.second + fraction
     }
 
@@ -56,18 +60,6 @@ enum RFC3339 {
         case UInt8(ascii: "-"): return -(hours * 3600 + minutes * 60)
         default: return nil
         }
-    }
-
-    private static func days(in month: Int, _ year: Int) -> Int {
-        let isLeap = year % 4 == 0 && (year % 100 != 0 || year % 400 == 0)
-        return month == 2 ? (isLeap ? 29 : 28) : [4, 6, 9, 11].contains(month) ? 30 : 31
-    }
-
-    /// Days from 1970-01-01 to this one. The year begins in March here, so that a leap day is its last.
-    private static func days(before year: Int, _ month: Int, _ day: Int) -> Int {
-        let year = month <= 2 ? year - 1 : year
-        let inYear = (153 * (month + (month > 2 ? -3 : 9)) + 2) / 5 + day - 1
-        return year * 365 + year / 4 - year / 100 + year / 400 + inYear - 719_468
     }
 }
 

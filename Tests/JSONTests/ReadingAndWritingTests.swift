@@ -1,15 +1,12 @@
-import HTTPAPI
-import NIOCore
+import JSON
 import TestSupport
 import Testing
-import Units
 
-@Suite struct JSONTests {
+@Suite struct ReadingAndWritingTests {
     private func written(_ value: JSONValue, pretty: Bool = false) -> String {
         var writer = JSONWriter(pretty: pretty)
         writer.value(value)
-        let buffer = writer.finish()
-        return String(decoding: buffer.readableBytesView, as: UTF8.self)
+        return writer.text()
     }
 
     private func error(_ text: String) -> String {
@@ -79,16 +76,70 @@ import Units
                 == #""\u003ca href=\"x\"\u003e\u0026\\\n\r\t\u0008\u0001\u2028\u2029é😀""#)
     }
 
+    // Hashes cover these bytes, so they must never change.
+    @Test(
+        arguments: [
+            (.minimal, #"\"\\\u000a\u000d\u0009\u001f<>&"# + "\u{7F}\u{9F}\u{200B}\u{2028}\u{202E}\u{206F}/é😀"),
+            (.readable, #"\"\\\n\r\t\u001f<>&"# + "\u{7F}\u{9F}\u{200B}\u{2028}\u{202E}\u{206F}/é😀"),
+            (.go, #"\"\\\n\r\t\u001f\u003c\u003e\u0026"# + "\u{7F}\u{9F}\u{200B}\\u2028\u{202E}\u{206F}/é😀"),
+            (.terminal, #"\"\\\u000a\u000d\u0009\u001f<>&\u007f\u009f\u200b\u2028\u202e\u206f/é😀"#),
+        ] as [(JSONEscaping, String)])
+    func eachKindOfEscapingKeepsItsBytes(_ escaping: JSONEscaping, _ expected: String) throws {
+        let text = "\"\\\n\r\t\u{1F}<>&\u{7F}\u{9F}\u{200B}\u{2028}\u{202E}\u{206F}/é😀"
+        #expect(escaping.escaped(text) == expected)
+        #expect(JSONValue.string(text).encoded(escaping: escaping) == Array("\"\(expected)\"".utf8))
+        #expect(try JSONValue.parse("\"\(expected)\"") == .string(text))
+    }
+
+    @Test func aDocumentBeyondItsLimitIsMarked() {
+        var writer = JSONWriter(capacity: 64, limit: 100)
+        writer.string(String(repeating: "a", count: 98))
+        let before = writer.isTooLarge
+        writer.null()
+        let after = writer.isTooLarge
+        #expect(!before && after)
+    }
+
+    @Test(
+        arguments: [
+            (#" {"a" 1}"#, .afterKey, 6), ("[1,]", .value, 3), (#"["a"#, .string(start: 1), 3),
+            (#""a\ud83d\u12x""#, .hexEscape(start: 2), 12), (#""\ud83d""#, .halfPair, 7), ("[[[1]]]", .tooDeep, 3),
+            ("1 2", .afterDocument, 2),
+        ] as [(String, JSONSyntaxError.Place, Int)])
+    func theReaderSaysWhereItStops(_ text: String, _ place: JSONSyntaxError.Place, _ offset: Int) {
+        let error = #expect(throws: JSONSyntaxError.self) {
+            var reader = JSONReader(Array(text.utf8), refusesHalfPairs: true)
+            _ = try reader.value(maximumDepth: 2)
+            try reader.end()
+        }
+        #expect(error?.place == place)
+        #expect(error?.offset == offset)
+    }
+
+    @Test func aScanFindsOnlyScalarsOfTheOutermostObject() {
+        let object = Array(#"{"In":{"A":"inner"},"B":"\"A\":","A":"\u003cx","N":true,"E":""}"#.utf8)
+        #expect(JSONScan.scalar("A", in: object).flatMap(JSONScan.text) == "<x")
+        #expect(JSONScan.scalar("N", in: object).map { Array($0) } == Array("true".utf8))
+        #expect(JSONScan.scalar("E", in: object).flatMap(JSONScan.text) == nil)
+        #expect(JSONScan.scalar("In", in: object) == nil)
+        for end in 0..<object.count { #expect(JSONScan.scalar("Missing", in: Array(object[..<end])) == nil) }
+    }
+
+    @Test func aFieldThatIsNotBase64IsRefusedInGosWords() throws {
+        let fields = try JSONFields(JSONValue.parse(#"{"good":"Zm8=","bad":"Zm!="}"#), type: "T")
+        #expect(try fields.bytes("Good") == Array("fo".utf8))
+        #expect(throws: JSONError("illegal base64 data at input byte 2")) { try fields.bytes("Bad") }
+    }
+
     @Test func bytesThatAreNotUTF8BecomeTheReplacementCharacter() {
         let broken: [UInt8] = [
             0x61, 0xFF, 0xC3, 0x28, 0xE2, 0x82, 0xED, 0xA0, 0x80, 0xF0, 0x9F, 0x98, 0x80, 0xC0, 0x80,
         ]
         var writer = JSONWriter()
         writer.string(bytes: broken)
-        let buffer = writer.finish()
+        let written = writer.text()
         #expect(
-            String(decoding: buffer.readableBytesView, as: UTF8.self)
-                == #""a\ufffd\ufffd(\ufffd\ufffd\ufffd\ufffd\ufffd😀\ufffd\ufffd""#)
+            written == #""a\ufffd\ufffd(\ufffd\ufffd\ufffd\ufffd\ufffd😀\ufffd\ufffd""#)
     }
 
     @Test func prettyKeepsEmptyPairsTogether() {
@@ -119,8 +170,8 @@ import Units
         ] as [([UInt8], String)] {
             var writer = JSONWriter()
             writer.base64(bytes)
-            let buffer = writer.finish()
-            #expect(String(decoding: buffer.readableBytesView, as: UTF8.self) == "\"\(text)\"")
+            let written = writer.text()
+            #expect(written == "\"\(text)\"")
         }
     }
 
