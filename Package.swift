@@ -70,6 +70,7 @@ let rooms: [Room] = [
         products: [deque, protobuf], testsCompute: true),
     // I/O
     Room(name: "Processes", rooms: ["Units"], optimized: .no),
+    Room(name: "Threads", rooms: ["Units"], products: [nioCore], testProducts: [nioPosix]),
     Room(name: "Allocator", tested: false, kind: .c),
     Room(name: "CFaultVFS", tested: false, kind: .c),
     Room(name: "CZlib", tested: false, kind: .system),
@@ -84,7 +85,7 @@ let rooms: [Room] = [
     Room(
         name: "Certificates", rooms: ["Cryptography", "Units", "Protocol"], testRooms: ["Processes"], optimized: .no),
     Room(
-        name: "Transport", rooms: ["Units", "Protocol", "Raft", "Certificates"],
+        name: "Transport", rooms: ["Units", "Protocol", "Raft", "Threads", "Certificates"],
         products: [nioCore, nioPosix, nioSSL, nioTLS, logging]),
     Room(name: "ServerNames", rooms: ["Units"], products: [nioCore, nioSSL]),
     Room(name: "WebClient", rooms: ["Units", "ServerNames"], products: [nioCore, nioPosix, nioSSL, nioTLS]),
@@ -100,13 +101,29 @@ let rooms: [Room] = [
         rooms: ["Cryptography", "Units", "JSON", "AccessPolicy", "Certificates", "Transport", "WebClient", "Gzip"],
         products: [nioCore, nioPosix, nioSSL, logging],
         testRooms: ["Processes"]),
+    // interface
+    Room(
+        name: "ClusterAPI", rooms: ["Cryptography", "Units", "Protocol", "Registry", "AccessPolicy", "Certificates"]),
     // features
+    Room(name: "Audit", rooms: ["Cryptography", "Units", "JSON", "Threads", "ClusterAPI"], products: [logging]),
+    Room(
+        name: "Journal",
+        rooms: [
+            "Units", "Registry", "PreparedQueries", "MeshPolicy", "AccessPolicy", "Threads", "Storage", "Certificates",
+            "ClusterAPI",
+        ],
+        products: [logging], testRooms: ["Protocol"]),
+    Room(
+        name: "Authentication",
+        rooms: ["Cryptography", "Units", "Protocol", "Registry", "PreparedQueries", "AccessPolicy", "ClusterAPI"]),
+    Room(
+        name: "MeshCA", rooms: ["Units", "Protocol", "Registry", "Threads", "Certificates", "ClusterAPI"],
+        products: [logging]),
     Room(
         name: "Cluster",
         rooms: [
-            "Cryptography", "Units", "JSON", "Protocol", "Raft", "Registry", "PreparedQueries", "MeshPolicy",
-            "AccessPolicy",
-            "Replica", "Storage", "Certificates", "Transport",
+            "Cryptography", "Units", "Protocol", "Raft", "Registry", "AccessPolicy", "Replica", "Threads", "Storage",
+            "Certificates", "Transport", "ClusterAPI", "Journal", "Authentication",
         ],
         products: [nioCore, nioPosix, logging, protobuf]),
     Room(
@@ -114,7 +131,7 @@ let rooms: [Room] = [
         rooms: [
             "Units", "JSON", "PersistentMap", "Protocol", "Registry", "Storage", "Certificates", "HealthChecks",
             "AccessPolicy",
-            "Cluster",
+            "Threads", "ClusterAPI",
         ],
         products: [logging, protobuf],
         testRooms: ["Compatibility"], testProducts: [nioCore, nioPosix]),
@@ -123,7 +140,7 @@ let rooms: [Room] = [
         rooms: [
             "Cryptography", "Units", "JSON", "Pattern", "Filter", "Protocol", "EnvoyProtocol", "Registry",
             "CatalogFilters",
-            "MeshPolicy", "AccessPolicy", "Certificates", "GRPC", "Cluster", "LocalAgent",
+            "MeshPolicy", "AccessPolicy", "Certificates", "GRPC", "ClusterAPI", "MeshCA", "LocalAgent",
         ],
         products: [protobuf, nioCore, nioPosix, nioSSL, logging],
         testRooms: ["HCL"]),
@@ -133,16 +150,17 @@ let rooms: [Room] = [
         name: "HTTPAPI",
         rooms: [
             "Cryptography", "Units", "JSON", "Pattern", "Filter", "HCL", "Protocol", "Registry", "CatalogFilters",
-            "PreparedQueries", "MeshPolicy", "AccessPolicy", "CZlib", "Certificates", "Cluster", "LocalAgent", "WebUI",
+            "PreparedQueries", "MeshPolicy", "AccessPolicy", "CZlib", "Certificates", "LocalAgent", "WebUI",
             "Gzip", "WebClient",
+            "Threads", "ClusterAPI", "Audit", "Authentication", "MeshCA",
         ],
         products: [nioCore, nioPosix, nioHTTP1, nioSSL, nioTLS, logging],
-        testRooms: ["Compatibility", "Processes"], testProducts: [product("NIOEmbedded", "swift-nio")]),
+        testRooms: ["Compatibility", "Processes", "Journal"], testProducts: [product("NIOEmbedded", "swift-nio")]),
     Room(
         name: "DNSServer",
         rooms: [
             "Units", "Protocol", "DNSCodec", "Registry", "PreparedQueries", "MeshPolicy", "AccessPolicy", "Transport",
-            "Cluster",
+            "Threads", "ClusterAPI", "Audit", "Authentication",
         ],
         products: [nioCore, nioPosix, logging], testRooms: ["Compatibility"]),
     // A program of its own, beside the agent.
@@ -157,6 +175,7 @@ let rooms: [Room] = [
             "Units", "JSON", "Pattern", "HCL", "DNSCodec", "Protocol", "Raft", "Registry", "Replica", "Storage",
             "Certificates",
             "Transport", "Processes", "WebClient", "HealthChecks", "MeshPolicy", "AccessPolicy", "Cluster",
+            "Threads", "ClusterAPI", "Audit", "Authentication", "MeshCA",
             "IdentityProviders", "LocalAgent", "Xds", "HTTPAPI", "DNSServer",
         ],
         products: [nioCore, nioPosix, nioHTTP1, nioSSL, logging],
@@ -165,6 +184,7 @@ let rooms: [Room] = [
         name: "serai",
         rooms: [
             "Units", "JSON", "Pattern", "HCL", "Protocol", "Raft", "Registry", "MeshPolicy", "AccessPolicy", "Agent",
+            "ClusterAPI", "Audit",
             "Certificates", "Storage", "Cluster", "Replica", "HTTPAPI", "SidecarProxy", "Processes", "WebClient",
             "Allocator", "LocalAgent", "Gzip",
         ],
@@ -181,7 +201,7 @@ let rooms: [Room] = [
             "Units", "Protocol", "Raft", "Registry", "AccessPolicy", "Replica", "Storage", "Transport",
             "Linearizability",
             "FaultDisk",
-            "Cluster", "LocalAgent", "HTTPAPI",
+            "ClusterAPI", "Authentication", "Cluster", "LocalAgent", "HTTPAPI",
         ],
         products: [protobuf, nioCore, nioHTTP1, logging], testsCompute: true, skipsAccessChecks: true),
     Room(name: "simulate", rooms: ["Simulation"], products: [arguments], tested: false, kind: .executable),

@@ -1,5 +1,7 @@
+import Authentication
 import Certificates
 import Cluster
+import ClusterAPI
 import Foundation
 import Logging
 import NIOPosix

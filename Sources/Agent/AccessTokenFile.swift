@@ -1,5 +1,5 @@
 import Certificates
-import Cluster
+import ClusterAPI
 import Foundation
 
 /// The tokens that were set over the API, in the data directory. Only the agent's user can read the file. All calls block.

@@ -1,6 +1,7 @@
 import AccessPolicy
 import Certificates
 import Cluster
+import ClusterAPI
 import Foundation
 import LocalAgent
 import Logging
@@ -40,17 +41,17 @@ final class AccessUseKeeper: Sendable {
             self.files = nil
             return
         }
-        let book = AccessUseBook(at: Self.now)
+        let store = AccessUseStore(at: Self.now)
         if let stored = FileManager.default.contents(atPath: self.path) {
             if let report = AccessUseReport(bytes: [UInt8](stored)) {
-                book.restore(report)
+                store.restore(report)
             } else {
                 logger.warning(
                     "can't read the file with the used rights: starting with an empty one",
                     metadata: ["file": "\(path)"])
             }
         }
-        self.uses = AccessUses(node: node, book: book)
+        self.uses = AccessUses(node: node, store: store)
         self.files = BlockingThread(name: "serai-rights")
     }
 
@@ -137,10 +138,10 @@ final class AccessUseKeeper: Sendable {
     // MARK: - Servers
 
     private func save() async {
-        guard let book = self.uses.book, let files = self.files else { return }
+        guard let store = self.uses.store, let files = self.files else { return }
         self.uses.enter(at: Self.now)
         do {
-            try await files.run { [path = self.path] in try SecretFile.write(book.stored.bytes, to: path) }
+            try await files.run { [path = self.path] in try SecretFile.write(store.stored.bytes, to: path) }
         } catch {
             self.logger.warning("can't save the used rights", metadata: ["reason": "\(error)"])
         }
@@ -148,13 +149,13 @@ final class AccessUseKeeper: Sendable {
 
     /// Each server knows the last uses of all tokens, so none is lost with a server.
     private func share(through server: Server) async {
-        guard let book = self.uses.book else { return }
+        guard let store = self.uses.store else { return }
         if let registry = server.currentView?.registry {
             let tokens = Set(registry.accessTokens().value.map(\.id))
-            book.tidy(at: Self.now) { tokens.contains($0) }
+            store.tidy(at: Self.now) { tokens.contains($0) }
         }
         var report = AccessUseReport()
-        report.tokens = book.tokens
+        report.tokens = store.tokens
         var request = PeerHTTPRequest()
         request.method = "PUT"
         request.target = "/v1/internal/acl/uses"

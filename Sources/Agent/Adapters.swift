@@ -1,4 +1,5 @@
 import Cluster
+import ClusterAPI
 import HTTPAPI
 import LocalAgent
 import NIOCore
@@ -116,9 +117,9 @@ struct NoSnapshots: SnapshotAccess {
 struct ServerDebug: DebugAccess {
     let server: Server
 
-    func log(from: LogIndex?, count: Int) async throws(ClusterError) -> LogLook {
-        try await self.server.lookAtLog(from: from, count: count)
+    func log(from: LogIndex?, count: Int) async throws(ClusterError) -> LogSummary {
+        try await self.server.logSummary(from: from, count: count)
     }
 
-    func snapshots() async throws(ClusterError) -> [SnapshotLook] { try await self.server.lookAtSnapshots() }
+    func snapshots() async throws(ClusterError) -> [SnapshotSummary] { try await self.server.snapshotSummaries() }
 }

@@ -1,5 +1,7 @@
 import AccessPolicy
+import Authentication
 import Cluster
+import ClusterAPI
 import LocalAgent
 import Logging
 import Synchronization
@@ -24,12 +26,12 @@ final class AgentAccess: Sendable {
         self.keeper = keeper
         switch role {
         case .server where !configuration.access.isEnabled:
-            self.callers = OpenDoors(uses: keeper?.uses)
+            self.callers = NoAccessControl(uses: keeper?.uses)
             self.storage = nil
             self.work = {}
         case .server(let server):
             self.callers = ServerCallers(
-                server, settings: configuration.access, slots: slots, uses: keeper?.uses,
+                cluster: server, settings: configuration.access, slots: slots, uses: keeper?.uses,
                 firstSecret: configuration.initialManagementToken, clock: { SystemClock.wallTime() })
             self.storage = nil
             server.take(self.callers)

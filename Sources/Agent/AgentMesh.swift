@@ -1,8 +1,9 @@
 import Certificates
-import Cluster
+import ClusterAPI
 import HTTPAPI
 import LocalAgent
 import Logging
+import MeshCA
 import NIOPosix
 import Protocol
 import Synchronization
@@ -24,8 +25,9 @@ final class AgentMesh: Sendable {
         let authority: MeshAuthorityService? =
             if case .server(let server) = role {
                 MeshAuthorityService(
-                    server, clusterID: configuration.meshClusterID, settings: configuration.meshAuthority,
-                    material: configuration.meshMaterial, logger: logger)
+                    cluster: server, clusterID: configuration.meshClusterID ?? server.clusterID, sealer: server.sealer,
+                    settings: configuration.meshAuthority, material: configuration.meshMaterial,
+                    leads: { server.isLeader }, logger: logger)
             } else {
                 nil
             }

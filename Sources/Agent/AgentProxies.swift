@@ -1,10 +1,12 @@
 import AccessPolicy
+import Audit
 import Certificates
-import Cluster
+import ClusterAPI
 import Foundation
 import HTTPAPI
 import LocalAgent
 import Logging
+import MeshCA
 import MeshPolicy
 import NIOPosix
 import Synchronization

@@ -1,5 +1,6 @@
 import Certificates
 import Cluster
+import ClusterAPI
 import Glibc
 import HTTPAPI
 import LocalAgent

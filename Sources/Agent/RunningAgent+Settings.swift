@@ -1,5 +1,7 @@
+import Audit
 import Certificates
 import Cluster
+import ClusterAPI
 import DNSCodec
 import DNSServer
 import Glibc

@@ -1,5 +1,7 @@
 import AccessPolicy
+import Audit
 import Cluster
+import ClusterAPI
 import DNSServer
 import Glibc
 import HTTPAPI
@@ -29,7 +31,7 @@ package final class RunningAgent: Sendable {
     private let access: AgentAccess
     /// Nil without an audit file.
     private let audit: AuditTrail?
-    private let faces: Mutex<Faces>
+    private let listeners: Mutex<Listeners>
     private let nameTimes: TimeSamples
     private let watches: Watches
     /// Nil on a client agent.
@@ -40,8 +42,8 @@ package final class RunningAgent: Sendable {
     /// True after a request to leave. It waits longer for a server than a signal does.
     private let isAskedToLeave: Atomic<Bool> = Atomic(false)
 
-    private struct Faces {
-        var listeners: [HTTPListener] = []
+    private struct Listeners {
+        var http: [HTTPListener] = []
         var runs: [Task<Void, Never>] = []
         var names: [DNSServer] = []
         var publishing: Task<Void, Never>?
@@ -68,7 +70,7 @@ package final class RunningAgent: Sendable {
             do {
                 // Clients would take services that are not loaded yet for lost ones.
                 try await agent.local.start(holdsChecks: true)
-                try await agent.openFaces(group)
+                try await agent.openListeners(group)
                 await agent.local.startChecks()
                 try await agent.register(configuration)
                 agent.access.start(agent.local)
@@ -156,7 +158,7 @@ package final class RunningAgent: Sendable {
         self.local = local
         self.store = store
         self.http = http
-        self.faces = Mutex(Faces())
+        self.listeners = Mutex(Listeners())
         let nameTimes = TimeSamples()
         self.nameTimes = nameTimes
         self.watches = Watches(http: http, logger: logger)
@@ -179,7 +181,7 @@ package final class RunningAgent: Sendable {
 
     // MARK: - Listeners
 
-    private func openFaces(_ group: any EventLoopGroup) async throws {
+    private func openListeners(_ group: any EventLoopGroup) async throws {
         for address in self.configuration.dnsAddresses {
             guard let port = self.configuration.ports.dns else { break }
             let names = DNSServer(
@@ -191,7 +193,7 @@ package final class RunningAgent: Sendable {
                 logger: self.logger, seed: DNSServer.countingSeeds(),
                 wallTime: { UInt32(truncatingIfNeeded: SystemClock.wallTime() / 1_000_000_000) }, times: self.nameTimes)
             try await names.start()
-            self.faces.withLock { $0.names.append(names) }
+            self.listeners.withLock { $0.names.append(names) }
         }
         if let port = self.configuration.ports.http {
             for address in self.configuration.httpAddresses { try await self.listen(address, port, nil, group) }
@@ -203,14 +205,14 @@ package final class RunningAgent: Sendable {
             } catch {
                 throw AgentFailure("HTTPS can't be served: \(error)")
             }
-            self.faces.withLock { $0.tls = tls }
+            self.listeners.withLock { $0.tls = tls }
             for address in self.configuration.httpsAddresses { try await self.listen(address, port, tls, group) }
         }
         try await self.answerForAgents(group)
         let publishing = Task { [role = self.role, logger = self.logger] in
             await PublishedAuthority.write(role, logger)
         }
-        self.faces.withLock { $0.publishing = publishing }
+        self.listeners.withLock { $0.publishing = publishing }
     }
 
     /// Returns when the address is bound. Throws when that fails.
@@ -248,9 +250,9 @@ package final class RunningAgent: Sendable {
             }
             bound.continuation.finish()
         }
-        self.faces.withLock { faces in
-            faces.listeners.append(listener)
-            faces.runs.append(run)
+        self.listeners.withLock { listeners in
+            listeners.http.append(listener)
+            listeners.runs.append(run)
         }
         for await result in bound.stream { return try result.get() }
         throw AgentFailure("can't listen for HTTP on \(place)")
@@ -260,7 +262,7 @@ package final class RunningAgent: Sendable {
     private func answerForAgents(_ group: any EventLoopGroup) async throws {
         guard case .server(let server) = self.role else { return }
         let http = self.http
-        let listening = self.faces.withLock { $0.names.first }
+        let listening = self.listeners.withLock { $0.names.first }
         let names =
             try listening
             ?? DNSServer(
@@ -270,8 +272,8 @@ package final class RunningAgent: Sendable {
                 logger: self.logger, seed: DNSServer.countingSeeds(),
                 wallTime: { UInt32(truncatingIfNeeded: SystemClock.wallTime() / 1_000_000_000) }, times: self.nameTimes)
         // This DNS server does not listen, but it must be in the list so that reloads reach it.
-        if listening == nil { self.faces.withLock { $0.names.append(names) } }
-        server.setFaces(
+        if listening == nil { self.listeners.withLock { $0.names.append(names) } }
+        server.setHandlers(
             http: { request, agent in await http.respond(to: request, origin: agent) },
             httpOnLoop: { http.respondOnLoop(to: $0, origin: $1, $2, $3) },
             dns: { question, agent, token in
@@ -353,8 +355,8 @@ package final class RunningAgent: Sendable {
         }
         AgentAccess.warn(of: self.access.slots, self.logger)
         AgentLog.level = new.logLevel.level
-        for server in self.faces.withLock({ $0.names }) { server.take(names) }
-        if let tls { self.faces.withLock({ $0.tls })?.take(tls) }
+        for server in self.listeners.withLock({ $0.names }) { server.take(names) }
+        if let tls { self.listeners.withLock({ $0.tls })?.take(tls) }
         await self.local.setProbeCredentials(credentials)
         await self.local.setDiscardsCheckOutput(new.checks.discardsOutput)
         await self.local.setNodeMeta(Self.nodeMeta(new))
@@ -399,19 +401,19 @@ package final class RunningAgent: Sendable {
         await self.local.stop()
         if leaving { await self.leave(outage) } else if case .server(let server) = self.role { await server.handOver() }
         if case .server(let server) = self.role { await server.dismissAgents() }
-        let faces = self.faces.withLock { faces in
-            defer { faces = Faces() }
-            return faces
+        let listeners = self.listeners.withLock { listeners in
+            defer { listeners = Listeners() }
+            return listeners
         }
-        faces.publishing?.cancel()
-        for names in faces.names { await names.stop() }
-        await Self.drain(faces.listeners, within: self.configuration.performance.leaveDrainTime)
+        listeners.publishing?.cancel()
+        for names in listeners.names { await names.stop() }
+        await Self.drain(listeners.http, within: self.configuration.performance.leaveDrainTime)
         await Self.stop(self.role)
         // These come last, because their pending requests to the cluster have ended by now. Without a quorum, those
         // requests would otherwise wait until their timeouts.
         await self.proxies.stop()
         await self.mesh.stop()
-        for run in faces.runs { run.cancel() }
+        for run in listeners.runs { run.cancel() }
         await self.store.close()
         if let audit = self.audit { try? await NIOThreadPool.singleton.runIfActive { audit.close() } }
     }

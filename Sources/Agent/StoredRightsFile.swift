@@ -1,5 +1,5 @@
+import Authentication
 import Certificates
-import Cluster
 import Foundation
 import Logging
 import NIOPosix

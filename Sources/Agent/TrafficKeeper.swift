@@ -1,5 +1,5 @@
 import Certificates
-import Cluster
+import ClusterAPI
 import Foundation
 import LocalAgent
 import Logging

@@ -1,5 +1,5 @@
-import Cluster
 import NIOCore
+import Threads
 
 /// Returns the answer to a packet. Empty if the packet gets none.
 typealias DNSAnswerer = @Sendable ([UInt8], _ client: SocketAddress?) async -> [UInt8]

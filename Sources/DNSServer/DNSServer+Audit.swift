@@ -1,5 +1,5 @@
 import AccessPolicy
-import Cluster
+import Audit
 import DNSCodec
 import Synchronization
 import Units

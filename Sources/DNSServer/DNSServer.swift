@@ -1,4 +1,5 @@
-import Cluster
+import Audit
+import ClusterAPI
 import DNSCodec
 import Logging
 import NIOCore
@@ -50,7 +51,7 @@ public final class DNSServer: Sendable {
     ///   - wallTime: seconds since 1970.
     public init(
         settings: DNSSettings, listener: DNSListenerSettings, cluster: any ClusterAccess,
-        callers: any CallerDirectory = OpenDoors(), audit: AuditTrail? = nil,
+        callers: any CallerDirectory = NoAccessControl(), audit: AuditTrail? = nil,
         token: @escaping @Sendable () -> String = { "" }, ownRows: @escaping OwnRows = { _, _ in nil },
         group: any EventLoopGroup = MultiThreadedEventLoopGroup.singleton, logger: Logger,
         seed: @escaping @Sendable () -> UInt64, wallTime: @escaping @Sendable () -> UInt32,

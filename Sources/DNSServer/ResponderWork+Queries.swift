@@ -1,5 +1,5 @@
 import AccessPolicy
-import Cluster
+import Authentication
 import PreparedQueries
 import Registry
 import Units

@@ -1,4 +1,4 @@
-import Cluster
+import ClusterAPI
 import NIOCore
 import Protocol
 import Units

@@ -1,5 +1,7 @@
 import AccessPolicy
-import Cluster
+import Audit
+import Authentication
+import ClusterAPI
 import LocalAgent
 import Logging
 import NIOCore
@@ -16,7 +18,7 @@ public final class HTTPAPI: Sendable {
     /// Answers the routes of the cluster.
     private let answerer: ClusterAnswerer
     /// The newest outputs of checks. They replace the outputs in the rows that are shown. Nil if this process keeps none.
-    let outputs: OutputBoard?
+    let outputs: OutputStore?
     let agent: any LocalAgentAccess
     let snapshot: any SnapshotAccess
     let debug: any DebugAccess
@@ -53,7 +55,7 @@ public final class HTTPAPI: Sendable {
     public convenience init(
         cluster: any ClusterAccess, agent: any LocalAgentAccess, snapshot: any SnapshotAccess,
         debug: any DebugAccess = NoDebugAccess(), process: any ProcessAccess = NoProcessAccess(),
-        settings: HTTPAPISettings = HTTPAPISettings(), callers: any CallerDirectory = OpenDoors(),
+        settings: HTTPAPISettings = HTTPAPISettings(), callers: any CallerDirectory = NoAccessControl(),
         identities: any IdentityProviders = NoIdentityProviders(), audit: AuditTrail? = nil, logger: Logger
     ) {
         self.init(
@@ -64,7 +66,7 @@ public final class HTTPAPI: Sendable {
     package init(
         cluster: any ClusterAccess, agent: any LocalAgentAccess, snapshot: any SnapshotAccess,
         debug: any DebugAccess = NoDebugAccess(), process: any ProcessAccess = NoProcessAccess(),
-        settings: HTTPAPISettings = HTTPAPISettings(), callers: any CallerDirectory = OpenDoors(),
+        settings: HTTPAPISettings = HTTPAPISettings(), callers: any CallerDirectory = NoAccessControl(),
         identities: any IdentityProviders = NoIdentityProviders(), audit: AuditTrail? = nil, logger: Logger,
         surroundings: ClusterSurroundings
     ) {

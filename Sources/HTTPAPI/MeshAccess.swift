@@ -1,5 +1,5 @@
-import Cluster
 import LocalAgent
+import MeshCA
 import MeshPolicy
 
 /// The parts that the mesh's routes need. They are set when the whole agent is assembled.

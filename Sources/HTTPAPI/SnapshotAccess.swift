@@ -1,4 +1,4 @@
-import Cluster
+import ClusterAPI
 import NIOCore
 
 /// A backup for a client: its index and its bytes.

@@ -1,7 +1,8 @@
-import Cluster
+import ClusterAPI
 import HealthChecks
 import Logging
 import Protocol
+import Threads
 import Units
 
 /// Manages the services and checks of this machine. They come from the API or from the configuration. The agent stores them on

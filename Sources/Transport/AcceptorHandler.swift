@@ -20,7 +20,7 @@ final class AcceptorHandler: ChannelInboundHandler {
         let settings: TransportSettings
         let logger: Logger
         let registry: AcceptedConnections
-        let told = ToldLines()
+        let told = LogThrottle()
     }
 
     private enum Phase {

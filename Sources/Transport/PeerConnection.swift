@@ -6,6 +6,7 @@ import NIOPosix
 import NIOSSL
 import Protocol
 import Raft
+import Threads
 import Units
 
 /// The connection to one address. It is opened at once, and again after each failure, until it is closed. All methods
@@ -19,7 +20,7 @@ public final class PeerConnection: Sendable {
         let logger: Logger
         let events: @Sendable (PeerEvent) -> Void
         /// Outlives the connections, so that a reopened connection does not repeat log lines.
-        let told = ToldLines()
+        let told = LogThrottle()
     }
 
     enum Phase: Sendable {

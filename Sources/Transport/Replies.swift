@@ -1,6 +1,7 @@
 import NIOConcurrencyHelpers
 import NIOCore
 import Protocol
+import Threads
 
 /// The calls of one accepted connection that are being answered. Answers may come from any thread. The connection's
 /// event loop collects and writes them, with one flush for all that are ready.

@@ -1,5 +1,5 @@
 import Agent
-import Cluster
+import Audit
 import Testing
 import Units
 

@@ -1,5 +1,5 @@
 import Agent
-import Cluster
+import ClusterAPI
 import Foundation
 import Testing
 import WebClient

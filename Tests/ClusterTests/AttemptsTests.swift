@@ -1,4 +1,5 @@
 import Cluster
+import ClusterAPI
 import Protocol
 import Testing
 import Transport

@@ -1,4 +1,5 @@
 import Cluster
+import ClusterAPI
 import Protocol
 import Registry
 import Testing

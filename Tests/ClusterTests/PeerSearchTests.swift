@@ -1,4 +1,5 @@
 import Cluster
+import ClusterAPI
 import Raft
 import Synchronization
 import Testing
@@ -66,7 +67,7 @@ private final class Server: PeerSearchPorts {
     private let given: [String]
     let nodeID = NodeID(1)
     let ownAddress = "new1:1"
-    let peers = PeerBook()
+    let peers = PeerDirectory()
     let isRunning = true
 
     init(given: [String]) { self.given = given }

@@ -1,5 +1,6 @@
 import Certificates
 import Cluster
+import ClusterAPI
 import Foundation
 import Glibc
 import Logging
@@ -131,23 +132,23 @@ import Units
                 let command = self.put("key-\(number)", "secret")
                 _ = try await server.propose(command, identity: "", timeout: .seconds(20))
             }
-            let newest = try await server.lookAtLog(from: nil, count: 5)
+            let newest = try await server.logSummary(from: nil, count: 5)
             #expect(
                 newest.entries.map(\.index.rawValue) == Array(newest.lastIndex.rawValue - 4...newest.lastIndex.rawValue)
             )
             #expect(newest.entries.last?.text == "kvPut key-29")
             #expect(newest.commitIndex <= newest.lastIndex && newest.appliedIndex <= newest.commitIndex)
             #expect(newest.node == server.identity.nodeUUID && !newest.cluster.isEmpty)
-            let first = try await server.lookAtLog(from: .zero, count: 2)
+            let first = try await server.logSummary(from: .zero, count: 2)
             #expect(first.entries.map(\.index.rawValue) == [1, 2])
             #expect(first.entries[0].text == "configuration: voters alone")
-            #expect(try await server.lookAtLog(from: LogIndex(.max), count: 1000).entries.isEmpty)
-            let all = try await server.lookAtLog(from: .zero, count: 1000)
+            #expect(try await server.logSummary(from: LogIndex(.max), count: 1000).entries.isEmpty)
+            let all = try await server.logSummary(from: .zero, count: 1000)
             #expect(all.entries.count == Int(all.lastIndex.rawValue))
             #expect(!all.entries.contains { $0.text.contains("secret") })
-            #expect(try await server.lookAtSnapshots().isEmpty)
+            #expect(try await server.snapshotSummaries().isEmpty)
             await server.stop()
-            await #expect(throws: ClusterError.self) { try await server.lookAtLog(from: nil, count: 1) }
+            await #expect(throws: ClusterError.self) { try await server.logSummary(from: nil, count: 1) }
         }
     }
 

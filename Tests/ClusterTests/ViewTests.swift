@@ -1,4 +1,5 @@
 import Cluster
+import ClusterAPI
 import Logging
 import NIOPosix
 import Protocol
@@ -7,7 +8,7 @@ import Synchronization
 import Testing
 import Units
 
-/// A state that grows, with a board for it. It answers like a server.
+/// A state that grows, with a cache for it. It answers like a server.
 private final class Source: Sendable {
     struct State {
         var registry = Registry()
@@ -22,9 +23,9 @@ private final class Source: Sendable {
     }
 
     let state = Mutex(State())
-    let board: ViewBoard
+    let cache: ViewCache
 
-    init(_ settings: ViewBoard.Settings = .init()) { self.board = ViewBoard(settings: settings) }
+    init(_ settings: ViewCache.Settings = .init()) { self.cache = ViewCache(settings: settings) }
 
     var registry: Registry { self.state.withLock { $0.registry } }
 
@@ -69,12 +70,12 @@ private final class Source: Sendable {
             let (registry, refusal, isCutOff) = self.state.withLock { ($0.registry, $0.refusal, $0.isCutOff) }
             if isCutOff { throw .noServers }
             if let refusal { return .failure(refusal.code, refusal.text) }
-            let version = await self.board.version(of: topic, in: registry)
+            let version = await self.cache.version(of: topic, in: registry)
             var response = PeerResponse()
             response.view.applied = registry.appliedIndex.rawValue
             response.view.knownLeader = true
             if version.digest != Array(view.digest) || version.part.index != view.index {
-                let bytes = await self.board.difference(to: version, of: topic, from: Array(view.digest))
+                let bytes = await self.cache.difference(to: version, of: topic, from: Array(view.digest))
                 guard let bytes else { return .failure(413, "too large") }
                 let isLying = self.state.withLock { state in
                     state.whole += view.digest.isEmpty ? 1 : 0
@@ -291,27 +292,27 @@ extension PeerResponse {
     }
 
     @Test func aBoardKeepsNoMoreRowsThanItMay() async {
-        var settings = ViewBoard.Settings()
+        var settings = ViewCache.Settings()
         settings.rowsMax = 10
         let source = Source(settings)
         for number in 0..<8 {
             for name in ["a", "b", "c"] { source.put("\(name)/\(number)", "x") }
         }
         for name in ["a", "b", "c"] {
-            let version = await source.board.version(of: .keys(ByteKey("\(name)/")), in: source.registry)
+            let version = await source.cache.version(of: .keys(ByteKey("\(name)/")), in: source.registry)
             #expect(version.part.rowCount == 8)
-            #expect(await source.board.rows <= 10)
+            #expect(await source.cache.rows <= 10)
         }
     }
 
     @Test func fromAVersionThatIsKnownOnlyTheDifferenceIsSent() async throws {
         let source = Source()
         for number in 0..<50 { source.put("a/\(number)", String(repeating: "x", count: 100)) }
-        let old = await source.board.version(of: self.topic, in: source.registry)
+        let old = await source.cache.version(of: self.topic, in: source.registry)
         source.put("a/0", "y")
-        let new = await source.board.version(of: self.topic, in: source.registry)
-        let short = try #require(await source.board.difference(to: new, of: self.topic, from: old.digest))
-        let whole = try #require(await source.board.difference(to: new, of: self.topic, from: [1, 2, 3]))
+        let new = await source.cache.version(of: self.topic, in: source.registry)
+        let short = try #require(await source.cache.difference(to: new, of: self.topic, from: old.digest))
+        let whole = try #require(await source.cache.difference(to: new, of: self.topic, from: [1, 2, 3]))
         #expect(short.count < 300 && whole.count > 5000)
         var rows = PartialRegistry()
         try rows.take(whole)

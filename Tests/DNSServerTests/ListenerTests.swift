@@ -1,4 +1,4 @@
-import Cluster
+import ClusterAPI
 import DNSCodec
 import DNSServer
 import NIOCore

@@ -1,4 +1,5 @@
-import Cluster
+import Audit
+import ClusterAPI
 import HTTPAPI
 import Protocol
 import Synchronization

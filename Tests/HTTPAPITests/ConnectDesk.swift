@@ -1,9 +1,10 @@
 import Certificates
-import Cluster
+import ClusterAPI
 import Foundation
 import HTTPAPI
 import LocalAgent
 import Logging
+import MeshCA
 import Protocol
 import Synchronization
 import Testing

@@ -1,5 +1,7 @@
 import AccessPolicy
-import Cluster
+import Audit
+import Authentication
+import ClusterAPI
 import HTTPAPI
 import Logging
 import NIOCore
@@ -45,11 +47,11 @@ struct Desk {
         let asked = cluster ?? FakeCluster()
         self.cluster = asked
         let isBehind = cluster == nil && Role.current == .agent
-        let uses = AccessUses(node: "s1", book: AccessUseBook(at: wallTime() / 1_000_000_000))
+        let uses = AccessUses(node: "s1", store: AccessUseStore(at: wallTime() / 1_000_000_000))
         let callers: any CallerDirectory =
             access.isEnabled
             ? ServerCallers(cluster: asked, settings: access, slots: slots, uses: uses, clock: wallTime)
-            : OpenDoors(uses: uses)
+            : NoAccessControl(uses: uses)
         let server = HTTPAPI(
             cluster: asked, agent: isBehind ? FakeAgent() : self.agent, snapshot: self.snapshot, debug: FakeDebug(),
             process: isBehind ? FakeProcess() : self.process, settings: settings, callers: callers,
@@ -72,7 +74,7 @@ struct Desk {
             access.isEnabled
             ? AgentCallers(
                 forwarder: link, node: "s1", settings: access, slots: slots, uses: usesHere, clock: wallTime)
-            : OpenDoors(uses: usesHere)
+            : NoAccessControl(uses: usesHere)
         self.uses = [uses, usesHere]
         self.ownCallers = own
         self.api = HTTPAPI(
@@ -140,8 +142,8 @@ struct Reply: Sendable {
 
 /// A log with 100 entries.
 struct FakeDebug: DebugAccess {
-    func log(from: LogIndex?, count: Int) async throws(ClusterError) -> LogLook {
-        var look = LogLook()
+    func log(from: LogIndex?, count: Int) async throws(ClusterError) -> LogSummary {
+        var look = LogSummary()
         look.node = "n"
         look.cluster = "c"
         look.format = 1
@@ -158,12 +160,12 @@ struct FakeDebug: DebugAccess {
         return look
     }
 
-    func snapshots() async throws(ClusterError) -> [SnapshotLook] {
+    func snapshots() async throws(ClusterError) -> [SnapshotSummary] {
         [
-            SnapshotLook(
+            SnapshotSummary(
                 name: "snapshot-9-3", index: LogIndex(9), term: Term(3), servers: "voters s1", bytes: 4096,
                 rows: [("nodes", 1), ("kv", 2)], flaw: nil),
-            SnapshotLook(
+            SnapshotSummary(
                 name: "snapshot-5-1", index: nil, term: nil, servers: "", bytes: 0, rows: [],
                 flaw: "its description is damaged"),
         ]

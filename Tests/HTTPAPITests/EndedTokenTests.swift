@@ -1,5 +1,6 @@
 import AccessPolicy
-import Cluster
+import Authentication
+import ClusterAPI
 import HTTPAPI
 import Protocol
 import Registry

@@ -1,6 +1,7 @@
 import Certificates
-import Cluster
+import ClusterAPI
 import Foundation
+import Journal
 import Logging
 import Protocol
 import Registry
@@ -39,7 +40,7 @@ final class FakeCluster: ServerAccess, RequestForwarder {
     }
 
     let identity: LocalIdentity
-    let board = OutputBoard(life: 1)
+    let outputStore = OutputStore(life: 1)
     let tokenSecrets = TokenSecrets(Sealer(.generate()))
     private let state: Mutex<State>
     private let server: (@Sendable (PeerHTTPRequest) async -> PeerHTTPResponse)?
@@ -237,7 +238,7 @@ final class FakeCluster: ServerAccess, RequestForwarder {
         try await source.waitForChange(of: topic.watch, after: index, timeout: timeout)
     }
 
-    var outputs: OutputBoard? { self.isServer ? self.board : nil }
+    var outputs: OutputStore? { self.isServer ? self.outputStore : nil }
 
     var currentView: ReadView? {
         self.state.withLock {

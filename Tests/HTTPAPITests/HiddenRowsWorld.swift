@@ -1,4 +1,4 @@
-import Cluster
+import ClusterAPI
 import HTTPAPI
 import LocalAgent
 import Synchronization

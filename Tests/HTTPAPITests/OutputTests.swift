@@ -1,4 +1,4 @@
-import Cluster
+import ClusterAPI
 import HTTPAPI
 import Logging
 import Protocol
@@ -24,7 +24,7 @@ import Units
         output.output = text
         output.status = status
         guard let registry = self.desk.cluster.currentView?.registry else { return }
-        _ = self.desk.cluster.board.take([output], ofNode: "n1", in: registry)
+        _ = self.desk.cluster.outputStore.take([output], ofNode: "n1", in: registry)
     }
 
     @Test(

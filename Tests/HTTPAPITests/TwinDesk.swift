@@ -1,4 +1,5 @@
-import Cluster
+import Audit
+import ClusterAPI
 import Glibc
 import HTTPAPI
 import NIOCore

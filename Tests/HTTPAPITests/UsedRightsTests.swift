@@ -1,5 +1,5 @@
 import AccessPolicy
-import Cluster
+import ClusterAPI
 import HTTPAPI
 import Protocol
 import TestSupport
@@ -92,8 +92,8 @@ extension Desk {
 
     /// What an agent does every few seconds.
     private func deliver(_ desk: Desk) {
-        guard let book = desk.uses[0].book else { return }
-        for uses in desk.uses.dropFirst() { book.take(uses.collect(at: self.now), from: "s1", at: self.now) }
+        guard let store = desk.uses[0].store else { return }
+        for uses in desk.uses.dropFirst() { store.take(uses.collect(at: self.now), from: "s1", at: self.now) }
     }
 
     private var now: UInt64 { SystemClock.wallTime() / 1_000_000_000 }

@@ -2,6 +2,7 @@ import LocalAgent
 import NIOCore
 import NIOPosix
 import Protocol
+import TestSupport
 import Testing
 import Units
 

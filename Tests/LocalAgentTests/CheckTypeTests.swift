@@ -1,10 +1,11 @@
-import Cluster
+import ClusterAPI
 import Compatibility
 import LocalAgent
 import Logging
 import Protocol
 import Registry
 import Synchronization
+import TestSupport
 import Testing
 import Units
 

@@ -1,6 +1,7 @@
-import Cluster
+import ClusterAPI
 import LocalAgent
 import Protocol
+import TestSupport
 import Testing
 import Units
 

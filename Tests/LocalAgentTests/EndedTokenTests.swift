@@ -1,6 +1,7 @@
 import AccessPolicy
 import LocalAgent
 import Protocol
+import TestSupport
 import Testing
 import Units
 

@@ -3,6 +3,7 @@ import NIOCore
 import NIOPosix
 import Protocol
 import Registry
+import TestSupport
 import Testing
 import Units
 

@@ -1,5 +1,6 @@
 import LocalAgent
 import Protocol
+import TestSupport
 import Testing
 
 /// The actor around `AgentCore`: its tasks, timers and waiting callers.

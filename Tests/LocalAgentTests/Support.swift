@@ -1,10 +1,11 @@
 import AccessPolicy
-import Cluster
+import ClusterAPI
 import LocalAgent
 import Logging
 import Protocol
 import Registry
 import Synchronization
+import TestSupport
 import Testing
 import Units
 
@@ -295,17 +296,6 @@ extension LocalAgent {
 }
 
 let testNodeUUID = "11111111-2222-3333-4444-555555555555"
-
-/// Waits until the condition is true. The test fails after ten seconds.
-func eventually(
-    _ comment: Comment, sourceLocation: SourceLocation = #_sourceLocation, _ condition: () async throws -> Bool
-) async throws {
-    for _ in 0..<2000 {
-        if try await condition() { return }
-        try await Task.sleep(for: .milliseconds(5))
-    }
-    Issue.record(comment, sourceLocation: sourceLocation)
-}
 
 /// Waits until the catalog has everything that is registered at the agent.
 func settled(_ agent: LocalAgent, sourceLocation: SourceLocation = #_sourceLocation) async throws {

@@ -1,7 +1,8 @@
 import Certificates
-import Cluster
+import ClusterAPI
 import Cryptography
 import LocalAgent
+import MeshCA
 import Protocol
 import Registry
 import Synchronization

@@ -1,4 +1,4 @@
-import Cluster
+import Audit
 import Units
 
 extension AgentConfiguration {

@@ -1,5 +1,6 @@
+import Audit
 import Certificates
-import Cluster
+import ClusterAPI
 import Foundation
 import HTTPAPI
 import LocalAgent

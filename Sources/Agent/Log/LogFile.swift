@@ -1,7 +1,8 @@
-import Cluster
+import ClusterAPI
 import Foundation
 import Glibc
 import Synchronization
+import Threads
 import Units
 
 /// The settings of the log file and its rotation.

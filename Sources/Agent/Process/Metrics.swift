@@ -1,4 +1,6 @@
+import Audit
 import Cluster
+import ClusterAPI
 import HTTPAPI
 import LocalAgent
 import Protocol

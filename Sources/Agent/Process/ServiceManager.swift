@@ -1,4 +1,5 @@
 import Cluster
+import ClusterAPI
 import Dispatch
 import Glibc
 import Logging

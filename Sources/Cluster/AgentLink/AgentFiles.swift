@@ -1,4 +1,5 @@
 import Certificates
+import ClusterAPI
 import Storage
 import Transport
 import Units

@@ -1,4 +1,5 @@
 import Certificates
+import ClusterAPI
 import Logging
 import Protocol
 import Raft
@@ -215,7 +216,7 @@ extension AgentLink: ClusterAccess, RequestForwarder {
         self.observe { if $0 == .newHistory { observer() } }
     }
 
-    public var coordinate: Coordinate? { self.surveyor.coordinate }
+    public var coordinate: Coordinate? { self.coordinates.coordinate }
     public var isInCatalog: Bool { self.state.withLock { $0.core.isInCatalog } }
 
     public func view(of topic: ViewTopic, timeout: Nanoseconds) async throws(ClusterError) -> TopicView {

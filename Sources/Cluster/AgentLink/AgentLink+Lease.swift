@@ -1,4 +1,5 @@
 import Certificates
+import ClusterAPI
 import Logging
 import Protocol
 import Registry
@@ -69,7 +70,8 @@ extension AgentLink {
     private func obey(_ directive: LinkCore.Directive, _ wire: Wire, _ observers: [@Sendable (LinkEvent) -> Void]) {
         let inputs: AsyncStream<Input>.Continuation = self.inputs.continuation
         switch directive {
-        case .lookUp(let name, let number): Task { inputs.yield(.lookedUp(number, await Places.of([name]).found)) }
+        case .lookUp(let name, let number):
+            Task { inputs.yield(.lookedUp(number, await ResolvedAddresses.of([name]).found)) }
         case .askLease(let address, let isFirst, let number):
             Task { inputs.yield(.answered(number, await self.askLease(of: address, isFirst: isFirst, wire))) }
         case .close(let address): wire.pool.close(address)
@@ -88,11 +90,11 @@ extension AgentLink {
         request.leaseKeep.node = self.settings.nodeName
         request.leaseKeep.nodeID = self.nodeID.rawValue
         request.leaseKeep.isFirst = isFirst
-        if let coordinate = self.surveyor.coordinate { request.leaseKeep.coordinate = coordinate.message }
+        if let coordinate = self.coordinates.coordinate { request.leaseKeep.coordinate = coordinate.message }
         do throws(TransportError) {
             let response: PeerResponse = try await wire.pool.call(request, to: address, timeout: LinkCore.leaseTimeout)
             if self.settings.hasCoordinates, response.error.isEmpty {
-                self.surveyor.begin(at: response.ack.hasCoordinate ? Coordinate(response.ack.coordinate) : nil)
+                self.coordinates.begin(at: response.ack.hasCoordinate ? Coordinate(response.ack.coordinate) : nil)
             }
             return .success(response)
         } catch {

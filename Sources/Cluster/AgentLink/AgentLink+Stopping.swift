@@ -1,3 +1,4 @@
+import ClusterAPI
 import Synchronization
 import Transport
 import Units

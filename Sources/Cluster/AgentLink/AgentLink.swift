@@ -1,4 +1,5 @@
 import Certificates
+import ClusterAPI
 import Logging
 import NIOCore
 import Protocol
@@ -17,7 +18,7 @@ public final class AgentLink: Sendable {
     let logger: Logger
     let requests: RequestTracker
     let views: AgentViews
-    let surveyor = Surveyor(.process)
+    let coordinates = CoordinateTracker(.process)
     let files: BlockingThread
     let state: Mutex<State>
     /// Nil after `stop`.
@@ -168,7 +169,7 @@ public final class AgentLink: Sendable {
             guard self.settings.joinToken != nil else { return self.settings.fatal(self.settings.tokenLack) }
             let candidates = self.state.withLock { $0.core.candidates.addresses }
             do {
-                let places = await Places.of(candidates)
+                let places = await ResolvedAddresses.of(candidates)
                 if let name = places.unknown.first, places.found.isEmpty {
                     throw TransportError.unknownHost(name, reason: "it has no address")
                 }
@@ -272,14 +273,14 @@ public final class AgentLink: Sendable {
     /// Measures the distances to the servers at intervals. Runs until cancelled.
     private func survey() async {
         while !Task.isCancelled {
-            do { try await Task.sleep(nanoseconds: self.surveyor.rest.rawValue) } catch { return }
+            do { try await Task.sleep(nanoseconds: self.coordinates.rest.rawValue) } catch { return }
             let (wire, servers) = self.state.withLock { state in
                 (state.server == nil ? nil : state.wire, state.core.candidates.addresses)
             }
-            guard let wire, let server = self.surveyor.next(of: servers) else { continue }
+            guard let wire, let server = self.coordinates.next(of: servers) else { continue }
             // The connection stays open if requests use it.
             let isInUse = wire.pool.addresses.contains(server)
-            await self.surveyor.look(at: server, through: wire.pool)
+            await self.coordinates.look(at: server, through: wire.pool)
             if !isInUse, self.state.withLock({ $0.server != server }) { wire.pool.close(server) }
         }
     }

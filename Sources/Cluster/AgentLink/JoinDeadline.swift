@@ -1,3 +1,4 @@
+import ClusterAPI
 import Units
 
 /// The deadline by which a starting node must find a first server.

@@ -1,5 +1,6 @@
 import AccessPolicy
 import Certificates
+import ClusterAPI
 import Protocol
 import Registry
 import Transport
@@ -33,7 +34,7 @@ extension AgentService {
                     view = try await self.router.view(.default, timeout: Self.readTime)
                 }
                 let isOtherHistory: Bool = view.registry.appliedIndex.rawValue < request.applied
-                let version: ViewBoard.Version = await self.ports.board.version(of: topic, in: view.registry)
+                let version: ViewCache.Version = await self.ports.viewCache.version(of: topic, in: view.registry)
                 let left: Nanoseconds = deadline.since(now)
                 let hasNewIndex: Bool = version.part.index != request.index && (left == .zero || !topic.hasSharedIndex)
                 let hasChanged: Bool = isOtherHistory || version.digest != digest || hasNewIndex
@@ -55,7 +56,7 @@ extension AgentService {
 
     /// - Parameter version: nil if the agent is up to date.
     private func answer(
-        _ version: ViewBoard.Version?, _ topic: ViewTopic, _ digest: [UInt8], _ view: ReadView, held: Nanoseconds
+        _ version: ViewCache.Version?, _ topic: ViewTopic, _ digest: [UInt8], _ view: ReadView, held: Nanoseconds
     ) async -> PeerResponse {
         var response: PeerResponse = PeerResponse()
         response.view = PeerViewAnswer()
@@ -64,7 +65,7 @@ extension AgentService {
         response.view.knownLeader = view.knownLeader
         response.view.heldNs = held.rawValue
         guard let version else { return response }
-        guard let difference = await self.ports.board.difference(to: version, of: topic, from: digest) else {
+        guard let difference = await self.ports.viewCache.difference(to: version, of: topic, from: digest) else {
             return .failure(413, "there are too many rows to send to an agent")
         }
         response.view.difference = .init(difference)

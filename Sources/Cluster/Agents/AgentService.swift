@@ -1,3 +1,4 @@
+import ClusterAPI
 import Protocol
 import Raft
 import Registry
@@ -8,7 +9,7 @@ import Units
 /// The server's parts that its agents need, in addition to those of the router.
 package protocol AgentPorts: RouterPorts {
     var clusterID: String { get }
-    var board: ViewBoard { get }
+    var viewCache: ViewCache { get }
     /// True while access control is on.
     var guardsViews: Bool { get }
 

@@ -1,3 +1,4 @@
+import ClusterAPI
 import Units
 
 /// Decides which dead server may be removed. The leader uses this with its own observations.

@@ -1,3 +1,4 @@
+import ClusterAPI
 import Raft
 import Units
 
@@ -6,7 +7,7 @@ package protocol PeerSearchPorts: Sendable {
     var nodeID: NodeID { get }
     /// The address at which the others reach this server.
     var ownAddress: String { get }
-    var peers: PeerBook { get }
+    var peers: PeerDirectory { get }
     var surroundings: ClusterSurroundings { get }
     /// False before the replica has started and after it has ended.
     var isRunning: Bool { get }

@@ -1,3 +1,4 @@
+import ClusterAPI
 import Protocol
 import Raft
 import Units

@@ -136,7 +136,7 @@ final class Founding: Sendable {
     /// Resolves names again at each call, because a name may stand for several servers, including this one.
     private func places() async -> [String] {
         let (addresses, own) = self.shown.withLock { ($0.addresses, $0.own) }
-        var places = await Places.of(addresses)
+        var places = await ResolvedAddresses.of(addresses)
         places.found.removeAll { own.contains($0) || $0 == self.me.address }
         self.shown.withLock { $0.others = places.found + places.unknown }
         return places.found

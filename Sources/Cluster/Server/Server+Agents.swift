@@ -1,3 +1,4 @@
+import ClusterAPI
 import Logging
 import Synchronization
 import Units
@@ -6,7 +7,7 @@ extension Server: AgentPorts {
     var agentService: AgentService<Server> { AgentService(self) }
 
     package var clusterID: String { self.authority.clusterID }
-    package var guardsViews: Bool { self.faces.withLock { $0.callers != nil } }
+    package var guardsViews: Bool { self.handlers.withLock { $0.callers != nil } }
 
     package func withLeases<Value: Sendable>(_ body: (inout AgentLeases) -> Value) -> Value {
         self.agents.withLock { body(&$0) }

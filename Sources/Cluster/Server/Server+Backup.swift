@@ -1,3 +1,4 @@
+import ClusterAPI
 import Cryptography
 import Glibc
 import Logging

@@ -1,3 +1,4 @@
+import ClusterAPI
 import Protocol
 import Registry
 import Synchronization
@@ -6,7 +7,7 @@ import Units
 // Network coordinates. Each server measures the other servers. Each agent measures the servers and reports its
 // coordinate to the one that keeps its lease. The servers then store the coordinates in the cluster's state.
 extension Server {
-    public var coordinate: Coordinate? { self.surveyor.coordinate }
+    public var coordinate: Coordinate? { self.coordinates.coordinate }
 
     /// Measures the distances to the other servers at intervals. Runs until cancelled.
     func survey() async {
@@ -14,9 +15,9 @@ extension Server {
         while !Task.isCancelled {
             do { try await EverySecond.shared.next() } catch { return }
             guard let registry = self.currentView?.registry else { continue }
-            self.surveyor.begin(at: registry.coordinate(ofNode: self.identity.nodeName).value)
-            if let peer = self.surveyor.next(of: self.otherServers) {
-                await self.surveyor.look(at: peer, through: self.pool)
+            self.coordinates.begin(at: registry.coordinate(ofNode: self.identity.nodeName).value)
+            if let peer = self.coordinates.next(of: self.otherServers) {
+                await self.coordinates.look(at: peer, through: self.pool)
             }
         }
     }
@@ -47,7 +48,7 @@ extension Server {
     private var unwrittenCoordinates: [Document] {
         guard let registry = self.currentView?.registry, registry.hasDocuments else { return [] }
         var known = self.agents.withLock { $0.coordinates }
-        known[self.identity.nodeName] = self.surveyor.coordinate
+        known[self.identity.nodeName] = self.coordinates.coordinate
         let documents = known.sorted { $0.key < $1.key }.compactMap { registry.writing($0.value, ofNode: $0.key) }
         return Array(documents.prefix(Self.batchMax))
     }

@@ -1,3 +1,4 @@
+import ClusterAPI
 import Protocol
 import Raft
 import Registry
@@ -49,10 +50,8 @@ extension Server {
             }
             do { try await Task.sleep(nanoseconds: 20_000_000) } catch { break }
         } while SystemClock.now() < end && self.isLeader
-        return .failure(503, Self.olderServers)
+        return .failure(503, DocumentStore.olderServers)
     }
-
-    static let olderServers = "some servers have an older version that can't store this: upgrade them first"
 
     /// Nil until all members have introduced themselves.
     private var commonFeatureLevel: UInt32? {

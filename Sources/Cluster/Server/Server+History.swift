@@ -1,3 +1,4 @@
+import ClusterAPI
 import Registry
 import Synchronization
 import Units

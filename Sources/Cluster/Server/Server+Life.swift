@@ -1,4 +1,5 @@
 import Certificates
+import ClusterAPI
 import Logging
 import NIOCore
 import Protocol
@@ -53,7 +54,7 @@ extension Server {
                     return isRevoked ? "node \(identity.name) (\(identity.nodeID)) was removed from the cluster" : nil
                 },
                 clusterLevel: { loop.published.withLock { $0.registry.featureLevel } })
-            let peers = PeerBook()
+            let peers = PeerDirectory()
             let pool = try PeerPool(
                 security: security, local: Self.localPeer(settings), group: group, settings: settings.transport,
                 logger: logger,
@@ -95,7 +96,7 @@ extension Server {
         do throws(TransportError) {
             let listener = try await PeerListener.start(
                 address: self.settings.bindAddress, port: self.settings.serverPort, security: self.security,
-                local: Self.localPeer(self.settings), handler: ServerDoor(server: self), group: group,
+                local: Self.localPeer(self.settings), handler: ServerPeerHandler(server: self), group: group,
                 settings: self.settings.transport, logger: self.logger)
             self.life.withLock { $0.listener = listener }
         } catch {
@@ -398,6 +399,6 @@ extension Server {
         self.pool.shutdown()
         self.files.close()
         self.watches.publish([], at: self.loop.published.withLock { $0.registry.appliedIndex }, everything: true)
-        self.faces.withLock { $0 = Faces() }
+        self.handlers.withLock { $0 = Handlers() }
     }
 }

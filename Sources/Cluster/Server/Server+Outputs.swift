@@ -1,4 +1,5 @@
 import Certificates
+import ClusterAPI
 import Protocol
 import Raft
 import Registry
@@ -8,29 +9,29 @@ import Units
 // Outputs of checks that changed without a change of status. An agent sends them to its server, which forwards them to
 // the other servers. They never go through the log.
 extension Server {
-    public var outputs: OutputBoard? { self.outputBoard }
+    public var outputs: OutputStore? { self.outputStore }
 
     /// Stores the outputs of this server's own checks.
     public func report(outputs: [PeerCheckOutput]) async throws(ClusterError) -> PeerOutputsNoted {
         let registry = self.loop.published.withLock { $0.registry }
         var noted = PeerOutputsNoted()
-        noted.life = self.outputBoard.life
-        noted.behind = self.outputBoard.take(outputs, ofNode: self.identity.nodeName, in: registry)
+        noted.life = self.outputStore.life
+        noted.behind = self.outputStore.take(outputs, ofNode: self.identity.nodeName, in: registry)
         return noted
     }
 
     func note(_ report: PeerOutputReport, from peer: NodeIdentity) -> PeerResponse {
         let registry = self.loop.published.withLock { $0.registry }
         var response = PeerResponse()
-        response.outputs.life = self.outputBoard.life
+        response.outputs.life = self.outputStore.life
         if peer.role == .server {
-            self.outputBoard.take(passedOn: report.outputs, in: registry)
+            self.outputStore.take(passedOn: report.outputs, in: registry)
             return response
         }
         guard Self.concernsOwnNode(report, of: peer, in: registry) else {
             return .failure(403, "an agent may report only the outputs of its own node's checks")
         }
-        response.outputs.behind = self.outputBoard.take(report.outputs, ofNode: peer.name, in: registry)
+        response.outputs.behind = self.outputStore.take(report.outputs, ofNode: peer.name, in: registry)
         return response
     }
 
@@ -57,7 +58,7 @@ extension Server {
         var unused: [String: Int] = [:]
         while !Task.isCancelled {
             do { try await EverySecond.shared.next() } catch { return }
-            let news = self.outputBoard.takeNews()
+            let news = self.outputStore.takeNews()
             let members = self.loop.published.withLock { $0.configuration.allMembers }
             let others = Set(members.map(\.id)).subtracting([self.nodeID])
             outboxes = outboxes.filter { others.contains($0.key) }
@@ -82,7 +83,7 @@ extension Server {
     /// Sends to all servers in parallel. A silent one delays the others by its timeout, but only occasionally.
     private func pass(_ outboxes: inout [NodeID: Outbox]) async {
         var due: [(NodeID, Outbox)] = []
-        for id in outboxes.keys.sorted() where outboxes[id]?.isTime(hasOutputs: self.outputBoard.hasOwn) == true {
+        for id in outboxes.keys.sorted() where outboxes[id]?.isTime(hasOutputs: self.outputStore.hasOwn) == true {
             if let outbox = outboxes[id] { due.append((id, outbox)) }
         }
         if due.isEmpty { return }
@@ -100,7 +101,7 @@ extension Server {
         repeat {
             let sent = keys
             var request = PeerRequest()
-            request.outputs.outputs = self.outputBoard.report(&keys)
+            request.outputs.outputs = self.outputStore.report(&keys)
             guard let address = self.address(of: id),
                 let response = await self.pool.ask(request, of: address, timeout: Self.reportTimeout),
                 case .outputs(let noted) = response.kind
@@ -109,7 +110,7 @@ extension Server {
                 outbox.failed(sent, rest: Self.roundsAfterFailure)
                 return outbox
             }
-            if outbox.isNews(to: noted.life) { outbox.add(self.outputBoard.own) }
+            if outbox.isNews(to: noted.life) { outbox.add(self.outputStore.own) }
         } while !keys.isEmpty && !Task.isCancelled
         return outbox
     }

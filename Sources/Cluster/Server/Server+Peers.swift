@@ -1,3 +1,4 @@
+import ClusterAPI
 import Logging
 import Protocol
 import Raft
@@ -32,7 +33,7 @@ extension Server: PeerSearchPorts {
     package func close(_ address: String) { self.pool.close(address) }
 
     package func places(_ addresses: [String]) async -> [String] {
-        await Places.of(self.joinAddresses.withLock { $0 } + addresses).found
+        await ResolvedAddresses.of(self.joinAddresses.withLock { $0 } + addresses).found
     }
 
     private static let probeTimeout = Nanoseconds.seconds(1)

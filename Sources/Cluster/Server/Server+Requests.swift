@@ -1,5 +1,7 @@
 import AccessPolicy
+import Authentication
 import Certificates
+import ClusterAPI
 import Logging
 import NIOCore
 import Protocol
@@ -14,7 +16,7 @@ import Units
 // certificate, registrations of its own node, and whole HTTP and DNS requests, which carry their own ACL token.
 
 /// Passes the listener's requests to the server.
-struct ServerDoor: PeerHandler {
+struct ServerPeerHandler: PeerHandler {
     let server: Server
 
     func received(raft messages: [Message], from peer: NodeIdentity) {
@@ -35,7 +37,7 @@ struct ServerDoor: PeerHandler {
         _ request: PeerHTTPRequest, from peer: NodeIdentity, on loop: any EventLoop,
         reply: @escaping @Sendable (PeerResponse) -> Void
     ) -> Bool {
-        guard let answer = self.server.faces.withLock({ $0.httpOnLoop }) else { return false }
+        guard let answer = self.server.handlers.withLock({ $0.httpOnLoop }) else { return false }
         return answer(request, peer.name, loop) { http in
             var response = PeerResponse()
             response.http = http
@@ -62,7 +64,7 @@ extension Server {
         var reply = reply
         if peer.role == .agent {
             // A leader answers at once. Another server has to forward the write.
-            guard self.isLeader, self.faces.withLock({ $0.callers == nil }) else { return false }
+            guard self.isLeader, self.handlers.withLock({ $0.callers == nil }) else { return false }
             guard self.mayWrite(envelope.command, peer) else {
                 reply(Self.onlyOwnNode)
                 return true
@@ -102,11 +104,10 @@ extension Server {
 
     /// Nil for the usual registrations, which the registry checks by itself. The leader then need not apply them twice.
     private static func agentWithoutToken(_ command: LogCommand) -> WriteAuthor? {
-        Self.parts(of: command).allSatisfy { Self.claimsName($0) } ? nil : .agentWithoutToken
+        OwnNodeRule.onlyClaimsName(command) ? nil : .agentWithoutToken
     }
 
-    static let onlyOwnNodeText = "an agent may write only its own node's registrations"
-    private static var onlyOwnNode: PeerResponse { .failure(403, Self.onlyOwnNodeText, notProposed: true) }
+    private static var onlyOwnNode: PeerResponse { .failure(403, OwnNodeRule.refusal, notProposed: true) }
 
     private func mayWrite(_ command: LogCommand, _ peer: NodeIdentity) -> Bool {
         Self.mayWrite(command, peer, in: self.loop.published.withLock { $0.registry })
@@ -116,39 +117,7 @@ extension Server {
         _ command: LogCommand, _ peer: NodeIdentity, in registry: @autoclosure () -> Registry
     ) -> Bool {
         Self.concernsOwnNode(command, of: peer)
-            && Self.mayUseName(peer.name, id: peer.nodeID, for: command, in: registry())
-    }
-
-    /// While an agent's name belongs to another machine, the agent can't change or remove that machine's node, services
-    /// or checks. If that machine's agent is gone, a batch that also registers something is allowed, because the
-    /// registration takes over the name.
-    static func mayUseName(
-        _ name: String, id: NodeID, for command: LogCommand, in registry: @autoclosure () -> Registry
-    ) -> Bool {
-        let parts = Self.parts(of: command)
-        // The registry itself refuses a registration that claims the name of a living node for another id.
-        if parts.allSatisfy({ Self.claimsName($0) }) { return true }
-        let registry = registry()
-        let owner = registry.node(named: name).value?.id ?? ""
-        if owner.isEmpty || owner == id.uuid { return true }
-        let ownerCheck = registry.check(Registry.agentCheckID, onNode: name)
-        return (ownerCheck?.status ?? .critical) == .critical && !parts.allSatisfy { Self.isRemoval($0) }
-            && parts.allSatisfy { Self.isRemoval($0) || Self.claimsName($0) }
-    }
-
-    /// The commands of a batch, or the command itself.
-    private static func parts(of command: LogCommand) -> [LogCommand] {
-        guard case .batch(let batch)? = command.kind else { return [command] }
-        return batch.commands.flatMap { Self.parts(of: $0) }
-    }
-
-    private static func claimsName(_ command: LogCommand) -> Bool {
-        guard case .register(let register)? = command.kind else { return false }
-        return !register.node.id.isEmpty && !register.skipNodeUpdate
-    }
-
-    private static func isRemoval(_ command: LogCommand) -> Bool {
-        if case .deregister? = command.kind { true } else { false }
+            && OwnNodeRule.mayUseName(peer.name, id: peer.nodeID, for: command, in: registry())
     }
 
     /// True if the command uses the node's own name and id. A registration with another node's id would take over that
@@ -218,7 +187,7 @@ extension Server {
     private func answer(
         _ http: PeerHTTPRequest, within milliseconds: UInt32, from peer: NodeIdentity
     ) async -> PeerResponse {
-        guard let answer = self.faces.withLock({ $0.http }) else { return .failure(503, "this server is starting") }
+        guard let answer = self.handlers.withLock({ $0.http }) else { return .failure(503, "this server is starting") }
         var http = http
         if milliseconds > 0 { http.headers.append(PeerHeader(ForwardedHeader.patience, String(milliseconds))) }
         // The last header counts, because the agent itself may have written one before it.
@@ -229,7 +198,7 @@ extension Server {
     }
 
     private func answer(_ dns: PeerDNSRequest, from peer: NodeIdentity, token: String) async -> PeerResponse {
-        guard let answer = self.faces.withLock({ $0.dns }) else { return .failure(503, "this server is starting") }
+        guard let answer = self.handlers.withLock({ $0.dns }) else { return .failure(503, "this server is starting") }
         var response = PeerResponse()
         response.dns.packet = .init(await answer(dns, peer.name, token))
         return response
@@ -302,7 +271,7 @@ extension Server {
         var envelope = envelope
         guard self.mayWrite(envelope.command, peer) else { return Self.onlyOwnNode }
         do throws(CallerFailure) {
-            try await self.faces.withLock { $0.callers }?.admit(envelope.command, token: token, to: self)
+            try await self.handlers.withLock { $0.callers }?.admit(envelope.command, token: token, to: self)
         } catch .refused(let refusal) {
             return .failure(403, refusal.text, notProposed: true)
         } catch {
@@ -339,7 +308,7 @@ extension Server {
     private func author(
         _ standing: WriterStanding, of command: LogCommand, token: String
     ) async throws(ClusterError) -> WriteAuthor? {
-        guard let callers = self.faces.withLock({ $0.callers }) else {
+        guard let callers = self.handlers.withLock({ $0.callers }) else {
             return standing == .agent ? Self.agentWithoutToken(command) : nil
         }
         return try await callers.author(standing, token: token, in: self)

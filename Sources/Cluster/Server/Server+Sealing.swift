@@ -1,3 +1,5 @@
+import Authentication
+import ClusterAPI
 import Registry
 import Replica
 import Storage

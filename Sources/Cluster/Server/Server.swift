@@ -1,4 +1,6 @@
 import Certificates
+import ClusterAPI
+import Journal
 import Logging
 import NIOCore
 import Protocol
@@ -7,6 +9,7 @@ import Registry
 import Replica
 import Storage
 import Synchronization
+import Threads
 import Transport
 import Units
 
@@ -30,29 +33,29 @@ public final class Server: Sendable {
     let stability = Mutex(ServerStability())
     let forwarded = ForwardedWrites<PeerConnection>()
     package let watches: WatchHub
-    package let board: ViewBoard = ViewBoard()
-    let outputBoard = OutputBoard(life: .random(in: 1 ... .max))
-    let surveyor = Surveyor(.process)
+    package let viewCache: ViewCache = ViewCache()
+    let outputStore = OutputStore(life: .random(in: 1 ... .max))
+    let coordinates = CoordinateTracker(.process)
     let logger: Logger
     /// For file access: certificates, the founding of a cluster, exported snapshots.
     let files = BlockingThread(name: "serai-files")
     public let writeTimes = WriteTimes()
     let contactTimes = TimeSamples()
     let writeHistory = Mutex(WriteHistory())
-    let faces = Mutex(Faces())
+    let handlers = Mutex(Handlers())
     let agents = Mutex(AgentLeases())
     let restores: Mutex<Restores> = Mutex(Restores())
-    package let peers: PeerBook
+    package let peers: PeerDirectory
     /// Addresses given by the operator. The server searches there at the start and whenever other servers can't be reached.
     let joinAddresses: Mutex<[String]>
     let lookForFullDisks = Mutex<(began: Instant, task: Task<[FullDisk], Never>)?>(nil)
     let life = Mutex(Life())
 
     /// Answers HTTP and DNS requests that agents forward whole. Set as soon as this server's own HTTP and DNS services exist.
-    struct Faces {
+    struct Handlers {
         var http: (@Sendable (PeerHTTPRequest, _ agent: String) async -> PeerHTTPResponse)?
         var httpOnLoop: HTTPOnLoop?
-        var dns: DNSFace?
+        var dns: DNSHandler?
         /// Nil while access control is off.
         var callers: (any CallerDirectory)?
     }
@@ -82,7 +85,8 @@ public final class Server: Sendable {
     static let holdTime = Nanoseconds.seconds(7)
 
     init(
-        _ files: ServerFiles, settings: ServerSettings, security: TransportSecurity, pool: PeerPool, peers: PeerBook,
+        _ files: ServerFiles, settings: ServerSettings, security: TransportSecurity, pool: PeerPool,
+        peers: PeerDirectory,
         loop: ReplicaLoop, logger: Logger
     ) {
         self.identity = LocalIdentity(
@@ -124,14 +128,14 @@ public final class Server: Sendable {
         ) -> Bool
 
     /// Answers a packet that an agent forwards, with the agent's token for questions.
-    public typealias DNSFace = @Sendable (PeerDNSRequest, _ agent: String, _ token: String) async -> [UInt8]
+    public typealias DNSHandler = @Sendable (PeerDNSRequest, _ agent: String, _ token: String) async -> [UInt8]
 
-    public func setFaces(
+    public func setHandlers(
         http: @escaping @Sendable (PeerHTTPRequest, _ agent: String) async -> PeerHTTPResponse,
         httpOnLoop: HTTPOnLoop? = nil,
-        dns: @escaping DNSFace
+        dns: @escaping DNSHandler
     ) {
-        self.faces.withLock {
+        self.handlers.withLock {
             $0.http = http
             $0.httpOnLoop = httpOnLoop
             $0.dns = dns
@@ -140,7 +144,7 @@ public final class Server: Sendable {
 
     /// From now on, client agents need the rights of a token to register services.
     public func take(_ callers: any CallerDirectory) {
-        self.faces.withLock { $0.callers = callers.isEnabled ? callers : nil }
+        self.handlers.withLock { $0.callers = callers.isEnabled ? callers : nil }
     }
 
     public var isLeader: Bool { self.loop.published.withLock { $0.isLeader } }

@@ -1,4 +1,5 @@
 import Certificates
+import ClusterAPI
 import Replica
 import Storage
 import Transport

@@ -1,3 +1,5 @@
+import ClusterAPI
+import Threads
 import Units
 
 /// A thread for blocking calls (files, SQLite). They run one at a time, in order.

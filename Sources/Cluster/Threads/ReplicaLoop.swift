@@ -1,3 +1,4 @@
+import ClusterAPI
 import Logging
 import NIOCore
 import NIOPosix
@@ -6,6 +7,7 @@ import Raft
 import Registry
 import Replica
 import Synchronization
+import Threads
 import Transport
 import Units
 
@@ -55,7 +57,7 @@ final class ReplicaLoop: Sendable {
         self.running.store(true, ordering: .releasing)
         return WorkerThread(name: "serai-replica") {
             var state = LoopState(replica: replica)
-            Audience.publish(state.replica, to: self.published, watches: self.watches)
+            PendingRequests.publish(state.replica, to: self.published, watches: self.watches)
             self.run(&state, outlets)
         }
     }
@@ -106,7 +108,7 @@ final class ReplicaLoop: Sendable {
             if now.since(lastTick) >= Self.tick || now >= state.replica.nextDeadline {
                 lastTick = now
                 state.replica.step(.tick, at: now, wallTime: wallTime, into: &directives)
-                state.audience.expire(at: now)
+                state.pending.expire(at: now)
             }
             state.replica.flush(at: now, wallTime: wallTime, into: &directives)
             self.obey(&directives, &state, outlets)
@@ -116,7 +118,7 @@ final class ReplicaLoop: Sendable {
 
     /// How long to wait for the next item. An idle server spends most of its processor time on waking up.
     private static func pause(_ state: LoopState, at now: Instant) -> Nanoseconds {
-        guard state.replica.isReady, !state.audience.isWaiting else { return Self.tick }
+        guard state.replica.isReady, !state.pending.isWaiting else { return Self.tick }
         return max(Self.tick, min(state.replica.longestTick, state.replica.nextDeadline.since(now)))
     }
 
@@ -125,7 +127,7 @@ final class ReplicaLoop: Sendable {
         self.running.store(false, ordering: .releasing)
         self.inbox.close()
         for item in unhandled + (self.inbox.take(timeout: .zero) ?? []) { Self.refuse(item) }
-        state.audience.refuseAll()
+        state.pending.refuseAll()
     }
 
     private static func refuse(_ item: LoopItem) {
@@ -151,7 +153,7 @@ final class ReplicaLoop: Sendable {
                 state.replica.step(.message(message), at: now, wallTime: wallTime, into: &directives)
             }
         case .propose, .read, .renewSession, .administer:
-            if let input = state.audience.input(for: item) {
+            if let input = state.pending.input(for: item) {
                 state.replica.step(input, at: now, wallTime: wallTime, into: &directives)
             }
         case .status(let reply):
@@ -184,11 +186,11 @@ final class ReplicaLoop: Sendable {
             case .publish, .leadership, .answer, .refuse, .readable, .readRefused, .sessionRenewed, .administered: break
             }
         }
-        let hops = state.hops
-        if !messages.isEmpty { hops.gather { outlets.send(messages) } }
+        let wakeups = state.wakeups
+        if !messages.isEmpty { wakeups.gather { outlets.send(messages) } }
         Self.flush(&batches, to: outlets)
-        hops.gather {
-            state.audience.tell(
+        wakeups.gather {
+            state.pending.tell(
                 directives, of: state.replica, published: self.published, watches: self.watches,
                 leadershipChanged: outlets.leadershipChanged)
         }
@@ -232,6 +234,6 @@ final class ReplicaLoop: Sendable {
 /// State that only the replica's thread uses.
 struct LoopState {
     var replica: Replica
-    var audience = Audience()
-    let hops = GatheredHops()
+    var pending = PendingRequests()
+    let wakeups = BatchedWakeups()
 }

@@ -1,8 +1,11 @@
+import ClusterAPI
+import Journal
 import Logging
 import Raft
 import Registry
 import Replica
 import Storage
+import Threads
 import Units
 
 /// Requests from other threads to the snapshot thread.

@@ -1,9 +1,11 @@
+import ClusterAPI
 import Logging
 import Raft
 import Registry
 import Replica
 import Storage
 import Synchronization
+import Threads
 import Units
 
 /// Requests from other threads to the storage thread, which handles them in order.

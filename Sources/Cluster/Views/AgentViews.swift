@@ -1,3 +1,4 @@
+import ClusterAPI
 import Logging
 import NIOCore
 import Protocol
@@ -20,24 +21,6 @@ public struct ViewSettings: Sendable, Equatable {
     public var refusalTime = Nanoseconds.seconds(60)
 
     public init() {}
-}
-
-/// A state that contains at least the rows of one topic.
-public struct TopicView: Sendable {
-    /// On a client agent, `lastContact` is the time since a server last confirmed the rows, plus the age of that server's
-    /// own state.
-    public var view: ReadView
-    /// True if the state was already here, so that no server had to be asked.
-    public var wasThere: Bool
-    /// The time since a client agent's server last confirmed these rows. Zero on a server. It grows while no server can
-    /// be reached, but not while the servers have no leader.
-    public var unconfirmed: Nanoseconds
-
-    public init(view: ReadView, wasThere: Bool, unconfirmed: Nanoseconds = .zero) {
-        self.view = view
-        self.wasThere = wasThere
-        self.unconfirmed = unconfirmed
-    }
 }
 
 /// The shell around `KnownViews`: it has the clock, sends the questions, and lets readers wait.

@@ -1,3 +1,4 @@
+import ClusterAPI
 import Protocol
 import Registry
 import Units
@@ -61,23 +62,6 @@ package struct ViewQuestion: Sendable {
         case .overloaded: return .failed(.overloaded(leaderOnly: false))
         case .notLeader: return .failed(.noLeader)
         default: return .failed(.outcomeUnknown(response.error))
-        }
-    }
-}
-
-extension ViewTopic {
-    /// For people.
-    public var text: String {
-        switch self {
-        case .service(let name): "the instances of \(String(decoding: name.bytes.prefix(256), as: UTF8.self))"
-        case .node(let name): "the node \(String(decoding: name.bytes.prefix(256), as: UTF8.self))"
-        case .nodes: "the list of nodes"
-        case .services: "the list of all instances"
-        case .checks: "the list of checks"
-        case .keys: "a list of keys"
-        case .documents(let kinds): kinds.count == 1 ? "the \(kinds[0]) entries" : "the config entries of the mesh"
-        case .meshNames: "the names of the services in the mesh"
-        case .meshService(let name): "the proxies of \(String(decoding: name.bytes.prefix(256), as: UTF8.self))"
         }
     }
 }

@@ -1,4 +1,5 @@
 import Certificates
+import ClusterAPI
 import Logging
 import Registry
 import Units

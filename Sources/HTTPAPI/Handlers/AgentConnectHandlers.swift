@@ -1,7 +1,8 @@
 import AccessPolicy
 import Certificates
-import Cluster
+import ClusterAPI
 import LocalAgent
+import MeshCA
 import MeshPolicy
 import Registry
 import Units

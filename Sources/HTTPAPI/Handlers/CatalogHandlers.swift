@@ -1,5 +1,5 @@
 import AccessPolicy
-import Cluster
+import ClusterAPI
 import LocalAgent
 import Protocol
 import Registry

@@ -1,4 +1,4 @@
-import Cluster
+import ClusterAPI
 import Units
 
 /// `/v1/internal/debug/…`: the data on the server's disk. These routes are our own. They never show values.
@@ -8,9 +8,9 @@ enum DebugHandlers {
     static func log(_ api: HTTPAPI, _ request: APIRequest) async throws(APIError) -> APIResponse {
         let from = try self.number("from", request)
         let count = try self.number("count", request) ?? UInt64(self.defaultCount)
-        let most = LogLook.entriesMax
+        let most = LogSummary.entriesMax
         guard (1...UInt64(most)).contains(count) else { throw APIError(400, "Invalid count: 1 to \(most)") }
-        let look: LogLook
+        let look: LogSummary
         do throws(ClusterError) {
             look = try await api.debug.log(from: from.map { LogIndex($0) }, count: Int(count))
         } catch {
@@ -27,7 +27,7 @@ enum DebugHandlers {
         return number
     }
 
-    private static func write(_ look: LogLook, _ writer: inout JSONWriter) {
+    private static func write(_ look: LogSummary, _ writer: inout JSONWriter) {
         writer.field("node", look.node)
         writer.field("cluster", look.cluster)
         writer.key("format")
@@ -61,7 +61,7 @@ enum DebugHandlers {
     }
 
     static func snapshots(_ api: HTTPAPI, _ request: APIRequest) async throws(APIError) -> APIResponse {
-        let snapshots: [SnapshotLook]
+        let snapshots: [SnapshotSummary]
         do throws(ClusterError) {
             snapshots = try await api.debug.snapshots()
         } catch {
@@ -74,7 +74,7 @@ enum DebugHandlers {
         }
     }
 
-    private static func write(_ snapshot: SnapshotLook, _ writer: inout JSONWriter) {
+    private static func write(_ snapshot: SnapshotSummary, _ writer: inout JSONWriter) {
         writer.field("name", snapshot.name)
         if let index = snapshot.index {
             writer.key("index")

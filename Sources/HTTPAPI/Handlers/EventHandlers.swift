@@ -1,5 +1,5 @@
 import AccessPolicy
-import Cluster
+import ClusterAPI
 import NIOCore
 import Protocol
 import Registry

@@ -1,6 +1,6 @@
 import AccessPolicy
 import Certificates
-import Cluster
+import ClusterAPI
 import MeshPolicy
 import NIOCore
 import NIOSSL

@@ -1,5 +1,6 @@
 import AccessPolicy
-import Cluster
+import Authentication
+import ClusterAPI
 import PreparedQueries
 import Registry
 import Units

@@ -1,5 +1,5 @@
 import AccessPolicy
-import Cluster
+import ClusterAPI
 import Filter
 import NIOCore
 import Protocol

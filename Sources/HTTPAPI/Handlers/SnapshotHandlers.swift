@@ -1,4 +1,5 @@
-import Cluster
+import ClusterAPI
+import MeshCA
 import NIOCore
 import Units
 

@@ -1,4 +1,4 @@
-import Cluster
+import ClusterAPI
 
 /// `/v1/status/…` and the root path.
 enum StatusHandlers {

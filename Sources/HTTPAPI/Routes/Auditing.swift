@@ -1,5 +1,5 @@
 import AccessPolicy
-import Cluster
+import Audit
 import NIOCore
 import Protocol
 import Units

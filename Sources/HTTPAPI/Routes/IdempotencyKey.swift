@@ -1,4 +1,4 @@
-import Cluster
+import ClusterAPI
 
 /// `Idempotency-Key: ID/SEQUENCE[/LOWEST]` on a write is the client's own number for it. The write is applied only
 /// once, however often and to whichever address the request is sent. Each attempt gets the answer of the first.

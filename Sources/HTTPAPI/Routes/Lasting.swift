@@ -1,5 +1,6 @@
 import AccessPolicy
-import Cluster
+import Authentication
+import ClusterAPI
 import NIOCore
 
 // Every wait and every stream ends with its token. All handlers run through `handle`, so they need no code for that. They

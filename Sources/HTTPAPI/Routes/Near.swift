@@ -1,5 +1,5 @@
 import AccessPolicy
-import Cluster
+import ClusterAPI
 import Registry
 
 /// The parameter `?near=NODE`: sorts a list by the distance from a node, nearest first.

@@ -1,4 +1,4 @@
-import Cluster
+import ClusterAPI
 import MeshPolicy
 import Registry
 import Units

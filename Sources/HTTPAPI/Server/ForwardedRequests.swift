@@ -1,4 +1,4 @@
-import Cluster
+import ClusterAPI
 import FoundationEssentials
 import NIOCore
 import Protocol

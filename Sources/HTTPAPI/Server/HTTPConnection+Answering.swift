@@ -1,6 +1,6 @@
-import Cluster
 import NIOCore
 import NIOHTTP1
+import Threads
 
 extension HTTPConnection {
     /// Up to this size in bytes, the headers and the body are sent in one buffer.

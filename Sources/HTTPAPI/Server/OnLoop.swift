@@ -1,4 +1,4 @@
-import Cluster
+import ClusterAPI
 import NIOCore
 import NIOHTTP1
 import Protocol

@@ -1,5 +1,5 @@
 import AccessPolicy
-import Cluster
+import ClusterAPI
 import NIOCore
 import Protocol
 import Registry
@@ -19,17 +19,17 @@ enum AccessUseHandlers {
         guard var report = AccessUseReport(bytes: [UInt8](request.body.readableBytesView)) else {
             throw APIError(400, "Request decode failed: not a record of used rights")
         }
-        let book = try self.book(api)
+        let store = try self.store(api)
         // An agent can tell only about requests that arrived at it.
         for place in report.uses.indices where report.uses[place].accessor == nil { report.uses[place].node = node }
-        book.take(report, from: report.tokens == nil ? node : nil, at: self.now)
+        store.take(report, from: report.tokens == nil ? node : nil, at: self.now)
         return .bool(request, true)
     }
 
     /// The record of this server and its agents.
     static func own(_ api: HTTPAPI, _ request: APIRequest) async throws(APIError) -> APIResponse {
         try self.requireReading(request)
-        let report = try self.book(api).report(since: try self.since(request))
+        let report = try self.store(api).report(since: try self.since(request))
         return APIResponse(content: .json, body: ByteBuffer(bytes: report.bytes))
     }
 
@@ -97,10 +97,10 @@ enum AccessUseHandlers {
 
     private static var now: UInt64 { SystemClock.wallTime() / 1_000_000_000 }
 
-    private static func book(_ api: HTTPAPI) throws(APIError) -> AccessUseBook {
-        if let uses = api.uses, let book = uses.book {
+    private static func store(_ api: HTTPAPI) throws(APIError) -> AccessUseStore {
+        if let uses = api.uses, let store = uses.store {
             uses.enter(at: self.now)
-            return book
+            return store
         }
         throw APIError(404, "This server records no used rights (acl.record_uses)")
     }
@@ -121,7 +121,7 @@ enum AccessUseHandlers {
     private static func everywhere(
         _ api: HTTPAPI, _ request: APIRequest
     ) async throws(APIError) -> (all: AccessUseReport, missing: [String]) {
-        var all = try self.book(api).report(since: try self.since(request))
+        var all = try self.store(api).report(since: try self.since(request))
         let question = api.question(
             "/v1/internal/acl/uses?since=\(request.query.first("since") ?? "24h")", for: request)
         var missing: [String] = []

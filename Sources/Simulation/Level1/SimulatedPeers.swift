@@ -1,10 +1,11 @@
 import Cluster
+import ClusterAPI
 import Raft
 import Replica
 import Units
 
 /// The connections of a server to addresses, in runs that change them. The product's own code finds out which server is
-/// where (`PeerBook`, `PeerSearch`).
+/// where (`PeerDirectory`, `PeerSearch`).
 // Unchecked: a world and everything in it use only one thread.
 final class SimulatedPeers: PeerSearchPorts, @unchecked Sendable {
     struct Remote {
@@ -27,7 +28,7 @@ final class SimulatedPeers: PeerSearchPorts, @unchecked Sendable {
     private let time: ServerTime
     let nodeID: NodeID
     let ownAddress: String
-    let peers = PeerBook()
+    let peers = PeerDirectory()
     private var connections: [String: Connection] = [:]
     private var connectionsMade = 0
     private var change: (token: UInt64, waiter: CheckedContinuation<Void, Never>)?

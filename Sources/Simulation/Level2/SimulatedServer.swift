@@ -1,4 +1,6 @@
+import Authentication
 import Cluster
+import ClusterAPI
 import HTTPAPI
 import Logging
 import NIOCore
@@ -25,11 +27,11 @@ final class SimulatedServer: @unchecked Sendable {
     let identity: LocalIdentity
     let forwarded = ForwardedWrites<SimulatedLine>()
     var calls = OpenCalls()
-    let board: ViewBoard = ViewBoard()
+    let viewCache: ViewCache = ViewCache()
     var leases: AgentLeases = AgentLeases()
     /// Unique among all server processes of this world.
     let number: Int
-    private var audience = Audience()
+    private var pending = PendingRequests()
     private var items: [LoopItem] = []
     private var itemsAreDue = false
     /// The sessions that are being renewed, by token.
@@ -57,16 +59,16 @@ final class SimulatedServer: @unchecked Sendable {
             cluster: self, agent: NoLocalAgent(), snapshot: NoSnapshots(), settings: settings,
             callers: NamedByToken(), logger: Logger(label: "simulated", factory: { _ in SwiftLogNoOpLogHandler() }),
             surroundings: time.surroundings)
-        Audience.publish(replica, to: self.published, watches: self.watches)
+        PendingRequests.publish(replica, to: self.published, watches: self.watches)
         if world.level == 3 { self.serveAgents() }
     }
 
     /// The process has ended. Everything that still waits is released, but nobody gets an answer.
     func end() {
         self.time.stop()
-        for item in self.items { _ = self.audience.input(for: item) }
+        for item in self.items { _ = self.pending.input(for: item) }
         self.items = []
-        self.audience.refuseAll()
+        self.pending.refuseAll()
         self.calls.failAll()
         self.watches.publish([], at: self.published.withLock { $0.registry.appliedIndex }, everything: true)
         self.time.end()
@@ -80,7 +82,7 @@ final class SimulatedServer: @unchecked Sendable {
 
     // MARK: - The replica's thread
 
-    func tick() { self.audience.expire(at: self.time.now) }
+    func tick() { self.pending.expire(at: self.time.now) }
 
     /// Passes the waiting requests to the replica.
     private func takeItems() {
@@ -89,7 +91,7 @@ final class SimulatedServer: @unchecked Sendable {
         for _ in 0..<self.items.count {
             let item: LoopItem = self.items.removeFirst()
             let given: ReplicaInput? = if case .input(let input) = item { input } else { nil }
-            guard let input = given ?? self.audience.input(for: item) else { continue }
+            guard let input = given ?? self.pending.input(for: item) else { continue }
             switch input {
             case .read(let token): self.world.invariants.readAsked(attempt: self.readNumber(token))
             case .renewSession(let token, let id): self.renewals[token] = (id, self.world.now)
@@ -119,7 +121,7 @@ final class SimulatedServer: @unchecked Sendable {
             default: break
             }
         }
-        self.audience.tell(directives, of: replica, published: self.published, watches: self.watches) {
+        self.pending.tell(directives, of: replica, published: self.published, watches: self.watches) {
             self.forwarded.giveUp(exceptTo: self.leader?.member.id)
         }
         let isNews = directives.contains { if case .publish = $0 { true } else { false } }

@@ -1,5 +1,7 @@
 import AccessPolicy
+import Authentication
 import Cluster
+import ClusterAPI
 import Protocol
 import Registry
 import Replica

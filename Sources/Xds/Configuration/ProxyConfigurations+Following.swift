@@ -1,5 +1,5 @@
 import Certificates
-import Cluster
+import ClusterAPI
 import LocalAgent
 import MeshPolicy
 import Registry

@@ -1,7 +1,8 @@
 import AccessPolicy
-import Cluster
+import ClusterAPI
 import LocalAgent
 import Logging
+import MeshCA
 import MeshPolicy
 import Protocol
 import Registry

@@ -1,4 +1,4 @@
-import Cluster
+import ClusterAPI
 import GRPC
 import LocalAgent
 import Logging

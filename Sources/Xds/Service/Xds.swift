@@ -1,8 +1,9 @@
 import AccessPolicy
-import Cluster
+import ClusterAPI
 import GRPC
 import LocalAgent
 import Logging
+import MeshCA
 import MeshPolicy
 import NIOCore
 import NIOPosix

@@ -1,5 +1,5 @@
 import ArgumentParser
-import Cluster
+import Audit
 import Foundation
 
 struct AuditCommand: ParsableCommand {

@@ -1,5 +1,5 @@
 import ArgumentParser
-import Cluster
+import ClusterAPI
 import Foundation
 import HTTPAPI
 import NIOCore

@@ -1,4 +1,5 @@
-import Cluster
+import Authentication
+import ClusterAPI
 import HTTPAPI
 import LocalAgent
 import Logging

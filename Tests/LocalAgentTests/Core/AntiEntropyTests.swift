@@ -1,4 +1,4 @@
-import Cluster
+import ClusterAPI
 import HealthChecks
 import LocalAgent
 import Protocol

@@ -1,5 +1,5 @@
 import AccessPolicy
-import Cluster
+import ClusterAPI
 import Registry
 
 /// Tells the ways to log in to people who have no token yet. The answers contain names, and no settings.

@@ -1,0 +1,88 @@
+import AccessPolicy
+import ClusterAPI
+import FoundationEssentials
+import Registry
+import Units
+
+/// Makes the first management token. This works once, and once more for each reset.
+public struct AccessBootstrap: Sendable {
+    /// The document that says who did it. Its modify index is the reset index.
+    package static let kind = "acl-state"
+    package static let name = "bootstrap"
+
+    private struct Body: Codable { var accessor: String }
+
+    private let cluster: any ServerAccess
+    /// For the token.
+    private let first: DocumentStore
+    /// For everything after it.
+    private let further: DocumentStore
+
+    /// - Parameter documents: the store for the first write, with the number of the request that asks for it.
+    package init(_ cluster: any ServerAccess, _ documents: DocumentStore? = nil) {
+        self.cluster = cluster
+        self.further = DocumentStore(cluster)
+        self.first = documents ?? self.further
+    }
+
+    /// The index that allows another bootstrap. Nil before the first one.
+    public static func resetIndex(in registry: Registry) -> UInt64? {
+        registry.document(self.kind, namedExactly: self.name).value?.modifyIndex
+    }
+
+    /// - Parameters:
+    ///   - accessor: a new id. With the id of an earlier call, this returns the token of that call.
+    ///   - description: for the token.
+    ///   - reset: the index that the operator has written into the reset file.
+    ///   - now: nanoseconds since 1970.
+    public func run(
+        accessor: String, secret: String, description: String = "Bootstrap Token (Global Management)",
+        reset: UInt64? = nil, at now: UInt64
+    ) async throws(ClusterError) -> AccessToken {
+        let registry = try await self.cluster.view(.default, timeout: .seconds(10)).registry
+        let existing = registry.document(Self.kind, namedExactly: Self.name).value
+        if let existing {
+            if Self.accessor(in: existing) == accessor, let token = registry.accessToken(accessor).value {
+                return token
+            }
+            guard let reset else { throw Self.over(existing.modifyIndex) }
+            if reset != existing.modifyIndex {
+                throw .refused(
+                    status: 500,
+                    text: "Invalid bootstrap reset index (specified \(reset), reset index: \(existing.modifyIndex))")
+            }
+        }
+        // The token comes first. If this server stops in between, nobody knows the secret, and the bootstrap is still open.
+        let token = try self.token(accessor, description, at: now).sealed(secret, self.cluster.tokenSecrets)
+        if case .refused(let failure) = try await self.first.put(token.document, ifModifiedAt: 0) {
+            throw .refused(status: 500, text: failure.text)
+        }
+        let body = [UInt8]((try? JSONEncoder().encode(Body(accessor: accessor))) ?? Data())
+        let state = Document(kind: Self.kind, name: Self.name, body: body)
+        guard try await self.further.put(state, ifModifiedAt: existing?.modifyIndex ?? 0) == .done else {
+            // Another request was faster.
+            _ = try await self.further.delete(AccessToken.kind, accessor)
+            let newest = try await self.cluster.view(.default, timeout: .seconds(10)).registry
+            throw Self.over(Self.resetIndex(in: newest) ?? 0)
+        }
+        let stored = try await self.cluster.view(.default, timeout: .seconds(10)).registry.accessToken(accessor).value
+        return stored ?? token
+    }
+
+    private func token(_ accessor: String, _ description: String, at now: UInt64) -> AccessToken {
+        var token = AccessToken()
+        token.id = accessor
+        token.description = description
+        token.grants.policies = [ReservedID.globalManagement]
+        token.createTime = now
+        return token
+    }
+
+    private static func accessor(in document: Document) -> String? {
+        (try? JSONDecoder().decode(Body.self, from: Data(document.body)))?.accessor
+    }
+
+    private static func over(_ index: UInt64) -> ClusterError {
+        .refused(status: 403, text: "Permission denied: ACL bootstrap no longer allowed (reset index: \(index))")
+    }
+}

@@ -1,0 +1,23 @@
+import AccessPolicy
+import ClusterAPI
+import Cryptography
+import FoundationEssentials
+
+extension AccessRecord {
+    /// The record with the hash of its content.
+    package var hashed: Self {
+        var record = self
+        record.contentHash = Data(SHA256.hash(self.hashedBytes).bytes).base64EncodedString()
+        return record
+    }
+}
+
+extension AccessToken {
+    /// The token as it is stored: with its secret under the cluster's key, and with the hashes of secret and content.
+    package func sealed(_ secret: String, _ secrets: TokenSecrets) throws(ClusterError) -> AccessToken {
+        var token = self
+        token.secretHash = secrets.hash(secret)
+        token.sealedSecret = try secrets.seal(secret, accessor: token.id)
+        return token.hashed
+    }
+}

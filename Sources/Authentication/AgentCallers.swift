@@ -1,0 +1,245 @@
+import AccessPolicy
+import ClusterAPI
+import Protocol
+import Synchronization
+import Units
+
+/// Finds the rights of tokens on a client agent: it asks a server, and keeps the answer until the servers report a change
+/// of tokens, policies or roles. `KnownCallers` decides; this class has the clock and the connection to the servers.
+public final class AgentCallers: CallerDirectory {
+    private let forwarder: any RequestForwarder
+    private let servers: ServersAccessMode
+    public let slots: AccessTokenSlots
+    public let uses: AccessUses?
+    private let now: @Sendable () -> Instant
+    /// Nanoseconds since 1970.
+    private let clock: @Sendable () -> UInt64
+    private let state: Mutex<KnownCallers>
+    private let recovery: Caller
+    private let storeNotice: AsyncStream<Void>.Continuation
+    /// Has an element when `stored` must be written again.
+    package let storeChanges: AsyncStream<Void>
+    private let checkNotice: AsyncStream<Void>.Continuation
+    private let checks: AsyncStream<Void>
+    /// The wait for the next change at a server.
+    private let following: Mutex<Task<Void, Never>?> = Mutex(nil)
+
+    /// The questions of waiting requests that began before the servers counted as away, by number.
+    private let asking: Mutex<[UInt64: Task<Result<Caller, ClusterError>, Never>]> = Mutex([:])
+
+    /// The sleep of `nextChange`.
+    private let sleep = Mutex<Task<Void, Never>?>(nil)
+
+    private static let followingTime = Nanoseconds.seconds(60)
+
+    /// - Parameters:
+    ///   - node: the name of this node.
+    ///   - servers: nil if what the servers say about access control need not outlast this value.
+    package init(
+        forwarder: any RequestForwarder, node: String, settings: AccessSettings, slots: AccessTokenSlots,
+        uses: AccessUses? = nil, stored: StoredCallers? = nil, servers: ServersAccessMode? = nil,
+        now: @escaping @Sendable () -> Instant = { SystemClock.now() }, clock: @escaping @Sendable () -> UInt64
+    ) {
+        self.forwarder = forwarder
+        self.servers = servers ?? .init(own: AccessMode(settings), stored: nil, hasServer: { true }, changed: { _ in })
+        self.slots = slots
+        self.uses = uses
+        (self.storeChanges, self.storeNotice) = AsyncStream.makeStream(bufferingPolicy: .bufferingNewest(1))
+        (self.checks, self.checkNotice) = AsyncStream.makeStream(bufferingPolicy: .bufferingNewest(1))
+        self.now = now
+        self.clock = clock
+        self.state = Mutex(KnownCallers(settings: settings, stored: stored))
+        self.recovery = .recovery(ofNode: node)
+    }
+
+    public var isEnabled: Bool { self.servers.isEnabled }
+    public var modeOfServers: AccessMode? { self.servers.mode }
+    public var awaitsFirstServer: Bool { self.servers.awaitsFirstServer }
+
+    private var moment: KnownCallers.Moment { .init(self.now(), wallTime: self.clock()) }
+
+    public func known(_ token: String) -> Caller? {
+        if self.servers.isOpen { return .everybody }
+        let mark = TokenMark(self.used(token))
+        if self.slots.isRecovery(mark) { return self.recovery }
+        let moment = self.moment
+        return self.state.withLock { $0.known(mark, at: moment) }
+    }
+
+    public func find(_ token: String, from sender: TokenSender) async throws(CallerFailure) -> Caller {
+        try await self.find(token, from: sender, awaitsReturn: true)
+    }
+
+    public func findSoon(_ token: String) async throws(CallerFailure) -> Caller {
+        try await self.find(token, from: .unknown, awaitsReturn: false)
+    }
+
+    /// - Parameter awaitsReturn: true to give servers that are away some time to return, if nothing else can answer.
+    private func find(
+        _ token: String, from sender: TokenSender, awaitsReturn: Bool
+    ) async throws(CallerFailure) -> Caller {
+        if let caller = self.known(token) { return caller }
+        let secret = self.used(token)
+        // The servers count unknown tokens. This node's own token does not count for its clients.
+        let client: String = token.isEmpty ? "" : sender.address
+        let (finding, wasAway): (KnownCallers.Finding, Bool) = try self.change { state, moment throws(CallerFailure) in
+            (try state.find(secret, at: moment), state.isAway)
+        }
+        switch finding {
+        case .known(let caller, nil): return caller
+        case .known(let caller, let question?):
+            Task.detached {
+                let answer: Result<Caller, ClusterError> = await self.ask(question, about: secret, client: client)
+                self.change { $0.refreshed(question, answer, at: $1) }
+            }
+            return caller
+        case .ask(let question) where wasAway && !awaitsReturn:
+            self.state.withLock { $0.abandon(question) }
+            throw .unreachable(.noServers)
+        case .ask(let question):
+            let task: Task<Result<Caller, ClusterError>, Never> = Task {
+                await self.ask(question, about: secret, client: client)
+            }
+            if !wasAway {
+                self.asking.withLock { $0[question.number] = task }
+                if self.state.withLock({ $0.isAway }) { task.cancel() }
+            }
+            let answer: Result<Caller, ClusterError> = await withTaskCancellationHandler {
+                await task.value
+            } onCancel: {
+                task.cancel()
+            }
+            self.asking.withLock { $0[question.number] = nil }
+            // A client that goes away says nothing about the servers.
+            if case .failure(let error) = answer, Task.isCancelled {
+                self.state.withLock { $0.abandon(question) }
+                throw .unreachable(error)
+            }
+            // The servers count as away now, so known rights may answer.
+            if case .failure = answer, task.isCancelled {
+                self.state.withLock { $0.abandon(question) }
+                return try await self.find(token, from: sender, awaitsReturn: awaitsReturn)
+            }
+            return try self.change { state, moment throws(CallerFailure) in
+                try state.answered(question, answer, at: moment)
+            }
+        }
+    }
+
+    public func store(_ token: String) {
+        let secret: String = self.used(token)
+        self.change { $0.prefer(secret, at: $1) }
+    }
+
+    package func take(_ event: LinkEvent) {
+        let endsWait: Bool = self.change { state, _ in
+            defer { state.take(event) }
+            return state.endsWait(event)
+        }
+        if event == .away { for task in self.asking.withLock({ Array($0.values) }) { task.cancel() } }
+        if endsWait { self.following.withLock { $0 }?.cancel() }
+    }
+
+    /// Nil unless the down policy extends the rights that are known.
+    package var stored: StoredCallers? { self.state.withLock { $0.stored } }
+
+    /// Ends `storeChanges`, after the element that it may still have.
+    package func finishStoring() { self.storeNotice.finish() }
+
+    /// Calls the value, and tells those who wait for its changes.
+    private func change<Value: Sendable, Failure: Error>(
+        _ body: (inout KnownCallers, KnownCallers.Moment) throws(Failure) -> Value
+    ) throws(Failure) -> Value {
+        let moment: KnownCallers.Moment = self.moment
+        return try self.state.withLock { state throws(Failure) in
+            let (epoch, version): (UInt64, UInt64?) = (state.epoch, state.stored?.version)
+            defer {
+                if state.stored?.version != version { self.storeNotice.yield() }
+                if state.epoch != epoch {
+                    self.sleep.withLock { $0 }?.cancel()
+                    self.checkNotice.yield()
+                }
+            }
+            return try body(&state, moment)
+        }
+    }
+
+    private func ask(
+        _ question: KnownCallers.Question, about secret: String, client: String
+    ) async -> Result<Caller, ClusterError> {
+        let request: PeerHTTPRequest = CallerQuestions.rights(of: secret, since: question.since, client: client)
+        do throws(ClusterError) {
+            let reply: PeerHTTPResponse = try await self.forwarder.forward(request, timeout: KnownCallers.askingTime)
+            return .success(try CallerQuestions.caller(in: reply))
+        } catch {
+            return .failure(error)
+        }
+    }
+
+    /// The token in the request, or the one for callers without a token.
+    private func used(_ token: String) -> String { token.isEmpty ? self.slots.current.standard : token }
+
+    public func nextChange(after version: UInt64, timeout: Nanoseconds) async -> UInt64 {
+        let sleep = Task { _ = try? await Task.sleep(nanoseconds: timeout.rawValue) }
+        self.sleep.withLock { $0 = sleep }
+        if self.state.withLock({ $0.epoch }) != version { sleep.cancel() }
+        await sleep.value
+        return self.state.withLock { $0.epoch }
+    }
+
+    /// Follows the changes of tokens, policies and roles, so that a revoked token ends here as soon as on the servers.
+    /// Runs until its task is cancelled.
+    /// - Parameter ownTokens: their rights are stored even if nobody uses them. An outage may come before their first use.
+    public func follow(ownTokens: @escaping @Sendable () -> Set<String> = { [] }) async {
+        async let _ = self.checkTokens(ownTokens)
+        while !Task.isCancelled {
+            // Under the lock, so that a new history either comes before the question or cancels it.
+            let task: Task<Void, Never> = self.following.withLock { following in
+                let task: Task<Void, Never> = Task { await self.awaitChange() }
+                following = task
+                return task
+            }
+            await withTaskCancellationHandler {
+                await task.value
+            } onCancel: {
+                task.cancel()
+            }
+        }
+    }
+
+    private func awaitChange() async {
+        let inquiry: KnownCallers.Inquiry = self.state.withLock { $0.nextChange(wait: Self.followingTime) }
+        let time: Nanoseconds = Self.followingTime + .seconds(15)
+        if let (answer, isNewMode) = try? await self.servers.follow(inquiry.request, by: self.forwarder, timeout: time),
+            self.change({ state, _ in state.heard(inquiry, answer, isNewMode: isNewMode) })
+        {
+            self.checkNotice.yield()
+            return
+        }
+        try? await Task.sleep(nanoseconds: 1_000_000_000)
+    }
+
+    private func checkTokens(_ ownTokens: @Sendable () -> Set<String>) async {
+        for await _ in self.checks {
+            while let inquiry = self.state.withLock({ $0.nextCheck() }) {
+                if let answer = try? await self.forwarder.forward(inquiry.request, timeout: KnownCallers.askingTime),
+                    self.change({ state, _ in state.checked(inquiry, answer) })
+                {
+                    continue
+                }
+                do { try await Task.sleep(nanoseconds: 1_000_000_000) } catch { return }
+            }
+            for token in ownTokens() { await self.keep(token) }
+            // Many logins lead to one question.
+            do { try await Task.sleep(nanoseconds: 100_000_000) } catch { return }
+        }
+    }
+
+    private func keep(_ token: String) async {
+        let (hash, now): (String, UInt64) = (TokenProof.hash(ofSecret: self.used(token)), self.clock())
+        guard self.isEnabled, self.state.withLock({ $0.stored?.keeps(hash, at: now) }) == false,
+            (try? await self.findSoon(token)) != nil
+        else { return }
+        self.store(token)
+    }
+}

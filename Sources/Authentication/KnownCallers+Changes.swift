@@ -1,0 +1,95 @@
+import ClusterAPI
+import Protocol
+import Units
+
+// How an agent follows the changes of tokens, policies and roles. A token may end while no client uses it here. Its old rights
+// would count again when the servers are lost. So after each change, a server is asked about all tokens in memory and on the disk.
+extension KnownCallers {
+    struct Changes {
+        var epoch: UInt64 = 0
+        /// Counts the histories that this process has seen. The indexes below belong to the present one.
+        var history: UInt64 = 0
+        /// The index of the last change that a server has reported, and the highest of all.
+        var last: UInt64 = 0
+        var newest: UInt64 = 0
+        /// All rights were right after this change, which was in this epoch.
+        var checked: (index: UInt64, epoch: UInt64) = (0, 0)
+        /// A server has compared all rights with its own in this epoch. Older servers can't.
+        var verifiedEpoch: UInt64?
+        /// The check that is under way: the change that it is for, and the tokens that are left.
+        var check: (index: UInt64, epoch: UInt64, rest: ArraySlice<TokenProof>)?
+
+        init() {}
+
+        init(after earlier: Changes) {
+            (self.epoch, self.history) = (earlier.epoch + 1, earlier.history + 1)
+            self.checked.epoch = self.epoch
+        }
+    }
+
+    /// A request about all tokens. Its answer means nothing in another history.
+    package struct Inquiry: Sendable {
+        package let request: PeerHTTPRequest
+        let history: UInt64
+    }
+
+    /// The request that waits for the next change.
+    package func nextChange(wait: Nanoseconds) -> Inquiry {
+        Inquiry(request: CallerQuestions.change(after: self.changes.last, wait: wait), history: self.changes.history)
+    }
+
+    /// A server has answered `nextChange`.
+    /// - Parameter isNewMode: true if access control was switched. All tokens have other rights then.
+    /// - Returns: false if it must be asked again after a pause.
+    package mutating func heard(_ inquiry: Inquiry, _ answer: PeerHTTPResponse, isNewMode: Bool) -> Bool {
+        guard inquiry.history == self.changes.history else { return true }
+        if isNewMode { (self.changes.last, self.changes.checked.index, self.changes.check) = (0, 0, nil) }
+        guard let index = CallerQuestions.index(in: answer) else { return false }
+        self.loss = nil
+        if index == self.changes.last { return true }
+        self.changes.epoch += 1
+        (self.changes.last, self.changes.newest) = (index, max(self.changes.newest, index))
+        return true
+    }
+
+    /// The next request that checks the known tokens. Nil at the end of a check, and while nothing has changed since.
+    package mutating func nextCheck() -> Inquiry? {
+        if self.changes.check == nil, self.changes.checked.epoch != self.epoch {
+            let proofs: Set<TokenProof> = Set(self.entries.values.compactMap(\.proof) + (self.stored?.proofs ?? []))
+            self.changes.check = (self.changes.last, self.epoch, Array(proofs)[...])
+        }
+        guard let check = self.changes.check else { return nil }
+        if check.rest.isEmpty {
+            (self.changes.checked, self.changes.check) = ((check.index, check.epoch), nil)
+            self.changes.verifiedEpoch = check.epoch
+            return nil
+        }
+        // An older server does not catch up before it takes an agent, so it may report a lower index.
+        let rightAt: UInt64 = check.index > self.changes.checked.index ? self.changes.checked.index : 0
+        let some: [TokenProof] = Array(check.rest.prefix(TokenProof.mostInQuestion))
+        return Inquiry(
+            request: CallerQuestions.outdated(some, since: check.index, rightAt: rightAt), history: self.changes.history
+        )
+    }
+
+    /// A server has answered `nextCheck`.
+    /// - Returns: false if it must be asked again after a pause.
+    package mutating func checked(_ inquiry: Inquiry, _ answer: PeerHTTPResponse) -> Bool {
+        guard inquiry.history == self.changes.history, let check = self.changes.check else { return true }
+        // The server has no access control, or an older version without this question.
+        if [401, 404].contains(answer.status) {
+            (self.changes.checked.epoch, self.changes.check) = (check.epoch, nil)
+            return true
+        }
+        guard answer.status == 200, let outdated = TokenProof.list([UInt8](answer.body)) else { return false }
+        self.changes.check?.rest = check.rest.dropFirst(TokenProof.mostInQuestion)
+        if !outdated.isEmpty { self.forget(Set(outdated)) }
+        return true
+    }
+
+    /// These tokens have ended or have other rights.
+    mutating func forget(_ proofs: Set<TokenProof>) {
+        self.entries.removeAll { $0.proof.map(proofs.contains) ?? false }
+        self.stored?.forget(proofs)
+    }
+}

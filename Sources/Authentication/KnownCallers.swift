@@ -1,0 +1,278 @@
+import AccessPolicy
+import ClusterAPI
+import Protocol
+import Units
+
+/// Keeps the rights of tokens on a client agent. It decides when a server is asked, and whether a request waits for that. This
+/// value has no clock and no network, so the simulator runs it, too.
+package struct KnownCallers: Sendable {
+    /// The time of a call.
+    package struct Moment: Sendable {
+        package var now: Instant
+        /// Nanoseconds since 1970.
+        package var wallTime: UInt64
+
+        package init(_ now: Instant, wallTime: UInt64) {
+            self.now = now
+            self.wallTime = wallTime
+        }
+    }
+
+    /// A question to a server about the rights of one token. It must end with `answered`, `refreshed` or `abandon`.
+    package struct Question: Sendable {
+        /// The server's answer must include the change of access lists with this index.
+        package let since: UInt64
+        let token: TokenMark
+        let hash: String
+        let number: UInt64
+        let epoch: UInt64
+        let asked: Moment
+    }
+
+    package enum Finding: Sendable {
+        /// - Parameter refresh: must be asked in the background.
+        case known(Caller, refresh: Question? = nil)
+        /// The request must wait for the answer.
+        case ask(Question)
+    }
+
+    struct Entry {
+        var caller: Caller
+        /// Nil for rights that no server has told.
+        var proof: TokenProof?
+        /// When a server was asked, and the epoch whose changes the answer includes. Nil for rights from the disk or by the
+        /// down policy.
+        var told: (asked: Instant, epoch: UInt64)?
+        /// Until then, the rights can count while no server answers.
+        var extendsUntil: Instant
+        /// Until then and within this epoch, requests use the rights without a further look.
+        var good: (until: Instant, epoch: UInt64)
+    }
+
+    /// The questions about one token that are under way.
+    private struct Open {
+        var count: Int = 0
+        var isRefreshing: Bool = false
+        /// The last answer, nil for a refusal, and the last question that was asked before it came.
+        var last: (proof: TokenProof?, overlapsThrough: UInt64)?
+    }
+
+    private enum Reach { case server, searching, away }
+
+    package static let askingTime: Nanoseconds = .seconds(3)
+    /// After a failure, requests use the rights that are known, and don't wait for a server, for this long.
+    private static let pauseAfterLoss = Nanoseconds.seconds(2)
+
+    private let settings: AccessSettings
+    var entries: RecentTable<TokenMark, Entry> = RecentTable(limit: 8_192)
+    /// Nil unless the down policy extends the rights that are known.
+    package internal(set) var stored: StoredCallers?
+    var changes: Changes = Changes()
+    /// When a question had no answer, and why. Nil since a server has answered.
+    var loss: (at: Instant, error: ClusterError)?
+    private var reach: Reach = .server
+    private var open: [TokenMark: Open] = [:]
+    private var lastNumber: UInt64 = 0
+
+    package init(settings: AccessSettings, stored: StoredCallers? = nil) {
+        self.settings = settings
+        self.stored = settings.downPolicy.extends ? stored : nil
+    }
+
+    var isAway: Bool { self.reach == .away }
+
+    /// Increases whenever rights may have changed.
+    package var epoch: UInt64 { self.changes.epoch }
+
+    /// True if the wait for the next change must begin again after this event. It may be for an index of the old history, or
+    /// at a former server that hears of no changes.
+    package func endsWait(_ event: LinkEvent) -> Bool {
+        if case .using = event { self.reach == .server } else { event == .newHistory }
+    }
+
+    package mutating func take(_ event: LinkEvent) {
+        switch event {
+        case .using: (self.reach, self.loss) = (.server, nil)
+        case .lost: self.reach = .searching
+        case .away: self.reach = .away
+        case .renewed: break
+        case .newHistory:
+            // A server has just answered. Requests that come before `using` must wait for it.
+            if self.reach == .away { self.reach = .searching }
+            self.loss = nil
+            self.entries.removeAll { _ in true }
+            self.forget(Set(self.stored?.proofs ?? []))
+            self.changes = Changes(after: self.changes)
+        }
+    }
+
+    // MARK: - Requests
+
+    /// The token's caller, if there is nothing to decide.
+    package mutating func known(_ token: TokenMark, at moment: Moment) -> Caller? {
+        guard let entry = self.entries[token], entry.good.epoch == self.epoch, moment.now < entry.good.until,
+            !entry.caller.isExpired(at: moment.wallTime)
+        else { return nil }
+        return entry.caller
+    }
+
+    package mutating func find(_ secret: String, at moment: Moment) throws(CallerFailure) -> Finding {
+        let token: TokenMark = TokenMark(secret)
+        if let caller = self.known(token, at: moment) { return .known(caller) }
+        let hash: String = TokenProof.hash(ofSecret: secret)
+        let pause: ClusterError? = self.loss.flatMap { moment.now.since($0.at) < Self.pauseAfterLoss ? $0.error : nil }
+        if let caller = self.useAgain(token, at: moment) {
+            guard self.reach == .server, pause == nil, self.open[token]?.isRefreshing != true else {
+                return .known(caller)
+            }
+            let question: Question = self.question(token, hash, at: moment)
+            self.open[token]?.isRefreshing = true
+            return .known(caller, refresh: question)
+        }
+        if pause != nil || self.reach == .away, let caller = self.withoutServers(token, hash, at: moment) {
+            return .known(caller)
+        }
+        if let pause { throw .unreachable(pause) }
+        // Nothing else can answer, and a server may be back in time.
+        return .ask(self.question(token, hash, at: moment))
+    }
+
+    /// Rights that a server has told or checked since the last change count until the token's time is over. They count longer only while a server has not
+    /// answered. A token in steady use is asked for before its time ends, so its requests never wait.
+    private mutating func useAgain(_ token: TokenMark, at moment: Moment) -> Caller? {
+        guard var entry = self.entries[token], let told = entry.told,
+            told.epoch == self.epoch || self.changes.verifiedEpoch == self.epoch,
+            !entry.caller.isExpired(at: moment.wallTime)
+        else { return nil }
+        var end: Instant = told.asked + self.settings.tokenTTL
+        let isUnanswered: Bool = self.reach != .server || self.loss != nil || self.open[token]?.isRefreshing == true
+        if self.settings.downPolicy == .asyncCache || (self.settings.downPolicy.extends && isUnanswered) {
+            end = max(end, entry.extendsUntil)
+        }
+        guard moment.now < end else { return nil }
+        entry.good = (min(end, moment.now + .seconds(1)), self.epoch)
+        self.entries[token] = entry
+        return entry.caller
+    }
+
+    /// The rights of a token that can't be asked for now, as `down_policy` says.
+    private mutating func withoutServers(_ token: TokenMark, _ hash: String, at moment: Moment) -> Caller? {
+        var entry: Entry = Entry(
+            caller: .nobody, extendsUntil: .start, good: (moment.now + Self.pauseAfterLoss, self.epoch))
+        switch self.settings.downPolicy {
+        case .deny: break
+        case .allow: entry.caller = Self.unrestricted
+        case .extendCache, .asyncCache:
+            if let known = self.entries[token] {
+                guard moment.now < known.extendsUntil, !known.caller.isExpired(at: moment.wallTime) else { return nil }
+                (entry.caller, entry.proof, entry.told, entry.extendsUntil) =
+                    (known.caller, known.proof, known.told, known.extendsUntil)
+            } else {
+                guard let stored = self.stored?.caller(hash, at: moment.wallTime) else { return nil }
+                (entry.caller, entry.proof, entry.extendsUntil) = (
+                    stored.caller, stored.proof, moment.now + stored.rest
+                )
+            }
+            entry.good.until = min(entry.good.until, entry.extendsUntil)
+        }
+        self.entries[token] = entry
+        return entry.caller
+    }
+
+    private static let unrestricted = Caller(.anonymous, rights: AccessRights([], defaultPolicy: .allow))
+
+    /// A proxy uses this token. Its stored rights don't give way to those of other clients.
+    package mutating func prefer(_ secret: String, at moment: Moment) {
+        let hash: String = TokenProof.hash(ofSecret: secret)
+        guard self.stored?.isOfProxy(hash) == false, let entry = self.entries[TokenMark(secret)], let told = entry.told,
+            let proof = entry.proof
+        else { return }
+        let age: UInt64 = min(moment.now.since(told.asked).rawValue, moment.wallTime)
+        self.stored?.put(entry.caller, proof, hash, confirmed: moment.wallTime - age, isOfProxy: true)
+    }
+
+    // MARK: - Answers
+
+    private mutating func question(_ token: TokenMark, _ hash: String, at moment: Moment) -> Question {
+        self.lastNumber += 1
+        self.open[token, default: Open()].count += 1
+        return Question(
+            since: self.changes.newest, token: token, hash: hash, number: self.lastNumber, epoch: self.epoch,
+            asked: moment)
+    }
+
+    /// Ends a question whose answer is no longer needed.
+    package mutating func abandon(_ question: Question) {
+        self.open[question.token]?.count -= 1
+        if self.open[question.token]?.count == 0 { self.open[question.token] = nil }
+    }
+
+    /// A server has answered the question of a waiting request, or none could be reached.
+    package mutating func answered(
+        _ question: Question, _ answer: Result<Caller, ClusterError>, at moment: Moment
+    ) throws(CallerFailure) -> Caller {
+        switch self.learn(question, answer, at: moment) {
+        case .success(let caller): return caller
+        case .failure(.unreachable(let error)):
+            guard let caller = self.withoutServers(question.token, question.hash, at: moment) else {
+                throw .unreachable(error)
+            }
+            return caller
+        case .failure(let failure): throw failure
+        }
+    }
+
+    /// The same for a question in the background.
+    package mutating func refreshed(_ question: Question, _ answer: Result<Caller, ClusterError>, at moment: Moment) {
+        self.open[question.token]?.isRefreshing = false
+        _ = self.learn(question, answer, at: moment)
+    }
+
+    private mutating func learn(
+        _ question: Question, _ answer: Result<Caller, ClusterError>, at moment: Moment
+    ) -> Result<Caller, CallerFailure> {
+        defer { self.abandon(question) }
+        let result: Result<Caller, CallerFailure>
+        switch answer {
+        case .success(let caller): result = .success(caller)
+        // The servers don't use access control yet. This agent asks again after the token's time.
+        case .failure(.refused(status: 401, _)): result = .success(.everybody)
+        case .failure(.refused(let status, let text))
+        where status == 403 || text == AccessRefusal.tooManyUnknownTokens.text:
+            result = .failure(.refused(AccessRefusal(text)))
+        case .failure(let error):
+            self.loss = (moment.now, error)
+            return .failure(.unreachable(error))
+        }
+        self.loss = nil
+        self.keep(try? result.get(), for: question)
+        return result
+    }
+
+    /// An answer is kept only if it is surely the newest. It is not if rights have changed since the question, or if another
+    /// answer has overtaken it. Then it is good for its own request, and it ends other rights that the agent has kept.
+    /// - Parameter caller: nil for a refusal.
+    private mutating func keep(_ caller: Caller?, for question: Question) {
+        let (token, hash): (TokenMark, String) = (question.token, question.hash)
+        let proof: TokenProof? = caller.map { TokenProof($0, secretHash: hash) }
+        let last: (proof: TokenProof?, overlapsThrough: UInt64)? = self.open[token]?.last
+        let isOvertaken: Bool = question.number <= last?.overlapsThrough ?? 0
+        if !isOvertaken || last?.proof != proof { self.open[token]?.last = (proof, self.lastNumber) }
+        guard let caller, let proof, !isOvertaken, question.epoch == self.epoch else {
+            if proof == nil || self.entries[token]?.proof != proof { self.entries[token] = nil }
+            if self.stored?.proof(hash) != proof { self.stored?.remove(hash) }
+            return
+        }
+        let asked: Instant = question.asked.now
+        self.entries[token] = Entry(
+            caller: caller, proof: proof, told: (asked, self.epoch),
+            extendsUntil: asked + self.settings.longestExtension,
+            good: (asked + Nanoseconds(self.settings.tokenTTL.rawValue / 4 * 3), self.epoch))
+        self.stored?.put(caller, proof, hash, confirmed: question.asked.wallTime)
+    }
+}
+
+extension AccessSettings.DownPolicy {
+    /// True if known rights go on while no server answers.
+    fileprivate var extends: Bool { self == .extendCache || self == .asyncCache }
+}

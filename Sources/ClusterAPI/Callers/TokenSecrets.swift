@@ -1,0 +1,58 @@
+import Certificates
+import Cryptography
+
+/// Protects the secrets of tokens with the cluster's key, which every server has. The replicated state contains only
+/// sealed secrets, and keyed hashes to find them by.
+public struct TokenSecrets: Sendable {
+    private let sealer: Sealer
+
+    package init(_ sealer: Sealer) { self.sealer = sealer }
+
+    /// For the simulator, whose runs must be repeatable.
+    package init(key: [UInt8]) { self.sealer = Sealer(key: SecretBytes(key)) }
+
+    /// The name under which the token with this secret is stored.
+    public func hash(_ secret: String) -> String { self.sealer.keyedHash(of: secret, context: "acl-token") }
+
+    public func seal(_ secret: String, accessor: String) throws(ClusterError) -> String {
+        try self.seal(secret, "the token's secret", context: Self.context(accessor))
+    }
+
+    public func open(_ sealed: String, accessor: String) throws(ClusterError) -> String {
+        try self.open(sealed, "the secret of token \(accessor)", context: Self.context(accessor))
+    }
+
+    /// The private key of an `inline-certificate`.
+    public func sealKey(_ key: String, ofCertificate name: String) throws(ClusterError) -> String {
+        try self.seal(key, "the key of certificate \(name)", context: "inline-certificate/\(name)")
+    }
+
+    public func openKey(_ sealed: String, ofCertificate name: String) throws(ClusterError) -> String {
+        try self.open(sealed, "the key of certificate \(name)", context: "inline-certificate/\(name)")
+    }
+
+    /// - Parameters:
+    ///   - what: the secret's name in errors.
+    ///   - context: what the secret belongs to. It can be opened only with the same context.
+    package func seal(_ secret: String, _ what: String, context: String) throws(ClusterError) -> String {
+        do throws(CertificatesError) {
+            return Hex.encode(try self.sealer.seal(Array(secret.utf8), context: context))
+        } catch {
+            throw .refused(status: 500, text: "\(what) can't be sealed: \(error)")
+        }
+    }
+
+    package func open(_ sealed: String, _ what: String, context: String) throws(ClusterError) -> String {
+        guard let bytes = Hex.decode(sealed) else {
+            throw .refused(status: 500, text: "\(what) is damaged in the stored state")
+        }
+        do throws(CertificatesError) {
+            return String(decoding: try self.sealer.open(bytes, context: context), as: UTF8.self)
+        } catch {
+            throw .refused(
+                status: 500, text: "\(what) can't be read, because it was sealed by another cluster")
+        }
+    }
+
+    private static func context(_ accessor: String) -> String { "acl-token/\(accessor)" }
+}

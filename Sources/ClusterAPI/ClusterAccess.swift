@@ -1,0 +1,143 @@
+import Protocol
+import Registry
+import Units
+
+/// The number that a requester gives to a write. `client` is random for each process and never 0. Results with numbers
+/// below `lowestOutstanding` will not be requested again.
+public struct RequestNumber: Sendable, Equatable {
+    public var client: UInt64
+    public var sequence: UInt64
+    public var lowestOutstanding: UInt64
+
+    /// - Parameters:
+    /// - client: must not be 0.
+    /// - lowestOutstanding: from 1 to `sequence`.
+    @inlinable
+    public init(client: UInt64, sequence: UInt64, lowestOutstanding: UInt64) {
+        self.client = client
+        self.sequence = sequence
+        self.lowestOutstanding = lowestOutstanding
+    }
+
+    /// Nil for a request without a number.
+    public init?(_ request: PeerHTTPRequest) {
+        guard request.client != 0 else { return nil }
+        self.client = request.client
+        self.sequence = request.sequence
+        self.lowestOutstanding = request.lowestOutstanding
+    }
+}
+
+/// The cluster's interface for HTTP, DNS, the local agent and the proxies' configurations, on every node. A server uses
+/// its replica, and a client agent uses its connection to a server. Cancelling the calling task immediately frees
+/// everything that the call uses.
+///
+/// To read the cluster's state, request a view of a topic and wait for changes of that topic. `ServerAccess` contains
+/// what only servers can do.
+public protocol ClusterAccess: Sendable {
+    var identity: LocalIdentity { get }
+
+    /// Answers requests that concern the whole cluster. HTTP and DNS each use this in only one place.
+    var answerer: ClusterAnswerer { get }
+
+    /// Replicates a command and returns its result. Then it is on the disks of a quorum and the leader has applied it.
+    /// From then on, every `default` or `consistent` read sees it, on every server. If this process is not the leader,
+    /// it forwards the command. Without a leader, it waits up to 7 s. The command is applied at most once, however
+    /// often it is retried internally. A client agent may write only its own node's registrations.
+    func propose(_ command: LogCommand, identity: String, timeout: Nanoseconds) async throws(ClusterError) -> LogResult
+
+    /// The same for a command that needs the rights of a token, such as the registration of a service.
+    func propose(
+        _ command: LogCommand, identity: String, token: String, timeout: Nanoseconds
+    ) async throws(ClusterError) -> LogResult
+
+    /// A state that contains at least the rows of one topic, however old it is. A server uses its own state. A client
+    /// agent follows the topic from the first request on. Throws the reason if this process can't get such a state. Within
+    /// one history, the applied index never decreases from one call to the next.
+    func view(of topic: ViewTopic, timeout: Nanoseconds) async throws(ClusterError) -> TopicView
+
+    /// Returns when the topic may have changed since the state with the applied index `index`, or when the time is over.
+    func waitForChange(of topic: ViewTopic, after index: LogIndex, timeout: Nanoseconds) async throws(ClusterError)
+
+    /// This node's network coordinate. Nil while it is unknown, or when coordinates are disabled.
+    var coordinate: Coordinate? { get }
+
+    /// False if the catalog did not contain this node, or contained another one with its name, when this process last
+    /// checked. That can happen after a backup was restored or the node was deregistered.
+    var isInCatalog: Bool { get }
+
+    /// Nil unless this process has seen the cluster begin another history.
+    var newHistory: NewHistory? { get }
+
+    /// Calls `observer` each time that the cluster begins another history. Code that keeps an index or a copy of the cluster's
+    /// state must then start anew. It must return quickly.
+    func observeHistory(_ observer: @escaping @Sendable () -> Void)
+
+    /// Sends the servers the outputs of this node's checks that changed without a change of status. This does not use
+    /// the log. Throws `refused` if the servers don't accept them. Then the row must be written instead.
+    func report(outputs: [PeerCheckOutput]) async throws(ClusterError) -> PeerOutputsNoted
+}
+
+extension ClusterAccess {
+    /// A server has already checked the token when it was asked for the registration.
+    public func propose(
+        _ command: LogCommand, identity: String, token: String, timeout: Nanoseconds
+    ) async throws(ClusterError) -> LogResult {
+        try await self.propose(command, identity: identity, timeout: timeout)
+    }
+
+    public var coordinate: Coordinate? { nil }
+    public var isInCatalog: Bool { true }
+    public var newHistory: NewHistory? { nil }
+    public func observeHistory(_ observer: @escaping @Sendable () -> Void) {}
+
+    public func report(outputs: [PeerCheckOutput]) async throws(ClusterError) -> PeerOutputsNoted {
+        throw .refused(status: 400, text: "this node does not accept outputs of checks")
+    }
+}
+
+/// The process that answers requests which concern the whole cluster.
+public enum ClusterAnswerer: Sendable {
+    /// The server in this process.
+    case here(any ServerAccess)
+    /// Another process. A client agent forwards the requests unchanged.
+    case elsewhere(any RequestForwarder)
+}
+
+/// Forwards whole requests from a client agent to a server.
+public protocol RequestForwarder: AnyObject, Sendable {
+    func forward(_ request: PeerHTTPRequest, timeout: Nanoseconds) async throws(ClusterError) -> PeerHTTPResponse
+
+    /// The fast path of `forward` without a task. `completion` is called once on any thread and must return quickly.
+    func forward(
+        _ request: PeerHTTPRequest, timeout: Nanoseconds,
+        completion: @escaping @Sendable (Result<PeerHTTPResponse, ClusterError>) -> Void)
+
+    /// - Parameters:
+    ///   - client: the client's address in 4 or 16 bytes. Empty when unknown.
+    ///   - token: decides what the answer may contain. "" for none.
+    func forward(
+        dns packet: [UInt8], overTCP: Bool, client: [UInt8], token: String
+    ) async throws(ClusterError) -> [UInt8]
+}
+
+extension RequestForwarder {
+    /// The default implementation with a task, for types without a fast path.
+    public func forward(
+        _ request: PeerHTTPRequest, timeout: Nanoseconds,
+        completion: @escaping @Sendable (Result<PeerHTTPResponse, ClusterError>) -> Void
+    ) {
+        inTask(completion) { () async throws(ClusterError) in try await self.forward(request, timeout: timeout) }
+    }
+}
+
+/// Runs `body` in a task and passes its result to the completion.
+@discardableResult
+package func inTask<Value: Sendable>(
+    _ completion: @escaping @Sendable (Result<Value, ClusterError>) -> Void,
+    _ body: @escaping @Sendable () async throws(ClusterError) -> Value
+) -> Task<Void, Never> {
+    Task {
+        do throws(ClusterError) { completion(.success(try await body())) } catch { completion(.failure(error)) }
+    }
+}

@@ -1,0 +1,17 @@
+/// Headers that are used only between a client agent and its server.
+public enum ForwardedHeader {
+    /// How long the agent waits for the answer, in milliseconds.
+    public static let patience = "X-Serai-Patience"
+    /// The id of the node that forwarded the request as a UUID, from its certificate.
+    public static let agentID = "X-Serai-Agent-Id"
+    /// The address of the client that has sent the request's token to the agent. For a request without a token: the
+    /// address of a client on another machine than the agent.
+    public static let client = "X-Serai-Client"
+    /// In an answer: this request certainly added nothing to the log. The header says nothing about an earlier attempt
+    /// at another server.
+    public static let notPlaced = "X-Serai-Not-Placed"
+    /// In a request: the agent has an audit file. In the answer: what its line needs, as JSON.
+    public static let audit = "X-Serai-Audit"
+    /// The agent has seen another history a short time ago. So the request's `?index` may be from that one.
+    public static let newHistory = "X-Serai-New-History"
+}

@@ -1,0 +1,154 @@
+import Certificates
+import Protocol
+import Registry
+import Units
+
+/// What a server offers to the other parts of its process, in addition to the interface of every node: its whole state
+/// with guaranteed consistency, changes by key, sessions, and the administration of Raft.
+public protocol ServerAccess: ClusterAccess, AnyObject {
+    /// `propose` for a write that has a number from another process. It is applied once, however often and to whichever
+    /// server it is sent. A number must be used for only one command.
+    func propose(
+        _ command: LogCommand, identity: String, timeout: Nanoseconds, number: RequestNumber
+    ) async throws(ClusterError) -> LogResult
+
+    /// The fast path of `propose` without a task. `completion` is called once on any thread and must return quickly.
+    /// - Parameter author: the leader refuses the write with status 403 if it would reach rows that they may not write.
+    func propose(
+        _ command: LogCommand, identity: String, timeout: Nanoseconds, number: RequestNumber?, by author: WriteAuthor?,
+        completion: @escaping @Sendable (Result<LogResult, ClusterError>) -> Void)
+
+    /// A state with the required consistency.
+    func view(_ consistency: Consistency, timeout: Nanoseconds) async throws(ClusterError) -> ReadView
+
+    /// The fast path of `view` without a task. `completion` is called once on any thread and must return quickly.
+    func view(
+        _ consistency: Consistency, timeout: Nanoseconds,
+        completion: @escaping @Sendable (Result<ReadView, ClusterError>) -> Void)
+
+    /// The newest state of this process, of any age. Nil if there is none that may be shown.
+    var currentView: ReadView? { get }
+
+    /// Waits until something in `watches` changes after `index`, or the time is over. Returns immediately if it has
+    /// already changed, or if the whole state was replaced.
+    func waitForChange(of watches: [WatchKey], after index: LogIndex, timeout: Nanoseconds) async throws(ClusterError)
+
+    /// The same without a task. `completion` is called once on any thread, possibly before this returns, and must
+    /// return quickly.
+    /// - Returns: a function that ends the wait early. `completion` is called then, too.
+    func waitForChange(
+        of watches: [WatchKey], after index: LogIndex, timeout: Nanoseconds,
+        completion: @escaping @Sendable (Result<Void, ClusterError>) -> Void
+    ) -> @Sendable () -> Void
+
+    /// The newest outputs of checks. They replace the outputs in the catalog's rows. Nil if this process keeps none.
+    var outputs: OutputStore? { get }
+
+    /// Protects the secrets of tokens in the replicated state.
+    var tokenSecrets: TokenSecrets { get }
+
+    /// Reads the journal of changes. The answer includes every change in the states that this process has returned before.
+    func journal(_ query: JournalQuery) async throws(ClusterError) -> [JournalRow]
+
+    /// Restarts a session's TTL at the leader. Returns false if the session does not exist.
+    func renewSession(_ id: String) async throws(ClusterError) -> Bool
+
+    /// `address:port` of the leader's RPC listener. "" if there is no known leader.
+    func leaderAddress() async -> String
+    /// The RPC addresses of the voters.
+    func peerAddresses() async -> [String]
+    func raftStatus() async throws(ClusterError) -> PeerRaftStatus
+    func raftAdmin(_ request: PeerRaftAdmin) async throws(ClusterError)
+
+    /// Sends a request to each other server of the cluster, at the same time.
+    func askOthers(_ request: PeerHTTPRequest, timeout: Nanoseconds) async -> [OtherServer]
+    /// Nil if this process has none.
+    func figures() async -> ServerFigures?
+    /// Sends a request to one other server, which checks the rights of the request's token. Nil if there is no answer
+    /// in time.
+    func ask(
+        _ http: PeerHTTPRequest, ofServerAt address: String, timeout: Nanoseconds
+    ) async -> PeerHTTPResponse?
+}
+
+// A server has the whole state, so it has every topic.
+extension ServerAccess {
+    public var answerer: ClusterAnswerer { .here(self) }
+
+    public func view(of topic: ViewTopic, timeout: Nanoseconds) async throws(ClusterError) -> TopicView {
+        TopicView(view: try await self.view(.stale, timeout: timeout), wasThere: true)
+    }
+
+    public func waitForChange(
+        of topic: ViewTopic, after index: LogIndex, timeout: Nanoseconds
+    ) async throws(ClusterError) {
+        try await self.waitForChange(of: topic.watch, after: index, timeout: timeout)
+    }
+}
+
+extension ServerAccess {
+    /// `propose` for a write whose rights the leader must check again.
+    package func propose(
+        _ command: LogCommand, identity: String, timeout: Nanoseconds, number: RequestNumber?, by author: WriteAuthor
+    ) async throws(ClusterError) -> LogResult {
+        let result: Result<LogResult, ClusterError> = await withCheckedContinuation { continuation in
+            self.propose(command, identity: identity, timeout: timeout, number: number, by: author) {
+                continuation.resume(returning: $0)
+            }
+        }
+        return try result.get()
+    }
+}
+
+// Default implementations with tasks, for types without fast paths.
+extension ServerAccess {
+    /// Types without a state machine can't apply a command twice, so they ignore the number.
+    public func propose(
+        _ command: LogCommand, identity: String, timeout: Nanoseconds, number: RequestNumber
+    ) async throws(ClusterError) -> LogResult {
+        try await self.propose(command, identity: identity, timeout: timeout)
+    }
+
+    /// Types without a log have no writes under way, so they ignore the author.
+    public func propose(
+        _ command: LogCommand, identity: String, timeout: Nanoseconds, number: RequestNumber?, by author: WriteAuthor?,
+        completion: @escaping @Sendable (Result<LogResult, ClusterError>) -> Void
+    ) {
+        inTask(completion) { () async throws(ClusterError) in
+            guard let number else { return try await self.propose(command, identity: identity, timeout: timeout) }
+            return try await self.propose(command, identity: identity, timeout: timeout, number: number)
+        }
+    }
+
+    public func view(
+        _ consistency: Consistency, timeout: Nanoseconds,
+        completion: @escaping @Sendable (Result<ReadView, ClusterError>) -> Void
+    ) {
+        inTask(completion) { () async throws(ClusterError) in try await self.view(consistency, timeout: timeout) }
+    }
+
+    public var outputs: OutputStore? { nil }
+
+    public func askOthers(_ request: PeerHTTPRequest, timeout: Nanoseconds) async -> [OtherServer] { [] }
+    public func figures() async -> ServerFigures? { nil }
+    public func ask(
+        _ http: PeerHTTPRequest, ofServerAt address: String, timeout: Nanoseconds
+    ) async -> PeerHTTPResponse? { nil }
+
+    public func journal(_ query: JournalQuery) async throws(ClusterError) -> [JournalRow] {
+        throw .refused(status: 500, text: "this process keeps no journal")
+    }
+
+    /// Types without the cluster's key get a new one each time, so nothing can be opened again.
+    public var tokenSecrets: TokenSecrets { TokenSecrets(Sealer(.generate())) }
+
+    public func waitForChange(
+        of watches: [WatchKey], after index: LogIndex, timeout: Nanoseconds,
+        completion: @escaping @Sendable (Result<Void, ClusterError>) -> Void
+    ) -> @Sendable () -> Void {
+        let task = inTask(completion) { () async throws(ClusterError) in
+            try await self.waitForChange(of: watches, after: index, timeout: timeout)
+        }
+        return { task.cancel() }
+    }
+}

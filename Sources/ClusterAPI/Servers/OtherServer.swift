@@ -1,0 +1,12 @@
+import Protocol
+
+/// What another server has answered. Nil if it did not answer in time, or does not know the route.
+public struct OtherServer: Sendable {
+    public var name: String
+    public var answer: PeerHTTPResponse?
+
+    public init(name: String, answer: PeerHTTPResponse?) {
+        self.name = name
+        self.answer = answer
+    }
+}

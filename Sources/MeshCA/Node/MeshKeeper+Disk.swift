@@ -1,0 +1,63 @@
+import Certificates
+
+/// Keeps a keeper's certificates across restarts. They include private keys, so the implementation must encrypt them.
+public protocol MeshStore: Sendable {
+    /// Nil if nothing was saved yet.
+    func load() async throws -> [UInt8]?
+    /// Replaces everything that was saved.
+    func save(_ bytes: [UInt8]) async throws
+}
+
+/// A leaf certificate with the data for its renewal.
+struct CachedLeaf: Codable, Sendable {
+    var leaf: MeshLeaf
+    /// The root that signed the leaf, directly or through an intermediate.
+    var rootID: String
+    /// The number of seconds from issue to expiry.
+    var life: Int64
+    var renewAt: UnixSeconds
+}
+
+extension MeshKeeper {
+    private struct Saved: Codable {
+        var roots: MeshRoots?
+        var leaves: [CachedLeaf]
+        var lastIndex: UInt64
+    }
+
+    func restore(_ bytes: [UInt8]) {
+        guard let saved = MeshWire.decode(Saved.self, bytes) else {
+            self.logger.warning("the saved mesh certificates have an unknown format: requesting new ones")
+            return
+        }
+        self.kept = saved.roots
+        self.lastIndex = saved.lastIndex
+        for leaf in saved.leaves.prefix(self.mostLeaves) where self.entries[leaf.leaf.service] == nil {
+            self.entries[leaf.leaf.service] = Entry(kept: leaf, lastUse: 0)
+        }
+    }
+
+    /// Saves soon. Changes during a write are part of the next one.
+    func save() {
+        self.isUnsaved = true
+        guard self.saving == nil else { return }
+        self.saving = Task { await self.saveAll() }
+    }
+
+    private func saveAll() async {
+        while self.isUnsaved {
+            self.isUnsaved = false
+            let saved = Saved(
+                roots: self.kept, leaves: self.entries.values.filter { !$0.isUnregistered }.compactMap(\.kept),
+                lastIndex: self.lastIndex)
+            do {
+                try await self.store.save(MeshWire.encode(saved))
+            } catch {
+                self.logger.warning(
+                    "can't save the mesh certificates: after a restart, services have none until a server answers",
+                    metadata: ["reason": "\(error)"])
+            }
+        }
+        self.saving = nil
+    }
+}

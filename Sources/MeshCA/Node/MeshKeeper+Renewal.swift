@@ -1,0 +1,256 @@
+import Certificates
+import ClusterAPI
+import Logging
+import Protocol
+import Units
+
+#if canImport(FoundationEssentials)
+import FoundationEssentials
+#else
+import Foundation
+#endif
+
+extension MeshKeeper {
+    /// Runs until it is cancelled or no entry is left.
+    func renewInTime() async {
+        defer { self.renewing = nil }
+        while !Task.isCancelled, !self.entries.isEmpty {
+            self.askForDue()
+            self.warn()
+            // Check more often if a service has no leaf yet, because someone waits for it.
+            let isMissing = self.entries.values.contains { $0.kept == nil }
+            do {
+                if isMissing {
+                    try await self.surroundings.pause(.milliseconds(100))
+                } else {
+                    try await self.surroundings.nextSecond()
+                }
+            } catch {
+                return
+            }
+        }
+    }
+
+    /// Requests the leaves that are missing or due, within the limit of simultaneous requests.
+    func askForDue() {
+        let now = self.surroundings.now()
+        let time = self.clock()
+        var room = Self.mostAsked - self.entries.values.count { $0.isAsked }
+        let due = self.entries.filter { !$0.value.isAsked && $0.value.nextAttempt <= now && $0.value.isDue(at: time) }
+        for (name, _) in due.sorted(by: { $0.value.renewAt < $1.value.renewAt }) {
+            if room <= 0 { return }
+            room -= 1
+            self.entries[name]?.isAsked = true
+            Task { await self.renew(name) }
+        }
+    }
+
+    /// For so many seconds after a client has asked, its token is used for renewals. A blocking query takes ten minutes at most.
+    private static let clientLife: Int64 = 3600
+
+    private func renew(_ name: String) async {
+        let isRegistered = await self.isRegistered(name)
+        if let client = self.entries[name]?.client, client.askedAt.adding(seconds: Self.clientLife) < self.clock() {
+            self.entries[name]?.client = nil
+        }
+        let token = self.entries[name]?.client?.token
+        guard isRegistered || token != nil else {
+            // The service was deregistered, and nobody asks for its certificate. It is not renewed and expires.
+            self.entries[name] = nil
+            self.wakeAll()
+            return self.save()
+        }
+        self.entries[name]?.isUnregistered = !isRegistered
+        do throws(ClusterError) {
+            self.take(try await self.request(name, token: token), for: name)
+        } catch {
+            self.fail(name, error)
+        }
+        self.entries[name]?.isAsked = false
+        self.wakeAll()
+    }
+
+    private func take(_ kept: CachedLeaf, for name: String) {
+        if self.warnings.removeValue(forKey: name) != nil {
+            self.logger.info("a service has a new mesh certificate again", metadata: ["service": "\(name)"])
+        }
+        guard self.entries[name] != nil else { return }
+        self.entries[name]?.kept = kept
+        self.entries[name]?.failures = 0
+        self.entries[name]?.error = nil
+        self.entries[name]?.lastWarning = nil
+        self.renewIfShort(name)
+        self.save()
+    }
+
+    private func fail(_ name: String, _ error: ClusterError) {
+        guard let entry = self.entries[name] else { return }
+        self.entries[name]?.failures += 1
+        self.entries[name]?.error = error
+        self.entries[name]?.nextAttempt = self.surroundings.now() + self.pause(after: entry.failures)
+        let metadata: Logger.Metadata = ["service": "\(name)", "reason": "\(error)"]
+        let hasLeaf = self.valid(name) != nil
+        // If a proxy waits for its first leaf, xDS gets the error and writes the warning.
+        let isToldByXds = !hasLeaf && entry.client == nil && self.waiting[name] != nil
+        guard entry.failures + 1 >= Self.patience, !isToldByXds, self.warnings[name] != "\(error)" else {
+            return self.logger.debug("no certificate for a service", metadata: metadata)
+        }
+        if self.warnings.count >= self.mostLeaves {
+            self.warnings = self.warnings.filter { self.entries[$0.key] != nil }
+        }
+        self.warnings[name] = "\(error)"
+        self.logger.warning(
+            hasLeaf
+                ? "a service's mesh certificate can't be renewed: it keeps the old one, and the agent tries again"
+                : "a service gets no mesh certificate, so it can't call or be called", metadata: metadata)
+    }
+
+    /// The pause starts at 0.1 s and doubles up to 30 s. A random part of up to half is subtracted, so that many agents
+    /// don't retry at the same time.
+    func pause(after failures: Int) -> Nanoseconds {
+        let longest = min(30_000, UInt64(100) << UInt64(min(failures, 10)))
+        return .milliseconds(longest / 2 + self.surroundings.random(longest / 2))
+    }
+
+    /// - Parameter token: nil if only the registration entitles this agent to the leaf.
+    private func request(_ name: String, token: String?) async throws(ClusterError) -> CachedLeaf {
+        let key = MeshKey()
+        let csr: [UInt8]
+        do throws(CertificatesError) { csr = try key.request() } catch { throw .refused(status: 500, text: "\(error)") }
+        var request = PeerHTTPRequest()
+        request.method = "PUT"
+        request.target = MeshSignRequest.path + (token == nil ? "" : "?by-token")
+        if let token, !token.isEmpty { request.headers = [PeerHeader("X-Consul-Token", token)] }
+        request.body = Data(MeshWire.encode(MeshSignRequest(service: name, request: csr)))
+        let answer = try await self.answer(request, MeshSignAnswer.self, timeout: .seconds(10))
+        guard key.fits(certificateChain: answer.leaf.certificateChain, uri: answer.identity) else {
+            throw .refused(status: 500, text: "the server's certificate is not for this request")
+        }
+        let now = self.clock()
+        // The server's index may not change between two leaves, but each leaf needs a new index.
+        self.lastIndex = max(self.lastIndex + 1, answer.index)
+        let leaf = MeshLeaf(
+            service: name, identity: answer.identity, certificateChain: answer.leaf.certificateChain,
+            privateKey: key.pem, serial: answer.leaf.serial, notBefore: answer.leaf.notBefore,
+            notAfter: answer.leaf.notAfter, index: self.lastIndex)
+        return CachedLeaf(
+            leaf: leaf, rootID: answer.leaf.rootID, life: answer.leaf.life,
+            renewAt: now.adding(seconds: self.renewal(of: answer.leaf.life)))
+    }
+
+    /// Seconds until the renewal: at 50 to 70% of the leaf's life.
+    private func renewal(of life: Int64) -> Int64 {
+        let half = max(0, life) / 2
+        return half + Int64(self.surroundings.random(UInt64(max(0, life) / 5)))
+    }
+
+    private func answer<Answer: Decodable>(
+        _ request: PeerHTTPRequest, _ type: Answer.Type, timeout: Nanoseconds
+    ) async throws(ClusterError) -> Answer {
+        let response = try await self.ask(request, timeout)
+        switch response.status {
+        case 200:
+            guard let answer = MeshWire.decode(type, response.body) else {
+                throw .refused(status: 500, text: "the server's answer can't be read")
+            }
+            return answer
+        case 429: throw .overloaded(leaderOnly: false)
+        default: throw .refused(status: Int(response.status), text: String(decoding: response.body, as: UTF8.self))
+        }
+    }
+
+    public func certificate(
+        _ name: String, ofGateway gateway: String
+    ) async throws(ClusterError) -> GatewayCertificate {
+        var request = PeerHTTPRequest()
+        request.method = "PUT"
+        request.target = GatewayCertificateRequest.path
+        request.body = Data(MeshWire.encode(GatewayCertificateRequest(gateway: gateway, name: name)))
+        return try await self.answer(request, GatewayCertificate.self, timeout: .seconds(10))
+    }
+
+    // MARK: - Roots
+
+    /// Requests the roots repeatedly. Each request waits until they change. Runs until cancelled.
+    func followRoots() async {
+        var failures = 0
+        // The index of the roots on the disk may be from another history.
+        var index: UInt64?
+        while !Task.isCancelled {
+            var request = PeerHTTPRequest()
+            request.method = "GET"
+            // Without an index, the server answers at once.
+            request.target = MeshRoots.path + (index.map { "?index=\($0)&wait=300s" } ?? "")
+            do throws(ClusterError) {
+                let roots: MeshRoots = try await self.answer(request, MeshRoots.self, timeout: .seconds(340))
+                if Task.isCancelled { return }
+                self.take(roots)
+                (index, failures) = (roots.index, 0)
+            } catch {
+                if Task.isCancelled { return }
+                self.rootsError = error
+                self.logger.log(
+                    level: failures + 1 == Self.patience ? .warning : .debug,
+                    self.kept == nil
+                        ? "the mesh's root certificates can't be read: proxies of this agent wait for them"
+                        : "the mesh's root certificates can't be read: proxies of this agent keep those that they have",
+                    metadata: ["reason": "\(error)"])
+                do { try await self.surroundings.pause(self.pause(after: failures)) } catch { return }
+                failures += 1
+            }
+        }
+    }
+
+    private func take(_ roots: MeshRoots) {
+        // Leaves are looked at even if the roots are known: servers that waited for their backup had another CA.
+        self.hurryLeaves(notUnder: roots)
+        if self.kept == roots { return }
+        var roots: MeshRoots = roots
+        // In another history, other roots can have the same index. Those who wait must see a difference.
+        if roots.index == self.kept?.index { roots.index += 1 }
+        self.kept = roots
+        self.save()
+        self.wakeAll()
+    }
+
+    private func hurryLeaves(notUnder roots: MeshRoots) {
+        let now = self.clock()
+        for (name, entry) in self.entries {
+            guard let kept = entry.kept, kept.rootID != roots.activeID else { continue }
+            // All agents learn of a new root at the same time. While the old root is still trusted, there is time to
+            // spread the renewals. After a restored backup, the old root may not be trusted.
+            let isTrusted = roots.roots.contains { $0.id == kept.rootID }
+            let spread = isTrusted ? min(30, max(1, kept.life / 10)) : 1
+            let soon = now.adding(seconds: Int64(self.surroundings.random(UInt64(spread))))
+            self.entries[name]?.kept?.renewAt = min(kept.renewAt, soon)
+        }
+    }
+
+    // MARK: - Warnings
+
+    /// Warns when only a fifth of a leaf's life is left, because it should have been renewed long before. Repeats the
+    /// warning after each further twentieth of the life.
+    private func warn() {
+        let now = self.clock()
+        for (name, entry) in self.entries {
+            guard let kept = entry.kept else { continue }
+            let left = kept.leaf.notAfter.rawValue - now.rawValue
+            guard left <= kept.life / 5 else { continue }
+            if let last = entry.lastWarning, now.rawValue - last.rawValue < max(60, kept.life / 20) { continue }
+            self.entries[name]?.lastWarning = now
+            self.logger.warning(
+                left > 0
+                    ? "a service's mesh certificate expires soon and could not be renewed"
+                    : "a service's mesh certificate has expired: other services refuse its connections",
+                metadata: [
+                    "service": "\(name)", "seconds": "\(left)", "reason": "\(entry.error.map { "\($0)" } ?? "-")",
+                ])
+        }
+    }
+}
+
+extension MeshKeeper.Entry {
+    /// An entry without a leaf is always due.
+    var renewAt: UnixSeconds { self.kept?.renewAt ?? UnixSeconds(.min) }
+    func isDue(at time: UnixSeconds) -> Bool { self.renewAt <= time }
+}

@@ -1,0 +1,293 @@
+import Certificates
+import ClusterAPI
+import Logging
+import Protocol
+import Threads
+import Units
+
+/// Keeps the leaf certificates of this machine's services and the roots of the mesh. It requests them from servers, renews them
+/// in time, and saves them on disk, so that they survive a restart without any server. It creates each leaf's private key
+/// itself and gives it only to the service's own proxy. It does nothing until someone asks for the first certificate.
+public actor MeshKeeper: MeshCredentials {
+    /// Sends a request to a server, together with this node's name.
+    public typealias Ask = @Sendable (PeerHTTPRequest, Nanoseconds) async throws(ClusterError) -> PeerHTTPResponse
+
+    /// The state of one service.
+    struct Entry {
+        var kept: CachedLeaf?
+        /// Taken from a counter that increases with each use of any entry.
+        var lastUse: UInt64
+        var isAsked = false
+        var failures = 0
+        var nextAttempt = Instant.start
+        var error: ClusterError?
+        var lastWarning: UnixSeconds?
+        /// The host names that clients from outside the mesh expect in the leaf.
+        var names: [String] = []
+        /// How many leaves arrived without some of these names.
+        var shortages = 0
+        /// The token of the last client that has asked over HTTP, and when it did.
+        var client: (token: String, askedAt: UnixSeconds)?
+        /// True if only that token entitles this agent to the leaf. Such a leaf is not saved.
+        var isUnregistered = false
+    }
+
+    let ask: Ask
+    let store: any MeshStore
+    /// Returns whether this agent has registered a service or a proxy for it.
+    let isRegistered: @Sendable (String) async -> Bool
+    let clock: @Sendable () -> UnixSeconds
+    let surroundings: ClusterSurroundings
+    let logger: Logger
+
+    var entries: [String: Entry] = [:]
+    var kept: MeshRoots?
+    /// Why the last request for the roots failed.
+    var rootsError: ClusterError?
+    /// The index of the newest leaf.
+    var lastIndex: UInt64 = 0
+    private var lastUse: UInt64 = 0
+    /// How many calls wait for the leaf of each service.
+    private(set) var waiting: [String: Int] = [:]
+    /// Why a service has no new leaf, as the log has said it. It outlives the entries, because clients ask again and again.
+    var warnings: [String: String] = [:]
+    private var hasWarnedOfLimit = false
+    private var following: Task<Void, Never>?
+    /// Runs only while there are entries, so that an agent without services in the mesh does not wake up for it.
+    var renewing: Task<Void, Never>?
+    private var isStopped = false
+    var isUnsaved = false
+    var saving: Task<Void, Never>?
+    private let waiters = Waiters(atMost: 10_000)
+
+    /// The maximum number of leaves. Beyond it, the least recently used one is removed.
+    let mostLeaves: Int
+    /// How many of them may belong to services that are not registered here. These never displace the others.
+    var mostUnregistered: Int { max(1, self.mostLeaves / 4) }
+    /// After so many failures in a row, which take 3 to 6 s, a failure is more than the delay of a new registration.
+    static let patience = 6
+    /// The maximum number of simultaneous requests for leaves.
+    static let mostAsked = 8
+
+    public init(
+        store: any MeshStore, isRegistered: @escaping @Sendable (String) async -> Bool, logger: Logger,
+        ask: @escaping Ask
+    ) {
+        self.init(
+            store: store, isRegistered: isRegistered, clock: { .now() }, surroundings: .process, logger: logger,
+            ask: ask)
+    }
+
+    package init(
+        store: any MeshStore, isRegistered: @escaping @Sendable (String) async -> Bool,
+        clock: @escaping @Sendable () -> UnixSeconds, surroundings: ClusterSurroundings, mostLeaves: Int = 512,
+        logger: Logger, ask: @escaping Ask
+    ) {
+        self.store = store
+        self.mostLeaves = mostLeaves
+        self.isRegistered = isRegistered
+        self.clock = clock
+        self.surroundings = surroundings
+        self.logger = logger
+        self.ask = ask
+    }
+
+    /// Reads the saved certificates. If they can't be read, this is logged, and new ones are requested.
+    public func start() async {
+        do {
+            if let bytes = try await self.store.load() { self.restore(bytes) }
+        } catch {
+            self.logger.warning(
+                "the saved mesh certificates can't be used: requesting new ones", metadata: ["reason": "\(error)"])
+        }
+        guard !self.entries.isEmpty else { return }
+        self.beUsed()
+        self.startRenewing()
+    }
+
+    /// The saved certificates stay on disk.
+    public func stop() async {
+        self.isStopped = true
+        let loops = [self.following, self.renewing].compactMap { $0 }
+        for loop in loops { loop.cancel() }
+        self.wakeAll()
+        for loop in loops { await loop.value }
+        await self.saving?.value
+    }
+
+    /// Called at each use. From the first one on, the keeper follows the roots.
+    func beUsed() {
+        guard self.following == nil, !self.isStopped else { return }
+        self.following = Task { [weak self] in await self?.followRoots() }
+    }
+
+    /// The cluster has begun another history, and may have another CA. The keeper asks for the roots without an index, and
+    /// repeats failed requests for leaves at once.
+    public func startAnew() {
+        for name in self.entries.keys {
+            self.entries[name]?.failures = 0
+            self.entries[name]?.nextAttempt = .start
+        }
+        guard let following = self.following else { return }
+        following.cancel()
+        self.following = nil
+        self.beUsed()
+    }
+
+    private func startRenewing() {
+        guard self.renewing == nil, !self.isStopped else { return }
+        self.renewing = Task { [weak self] in await self?.renewInTime() }
+    }
+
+    // MARK: - MeshCredentials
+
+    public func leaf(
+        of service: String, after index: UInt64, timeout: Nanoseconds
+    ) async throws(ClusterError) -> MeshLeaf {
+        let name = service.asciiLowercased
+        guard await self.isRegistered(name) else { throw Self.unknown(service) }
+        return try await self.leaf(name, token: nil, isRegistered: true, after: index, timeout: timeout)
+    }
+
+    public func leaf(
+        of service: String, token: String, after index: UInt64, timeout: Nanoseconds
+    ) async throws(ClusterError) -> MeshLeaf {
+        let name = service.asciiLowercased
+        let isRegistered = await self.isRegistered(name)
+        if let entry = self.entries[name], entry.client?.token != token, case .refused? = entry.error {
+            // The servers have not refused this token yet.
+            self.entries[name]?.failures = 0
+            self.entries[name]?.nextAttempt = .start
+        }
+        self.entries[name]?.client = (token, self.clock())
+        self.entries[name]?.isUnregistered = !isRegistered
+        return try await self.leaf(name, token: token, isRegistered: isRegistered, after: index, timeout: timeout)
+    }
+
+    private func leaf(
+        _ name: String, token: String?, isRegistered: Bool, after index: UInt64, timeout: Nanoseconds
+    ) async throws(ClusterError) -> MeshLeaf {
+        self.beUsed()
+        self.waiting[name, default: 0] += 1
+        defer { self.waiting[name] = self.waiting[name].flatMap { $0 > 1 ? $0 - 1 : nil } }
+        if token == nil { self.entries[name]?.isUnregistered = false }
+        let deadline = self.surroundings.now() + timeout
+        while true {
+            guard self.use(name, isRegistered: isRegistered) else {
+                throw .refused(
+                    status: 429,
+                    text: "this agent has no room for more certificates of services that are not registered with it: "
+                        + "register \"\(name)\", or try again later")
+            }
+            if let token {
+                let client = (self.entries[name]?.client?.token ?? token, self.clock())
+                self.entries[name]?.client = client
+            }
+            let leaf = self.valid(name)
+            if let leaf, index == 0 || leaf.index != index { return leaf }
+            let error = self.entries[name]?.error
+            let left = deadline.since(self.surroundings.now())
+            if left == .zero || self.isStopped || Task.isCancelled || (leaf == nil && self.isHopeless(name)) {
+                if let leaf { return leaf }
+                if self.entries[name]?.kept == nil, self.entries[name]?.isAsked == false { self.entries[name] = nil }
+                throw error ?? (self.isStopped ? .shuttingDown : .noServers)
+            }
+            self.askForDue()
+            await self.waitForChange(left)
+            // Without this, a call for a service that is gone would create its entry again and again.
+            if token == nil, self.entries[name] == nil, !(await self.isRegistered(name)) { throw Self.unknown(name) }
+        }
+    }
+
+    private static func unknown(_ service: String) -> ClusterError {
+        .refused(status: 404, text: "no service \"\(service)\" is registered with this agent")
+    }
+
+    public func roots(after index: UInt64, timeout: Nanoseconds) async throws(ClusterError) -> MeshRoots {
+        self.beUsed()
+        let deadline = self.surroundings.now() + timeout
+        while true {
+            if let kept, index == 0 || kept.index != index { return kept }
+            let left = deadline.since(self.surroundings.now())
+            if left == .zero || self.isStopped || Task.isCancelled {
+                if let kept { return kept }
+                throw self.isStopped ? .shuttingDown : self.rootsError ?? .noServers
+            }
+            await self.waitForChange(left)
+        }
+    }
+
+    public func isThere(_ service: String?, after index: UInt64) async -> Bool {
+        let found = service.map { self.valid($0.asciiLowercased)?.index } ?? self.kept?.index
+        return found.map { index == 0 || $0 != index } ?? false
+    }
+
+    public func certificates() async -> [CertificateTimes] {
+        let roots = (self.kept?.roots ?? []).map {
+            CertificateTimes(kind: .root, name: $0.name, notBefore: $0.notBefore, notAfter: $0.notAfter)
+        }
+        let leaves = self.entries.values.compactMap(\.kept?.leaf).sorted { $0.service < $1.service }.map {
+            CertificateTimes(kind: .leaf, name: $0.service, notBefore: $0.notBefore, notAfter: $0.notAfter)
+        }
+        return roots + leaves
+    }
+
+    // MARK: - Entries
+
+    /// Nil if there is no leaf or it has expired.
+    func valid(_ name: String) -> MeshLeaf? {
+        guard let leaf = self.entries[name]?.kept?.leaf, self.clock() < leaf.notAfter else { return nil }
+        return leaf
+    }
+
+    /// - Returns: false if there is no room for the entry of a service that is not registered here.
+    @discardableResult
+    func use(_ name: String, isRegistered: Bool = true) -> Bool {
+        self.lastUse += 1
+        if self.entries[name] != nil {
+            self.entries[name]?.lastUse = self.lastUse
+            return true
+        }
+        guard self.makeRoom(isRegistered: isRegistered) else { return false }
+        self.entries[name] = Entry(lastUse: self.lastUse, isUnregistered: !isRegistered)
+        self.startRenewing()
+        return true
+    }
+
+    private func makeRoom(isRegistered: Bool) -> Bool {
+        let unregistered = self.entries.filter(\.value.isUnregistered)
+        guard self.entries.count >= self.mostLeaves || !isRegistered && unregistered.count >= self.mostUnregistered
+        else {
+            return true
+        }
+        var candidates = unregistered.filter { self.waiting[$0.key] == nil }
+        if candidates.isEmpty, isRegistered { candidates = unregistered.isEmpty ? self.entries : unregistered }
+        guard let oldest = candidates.min(by: { $0.value.lastUse < $1.value.lastUse }) else { return false }
+        self.entries[oldest.key] = nil
+        if !oldest.value.isUnregistered, !self.hasWarnedOfLimit {
+            self.hasWarnedOfLimit = true
+            self.logger.warning(
+                "this agent has more services in the mesh than it keeps certificates: move some to other agents",
+                metadata: ["limit": "\(self.mostLeaves)"])
+        }
+        return true
+    }
+
+    /// True if the servers have refused the request for several seconds. Even a service that was registered just now
+    /// would be in the catalog by then.
+    private func isHopeless(_ name: String) -> Bool {
+        guard let entry = self.entries[name], case .refused(let status, _)? = entry.error else { return false }
+        return status < 500 && entry.failures >= Self.patience
+    }
+
+    // MARK: - Waiting
+
+    /// Returns when a leaf or the roots have changed, a request has failed, or the time is over.
+    private func waitForChange(_ time: Nanoseconds) async {
+        if Task.isCancelled || self.isStopped { return }
+        let surroundings = self.surroundings
+        await self.waiters.wait(time) { try await surroundings.pause($0) }
+    }
+
+    func wakeAll() { self.waiters.wakeAll() }
+}

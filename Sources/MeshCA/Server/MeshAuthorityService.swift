@@ -1,0 +1,317 @@
+import Certificates
+import ClusterAPI
+import Logging
+import Protocol
+import Registry
+import Synchronization
+import Units
+
+/// The mesh's CA on each server. Every server has the cluster's key, so it can read the CA from the replicated state and sign
+/// certificates without asking the leader. Only the leader creates the first CA and does the regular maintenance.
+public final class MeshAuthorityService: Sendable {
+    private struct Open {
+        /// The source of the following fields. Its index is not enough for a comparison, because a restored backup may
+        /// contain another document with the same index.
+        var document: Document?
+        var issuer: MeshIssuer?
+        var roots: MeshRoots?
+        var settings = MeshAuthoritySettings()
+    }
+
+    private let cluster: any ServerAccess
+    private let clusterID: String
+    private let sealer: Sealer
+    /// The settings for the first CA.
+    private let settings: MeshAuthoritySettings
+    private let material: MeshAuthorityMaterial
+    private let leads: @Sendable () -> Bool
+    private let clock: @Sendable () -> UnixSeconds
+    private let surroundings: ClusterSurroundings
+    private let logger: Logger
+    private let open = Mutex(Open())
+    private let allowance = Mutex(SigningAllowance())
+    private let issued = Mutex(IssuedLeaves())
+
+    /// - Parameters:
+    ///   - clusterID: the first part of a new CA's trust domain.
+    ///   - leads: returns whether this server is the leader now.
+    package init(
+        cluster: any ServerAccess, clusterID: String, sealer: Sealer,
+        settings: MeshAuthoritySettings = MeshAuthoritySettings(),
+        material: MeshAuthorityMaterial = MeshAuthorityMaterial(), leads: @escaping @Sendable () -> Bool,
+        clock: @escaping @Sendable () -> UnixSeconds = { .now() }, surroundings: ClusterSurroundings = .process,
+        logger: Logger
+    ) {
+        self.cluster = cluster
+        self.clusterID = clusterID
+        self.sealer = sealer
+        self.settings = settings
+        self.material = material
+        self.leads = leads
+        self.clock = clock
+        self.surroundings = surroundings
+        self.logger = logger
+    }
+
+    // MARK: - Reading
+
+    /// The roots in a state. Nil before there is a CA.
+    public func roots(in registry: Registry) throws(ClusterError) -> Answer<MeshRoots?> {
+        let found = registry.document(MeshAuthorityState.kind, MeshAuthorityState.name)
+        guard let document = found.value else { return Answer(value: nil, index: found.index, watch: found.watch) }
+        return Answer(value: try self.opened(document).roots, index: found.index, watch: found.watch)
+    }
+
+    /// The CA in a state, with its document. Nil before there is one.
+    public func state(in registry: Registry) throws(ClusterError) -> (MeshAuthorityState, Document)? {
+        guard let document = registry.document(MeshAuthorityState.kind, MeshAuthorityState.name).value else {
+            return nil
+        }
+        do throws(CertificatesError) {
+            return (try MeshAuthorityState(json: document.body), document)
+        } catch {
+            throw .refused(status: 500, text: "\(error)")
+        }
+    }
+
+    /// Decrypts the CA only once for each change of the document.
+    private func opened(_ document: Document) throws(ClusterError) -> Open {
+        if let open = self.open.withLock({ $0.document == document ? $0 : nil }) { return open }
+        var open = Open(document: document)
+        do throws(CertificatesError) {
+            let state = try MeshAuthorityState(json: document.body)
+            open.settings = state.settings
+            open.roots = try state.roots(at: document.modifyIndex)
+            open.issuer = try MeshAuthority(state, sealer: self.sealer).issuer()
+        } catch {
+            throw .refused(status: 500, text: "the mesh's CA can't be used: \(error)")
+        }
+        self.open.withLock { $0 = open }
+        return open
+    }
+
+    /// The expiry dates of the active root and of the certificate that signs leaves, according to this server's state.
+    public var expiry: (root: UnixSeconds, signer: UnixSeconds)? {
+        guard let registry = self.cluster.currentView?.registry, let stored = try? self.state(in: registry) else {
+            return nil
+        }
+        let authority = MeshAuthority(stored.0, sealer: self.sealer)
+        guard let root = authority.rootExpiry, let signer = authority.signerExpiry else { return nil }
+        return (root, signer)
+    }
+
+    // MARK: - Signing
+
+    /// Signs a certificate request. The caller must have checked that the requester is entitled to it. This needs no leader.
+    ///
+    /// - Parameter hosts: the service's names for clients outside the mesh, in addition to its own name.
+    /// - Throws: `.overloaded` when this server has reached its limit of signatures per second; `.refused` with 400
+    ///   when the request is invalid.
+    public func sign(
+        csrDER: [UInt8], uri: (_ trustDomain: String) -> String, service: String, hosts: [String] = []
+    ) async throws(ClusterError) -> (leaf: MeshSignedLeaf, uri: String) {
+        guard let registry = self.cluster.currentView?.registry else { throw .noLeader }
+        var document = registry.document(MeshAuthorityState.kind, MeshAuthorityState.name).value
+        if document == nil { document = try await self.found() }
+        guard let document else { throw .noLeader }
+        let open = try self.opened(document)
+        guard let issuer = open.issuer else { throw .noLeader }
+        let now = self.surroundings.now()
+        guard self.allowance.withLock({ $0.take(open.settings.requestsPerSecond, at: now) }) else {
+            throw .overloaded(leaderOnly: false)
+        }
+        let uri = uri(issuer.trustDomain)
+        do throws(CertificatesError) {
+            let names = Self.dnsNames(service, issuer.trustDomain) + hosts
+            let leaf = try issuer.sign(
+                csrDER: csrDER, uri: uri, service: service, dnsNames: names, now: self.clock())
+            return (leaf, uri)
+        } catch .signingRefused(let reason) {
+            throw .refused(status: 400, text: "certificate request refused: \(reason)")
+        } catch {
+            throw .refused(status: 500, text: "\(error)")
+        }
+    }
+
+    /// Remembers a signed leaf, for those who want to see when certificates end.
+    public func note(_ leaf: MeshSignedLeaf, of service: String, onNode node: String) {
+        let leaf = IssuedLeaves.Leaf(node: node, notBefore: leaf.notBefore, notAfter: leaf.notAfter)
+        self.issued.withLock { $0.note(leaf, of: service, at: self.clock()) }
+    }
+
+    /// The newest leaf of a service on each node, as far as this server has signed them since its start.
+    package func issuedLeaves(of service: String) -> [IssuedLeaves.Leaf] {
+        self.issued.withLock { $0.leaves(of: service) }
+    }
+
+    /// Empty if the service's name can't be part of a host name (RFC 1123 §2.1).
+    private static func dnsNames(_ service: String, _ trustDomain: String) -> [String] {
+        let isLabel =
+            (1...63).contains(service.utf8.count) && !service.hasPrefix("-") && !service.hasSuffix("-")
+            && service.utf8.allSatisfy { byte in
+                byte == 0x2D || (0x30...0x39).contains(byte) || (0x61...0x7A).contains(byte | 0x20)
+            }
+        return isLabel ? ["\(service).svc.default.\(trustDomain)"] : []
+    }
+
+    // MARK: - Changing
+
+    /// Creates the first CA unless another server was faster. Returns the existing document.
+    @discardableResult
+    public func found() async throws(ClusterError) -> Document {
+        try await self.change { authority, _ throws(CertificatesError) in authority == nil ? try self.make() : nil }
+    }
+
+    private func make() throws(CertificatesError) -> MeshAuthority {
+        try MeshAuthority(
+            clusterID: self.clusterID, settings: self.settings, material: self.material, sealer: self.sealer,
+            now: self.clock())
+    }
+
+    /// Applies new settings, and creates another root if the keys or certificates have changed.
+    public func configure(
+        _ settings: MeshAuthoritySettings, _ material: MeshAuthorityMaterial, withoutCrossSigning: Bool
+    ) async throws(ClusterError) {
+        try await self.found()
+        let now = self.clock()
+        try await self.change { authority, index throws(CertificatesError) in
+            guard var authority else { return try self.make() }
+            let isRotated = try authority.configure(
+                settings, material, withoutCrossSigning: withoutCrossSigning, at: index, now: now)
+            if isRotated { self.logger.notice("the mesh has a new root certificate") }
+            return authority
+        }
+    }
+
+    /// - Parameter body: returns nil to change nothing. It may run several times.
+    /// - Returns: the document after the change.
+    @discardableResult
+    private func change(
+        _ body: (MeshAuthority?, _ index: UInt64) throws(CertificatesError) -> MeshAuthority?
+    ) async throws(ClusterError) -> Document {
+        let documents = DocumentStore(self.cluster, now: self.surroundings.now)
+        var unchanged: Document?
+        let outcome = try await documents.change(MeshAuthorityState.kind, MeshAuthorityState.name) {
+            _, registry throws(ClusterError) in
+            let stored = try self.state(in: registry)
+            let changed: MeshAuthority?
+            do throws(CertificatesError) {
+                changed = try body(
+                    stored.map { MeshAuthority($0.0, sealer: self.sealer) }, stored?.1.modifyIndex ?? 0)
+            } catch .invalidSetting(let text) {
+                throw .refused(status: 400, text: text)
+            } catch {
+                throw .refused(status: 500, text: "the mesh's CA can't be changed: \(error)")
+            }
+            guard let changed, changed.state != stored?.0 else {
+                unchanged = stored?.1
+                return .keep
+            }
+            return .put(
+                Document(kind: MeshAuthorityState.kind, name: MeshAuthorityState.name, body: changed.state.json))
+        }
+        if let unchanged { return unchanged }
+        if case .refused(let failure) = outcome { throw .refused(status: 500, text: failure.text) }
+        // This read makes sure that later reads at this server see the change, even without asking the leader.
+        guard outcome == .done,
+            let document = try await documents.read(MeshAuthorityState.kind, MeshAuthorityState.name)
+        else {
+            throw .refused(status: 500, text: "the mesh's CA was changed by other requests at the same time: try again")
+        }
+        return document
+    }
+
+    /// The id of the active root according to this server's state. Nil when there is no usable CA.
+    public var activeRoot: String? {
+        guard let registry = self.cluster.currentView?.registry else { return nil }
+        return (try? self.roots(in: registry))?.value?.activeID
+    }
+
+    /// Call this after a backup was restored, because it contains its own CA. If no server here can sign with that CA,
+    /// a new one is created immediately.
+    /// - Returns: the id of the active root if it has changed. Nil if it is the same, or if there is no mesh.
+    public func takeUp(after before: String?) async throws(ClusterError) -> String? {
+        let registry = try await self.cluster.view(.default, timeout: .seconds(10)).registry
+        guard registry.hasDocuments else { return nil }
+        try await self.maintain()
+        _ = try await self.cluster.view(.default, timeout: .seconds(10))
+        let now = self.activeRoot
+        return now == before ? nil : now
+    }
+
+    // MARK: - The leader's maintenance
+
+    /// Runs until cancelled.
+    public func run() async {
+        var lastWarning: Instant?
+        while !Task.isCancelled {
+            let registry = self.cluster.currentView?.registry
+            let isThere = registry?.document(MeshAuthorityState.kind, MeshAuthorityState.name).value != nil
+            let pause = isThere || !self.leads() ? Nanoseconds.seconds(5) : .milliseconds(200)
+            do { try await self.surroundings.pause(pause) } catch { return }
+            guard self.leads(), let registry, registry.hasDocuments else { continue }
+            do throws(ClusterError) {
+                try await self.maintain()
+            } catch {
+                self.logger.warning("the mesh's CA could not be checked", metadata: ["reason": "\(error)"])
+            }
+            self.warn(&lastWarning)
+        }
+    }
+
+    /// Does the maintenance once: creates the first CA, removes old roots, and renews the certificate that signs leaves.
+    package func maintain() async throws(ClusterError) {
+        let now = self.clock()
+        try await self.change { authority, index throws(CertificatesError) in
+            guard var authority else { return try self.make() }
+            do throws(CertificatesError) {
+                let changes = try authority.maintain(at: index, now: now)
+                for change in changes { self.logger.notice("mesh CA: \(change)") }
+                return changes.isEmpty ? nil : authority
+            } catch .sealBroken {
+                // The state contains another cluster's CA from a restored backup, and no server here has its key.
+                self.logger.warning("the stored CA of the mesh belongs to another cluster: creating a new one")
+                return try self.make()
+            }
+        }
+    }
+
+    /// Intermediate certificates that the CA created itself are renewed long before this.
+    private static let warningTime = 30 * UnixSeconds.day
+
+    /// Warns when an operator's own certificate expires soon, because only the operator can renew it.
+    private func warn(_ last: inout Instant?) {
+        guard let expiry = self.expiry?.signer else { return }
+        let left = expiry.rawValue - self.clock().rawValue
+        let now = self.surroundings.now()
+        if left > Self.warningTime { return }
+        if let last, now.since(last) < .seconds(86_400) { return }
+        last = now
+        self.logger.warning(
+            "the certificate that signs the certificates of services expires soon",
+            metadata: ["days": "\(left / UnixSeconds.day)", "until": "\(expiry)"])
+    }
+}
+
+/// Limits the number of signatures per second. After a pause, that many may follow at once.
+package struct SigningAllowance: Sendable {
+    private var left = 0.0
+    private var last: Instant?
+
+    package init() {}
+
+    /// - Parameter rate: the limit per second. 0 for no limit.
+    package mutating func take(_ rate: Double, at now: Instant) -> Bool {
+        if rate <= 0 { return true }
+        let most = max(1, rate)
+        if let last {
+            self.left = min(most, self.left + Double(now.since(last).rawValue) / 1e9 * rate)
+        } else {
+            self.left = most
+        }
+        self.last = now
+        if self.left < 1 { return false }
+        self.left -= 1
+        return true
+    }
+}

@@ -1,0 +1,49 @@
+import Glibc
+import Units
+
+/// Starts a thread with a name that is visible in `top -H`. Blocking work must not run on Swift's cooperative thread pool.
+package final class WorkerThread: Sendable {
+    private let finished = Inbox<Bool>(limit: 1)
+
+    package init(name: String, _ body: @escaping @Sendable () -> Void) {
+        let finished = self.finished
+        let start = ThreadStart {
+            Self.setName(name)
+            body()
+            finished.close()
+        }
+        var attributes = pthread_attr_t()
+        pthread_attr_init(&attributes)
+        pthread_attr_setdetachstate(&attributes, Int32(PTHREAD_CREATE_DETACHED))
+        var thread = pthread_t()
+        let result = pthread_create(
+            &thread, &attributes,
+            { argument in
+                guard let argument else { return nil }
+                Unmanaged<ThreadStart>.fromOpaque(argument).takeRetainedValue().body()
+                return nil
+            }, Unmanaged.passRetained(start).toOpaque())
+        pthread_attr_destroy(&attributes)
+        invariant(result == 0, "pthread_create failed with \(result)")
+    }
+
+    /// Sets the name of the calling thread, up to 15 bytes. Swift can't see glibc's own function for this.
+    private static func setName(_ name: String) {
+        let file = open("/proc/thread-self/comm", O_WRONLY | O_CLOEXEC)
+        guard file >= 0 else { return }
+        let bytes = Array(name.utf8.prefix(15))
+        _ = bytes.withUnsafeBytes { write(file, $0.baseAddress, $0.count) }
+        close(file)
+    }
+
+    /// Waits until the thread has ended, or until `timeout` has passed.
+    package func join(timeout: Nanoseconds) {
+        let slices = max(1, timeout.rawValue / 10_000_000)
+        for _ in 0..<slices where self.finished.take(timeout: .milliseconds(10)) == nil { return }
+    }
+}
+
+private final class ThreadStart: Sendable {
+    let body: @Sendable () -> Void
+    init(_ body: @escaping @Sendable () -> Void) { self.body = body }
+}

@@ -1,0 +1,36 @@
+import NIOConcurrencyHelpers
+import NIOCore
+
+/// Remembers the recent log lines for each address, to avoid repetition. An agent that looks for a server tries many
+/// times a minute, usually with the same result.
+final class LogThrottle: Sendable {
+    private static let interval = TimeAmount.minutes(10)
+    private static let addressesMax = 8192
+    /// Limits the texts for each address, because they may contain data from a stranger that differs each time.
+    private static let textsMax = 8
+
+    private let told = NIOLockedValueBox<[String: [String: NIODeadline]]>([:])
+
+    /// True when `text` should be logged: it was not logged for this address within ten minutes, and there were not too
+    /// many other texts.
+    func isNew(_ text: String, of address: String, now: NIODeadline = .now()) -> Bool {
+        self.told.withLockedValue { told in
+            if told.count >= Self.addressesMax, told[address] == nil { told.removeAll() }
+            var texts = (told[address] ?? [:]).filter { now - $0.value < Self.interval }
+            let isNew = texts[text] == nil && texts.count < Self.textsMax
+            if isNew { texts[text] = now }
+            told[address] = texts
+            return isNew
+        }
+    }
+
+    /// Like `isNew`, but for good news. Afterwards, every other text counts as new. Returns false only if `text` was
+    /// the latest and only line.
+    func isTurn(to text: String, of address: String, now: NIODeadline = .now()) -> Bool {
+        self.told.withLockedValue { told in
+            if told.count >= Self.addressesMax, told[address] == nil { told.removeAll() }
+            let before = told.updateValue([text: now], forKey: address)
+            return before?[text] == nil || before?.count != 1
+        }
+    }
+}

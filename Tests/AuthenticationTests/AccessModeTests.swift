@@ -1,0 +1,106 @@
+import AccessPolicy
+import Authentication
+import ClusterAPI
+import Protocol
+import Synchronization
+import Testing
+import Units
+
+@Suite("A client agent follows the access control of its servers", .timeLimit(.minutes(1)))
+struct AccessModeTests {
+    /// A server that answers a question about changes only if it has another mode than the agent believes.
+    private final class Link: RequestForwarder {
+        /// Nil while no server can be reached.
+        let mode: Mutex<AccessMode?>
+        /// An older server does not say its mode.
+        private let isOld: Bool
+
+        init(_ mode: AccessMode?, isOld: Bool = false) {
+            self.mode = Mutex(mode)
+            self.isOld = isOld
+        }
+
+        func forward(_ request: PeerHTTPRequest, timeout: Nanoseconds) async throws(ClusterError) -> PeerHTTPResponse {
+            while let mode = self.mode.withLock({ $0 }), request.target.hasSuffix("&mode=\(mode)") {
+                do { try await Task.sleep(for: .milliseconds(2)) } catch { throw .shuttingDown }
+            }
+            guard let mode = self.mode.withLock({ $0 }) else { throw .noServers }
+            var answer = PeerHTTPResponse()
+            if request.target.hasPrefix("/v1/internal/acl/index") {
+                answer.status = 200
+                answer.headers = [PeerHeader("X-Consul-Index", "7")]
+                if !self.isOld { answer.headers.append(PeerHeader(AccessMode.header, mode.rawValue)) }
+            } else if mode == .off || !request.target.hasPrefix("/v1/internal/acl/caller") {
+                answer.status = 401
+            } else {
+                answer.status = 200
+                let rights = AccessRights([], defaultPolicy: mode == .deny ? .deny : .allow)
+                answer.body = .init(Caller(.anonymous, rights: rights).wire)
+            }
+            return answer
+        }
+
+        func forward(
+            dns packet: [UInt8], overTCP: Bool, client: [UInt8], token: String
+        ) async throws(ClusterError) -> [UInt8] { [] }
+    }
+
+    private let changes = AsyncStream.makeStream(of: AccessMode.self)
+
+    /// An agent whose configuration says nothing about access control.
+    private func callers(_ link: Link, stored: AccessMode? = nil) -> AgentCallers {
+        let servers = ServersAccessMode(
+            own: .off, stored: stored, hasServer: { link.mode.withLock { $0 != nil } },
+            changed: { [changes = self.changes.continuation] in changes.yield($0) })
+        return AgentCallers(
+            forwarder: link, node: "n", settings: AccessSettings(), slots: AccessTokenSlots(), servers: servers,
+            clock: { 0 })
+    }
+
+    @Test("It takes each change of the servers' mode without a restart", arguments: [false, true])
+    func follows(isOld: Bool) async throws {
+        let link = Link(.off, isOld: isOld)
+        let callers = self.callers(link)
+        let task = Task { await callers.follow() }
+        defer { task.cancel() }
+        var changes = self.changes.stream.makeAsyncIterator()
+        for mode in [AccessMode.off, .allow, .deny, .off] {
+            link.mode.withLock { $0 = mode }
+            #expect(await changes.next() == mode)
+            #expect(callers.modeOfServers == mode && callers.isEnabled == (mode != .off))
+            // The rights from before are forgotten right after the mode is stored.
+            while true {
+                let caller = try await callers.find("")
+                if caller.isUnlimited == (mode == .off), caller.permits(.read(.key, "a")) == (mode != .deny) { break }
+                try await Task.sleep(for: .milliseconds(2))
+            }
+        }
+    }
+
+    @Test("A wait at an open agent goes on without servers, and ends when they have access control")
+    func waits() async {
+        let link = Link(nil)
+        let callers = self.callers(link)
+        let watch = CallerWatches(callers).watch("", of: .everybody)
+        #expect(await watch.run { 1 } == 1)
+        link.mode.withLock { $0 = .deny }
+        let task = Task { await callers.follow() }
+        defer { task.cancel() }
+        #expect(await watch.run { (try? await Task.sleep(for: .seconds(600))) != nil } == nil)
+    }
+
+    @Test("Without servers, it is open only if they were", arguments: [nil, AccessMode.off, .allow, .deny])
+    func withoutServers(stored: AccessMode?) async {
+        let callers = self.callers(Link(nil), stored: stored)
+        #expect((try? await callers.find(""))?.isUnlimited == (stored == .off ? true : nil))
+        #expect(callers.awaitsFirstServer == (stored == nil))
+        #expect(callers.isEnabled == (stored == .allow || stored == .deny))
+    }
+
+    @Test("Once it has a server, what it has stored opens nothing", arguments: [nil, AccessMode.off])
+    func asksFirst(stored: AccessMode?) async throws {
+        let callers = self.callers(Link(.deny), stored: stored)
+        #expect(callers.known("") == nil && !callers.awaitsFirstServer)
+        #expect(try await !callers.find("").permits(.read(.key, "a")))
+    }
+}

@@ -1,0 +1,351 @@
+import Certificates
+import ClusterAPI
+import Logging
+import MeshCA
+import Protocol
+import Synchronization
+import TestSupport
+import Testing
+import Units
+
+/// The warnings of a log, each with its reason.
+private final class Warnings: Sendable {
+    struct Handler: LogHandler {
+        let warnings: Warnings
+        var metadata: Logger.Metadata = [:]
+        var logLevel = Logger.Level.warning
+
+        subscript(metadataKey key: String) -> Logger.Metadata.Value? {
+            get { self.metadata[key] }
+            set { self.metadata[key] = newValue }
+        }
+
+        func log(event: LogEvent) {
+            self.warnings.lines.withLock { $0.append("\(event.message): \(event.metadata?["reason"] ?? "")") }
+        }
+    }
+
+    let lines = Mutex<[String]>([])
+    var all: [String] { self.lines.withLock { $0 } }
+}
+
+/// A server's CA that signs everything, a disk, and a clock that tests set.
+private final class MeshWorld: MeshStore {
+    private struct State {
+        var authority: MeshAuthority
+        var index: UInt64 = 10
+        var now = UnixSeconds(1_700_000_000)
+        var isDown = false
+        var refusal: String?
+        var signed: [String] = []
+        var hosts: [String] = []
+        var disk: [UInt8]?
+        var tokens: [String] = []
+    }
+
+    private let state: Mutex<State>
+    let log = Warnings()
+
+    init() throws {
+        let secret = ClusterSecret.generate(now: UnixSeconds(1_700_000_000))
+        self.state = Mutex(
+            State(
+                authority: try MeshAuthority(
+                    clusterID: secret.clusterID, sealer: Sealer(secret), now: UnixSeconds(1_700_000_000))))
+    }
+
+    var signed: [String] { self.state.withLock { $0.signed } }
+    /// The tokens of the requests that were signed.
+    var tokens: [String] { self.state.withLock { $0.tokens } }
+    var disk: [UInt8]? { self.state.withLock { $0.disk } }
+    func setDown(_ isDown: Bool) { self.state.withLock { $0.isDown = isDown } }
+    /// Sets the host names that the servers put into leaf certificates.
+    func name(_ hosts: [String]) { self.state.withLock { $0.hosts = hosts } }
+    func refuse(_ text: String?) { self.state.withLock { $0.refusal = text } }
+    func pass(hours: Int64) { self.state.withLock { $0.now = $0.now.adding(seconds: hours * UnixSeconds.hour) } }
+
+    /// Gives the CA a new root.
+    /// - Parameter step: 0 for a CA of another history, whose index may be the same.
+    func rotate(step: UInt64 = 1) throws {
+        try self.state.withLock { state in
+            let isRotated = try state.authority.configure(
+                MeshAuthoritySettings(), MeshAuthorityMaterial(privateKey: MeshKey().pem), at: state.index,
+                now: state.now)
+            try #require(isRotated)
+            state.index += step
+        }
+    }
+
+    func load() async throws -> [UInt8]? { self.disk }
+    func save(_ bytes: [UInt8]) async throws { self.state.withLock { $0.disk = bytes } }
+
+    func keeper(mostLeaves: Int = 512) -> MeshKeeper {
+        // Pauses are short to make the tests fast. Deadlines use the real clock.
+        let surroundings = ClusterSurroundings(
+            now: { SystemClock.now() }, pause: { _ in try await Task.sleep(for: .milliseconds(3)) }, random: { _ in 0 },
+            executor: nil)
+        return MeshKeeper(
+            store: self, isRegistered: { !$0.hasPrefix("stranger") }, clock: { self.state.withLock { $0.now } },
+            surroundings: surroundings, mostLeaves: mostLeaves,
+            logger: Logger(label: "test", factory: { _ in Warnings.Handler(warnings: self.log) })
+        ) { request, _ throws(ClusterError) in try await self.answer(request) }
+    }
+
+    private func answer(_ request: PeerHTTPRequest) async throws(ClusterError) -> PeerHTTPResponse {
+        var response = PeerHTTPResponse()
+        response.status = 200
+        if request.target.hasPrefix(MeshRoots.path) {
+            response.body = .init(MeshWire.encode(try await self.roots(after: request.target)))
+            return response
+        }
+        let result: Result<[UInt8], ClusterError> = self.state.withLock { state in
+            if state.isDown { return .failure(.noServers) }
+            if let refusal = state.refusal { return .failure(.refused(status: 403, text: refusal)) }
+            guard let wanted = MeshWire.decode(MeshSignRequest.self, request.body) else {
+                return .failure(.refused(status: 400, text: "no request"))
+            }
+            let uri = "spiffe://\(state.authority.state.trustDomain)/ns/default/dc/dc1/svc/\(wanted.service)"
+            guard
+                let leaf = try? state.authority.issuer().sign(
+                    csrDER: [UInt8](wanted.request), uri: uri, service: wanted.service, dnsNames: state.hosts,
+                    now: state.now)
+            else { return .failure(.refused(status: 500, text: "not signed")) }
+            state.signed.append(wanted.service)
+            state.tokens += request.headers.filter { $0.name == "X-Consul-Token" }.map(\.value)
+            return .success(MeshWire.encode(MeshSignAnswer(leaf: leaf, identity: uri, index: state.index)))
+        }
+        response.body = .init(try result.get())
+        return response
+    }
+
+    /// Waits like a server as long as the client has the newest roots.
+    private func roots(after target: String) async throws(ClusterError) -> MeshRoots {
+        while true {
+            let (roots, isDown) = self.state.withLock { (try? $0.authority.state.roots(at: $0.index), $0.isDown) }
+            guard !isDown, let roots else { throw .noServers }
+            if !target.contains("index=\(roots.index)&") { return roots }
+            do { try await Task.sleep(for: .milliseconds(3)) } catch { throw .shuttingDown }
+        }
+    }
+}
+
+@Suite struct MeshKeeperTests {
+    private let long = Nanoseconds.seconds(30)
+
+    @Test func anotherCAWithTheSameIndexArrivesInANewHistory() async throws {
+        let world: MeshWorld = try MeshWorld()
+        let keeper: MeshKeeper = world.keeper()
+        let before: MeshRoots = try await keeper.roots(after: 0, timeout: self.long)
+        try world.rotate(step: 0)
+        await keeper.startAnew()
+        let after: MeshRoots = try await keeper.roots(after: before.index, timeout: self.long)
+        #expect(after.activeID != before.activeID && after.index != before.index)
+        await keeper.stop()
+    }
+
+    @Test func aServiceGetsALeafWithItsNameAndTheRootsThatLeadToIt() async throws {
+        let keeper = try MeshWorld().keeper()
+        let leaf = try await keeper.leaf(of: "Web", after: 0, timeout: self.long)
+        let roots = try await keeper.roots(after: 0, timeout: self.long)
+        #expect(leaf.service == "web")
+        #expect(leaf.identity == "spiffe://\(roots.trustDomain)/ns/default/dc/dc1/svc/web")
+        #expect(leaf.privateKey.contains("PRIVATE KEY"))
+        #expect(!"\(leaf)".contains("PRIVATE"))
+        // A second request returns the same certificate.
+        #expect(try await keeper.leaf(of: "web", after: 0, timeout: self.long).serial == leaf.serial)
+        #expect(await keeper.isThere("web", after: 0))
+        #expect(await keeper.isThere("web", after: leaf.index) == false)
+        #expect(await keeper.certificates().map(\.kind) == [.root, .leaf])
+        await keeper.stop()
+    }
+
+    @Test func aServiceThatIsNotOfThisNodeIsRefusedWithoutAskingAServer() async throws {
+        let world = try MeshWorld()
+        let keeper = world.keeper()
+        await #expect(throws: ClusterError.self) {
+            try await keeper.leaf(of: "stranger", after: 0, timeout: self.long)
+        }
+        #expect(world.signed.isEmpty)
+    }
+
+    @Test func whoWaitsGetsTheNextLeafWhenTheOldOneIsHalfThrough() async throws {
+        let world = try MeshWorld()
+        let keeper = world.keeper()
+        let first = try await keeper.leaf(of: "web", after: 0, timeout: self.long)
+        async let next = keeper.leaf(of: "web", after: first.index, timeout: self.long)
+        world.pass(hours: 37)
+        let renewed = try await next
+        #expect(renewed.index > first.index)
+        #expect(renewed.serial != first.serial)
+        #expect(renewed.privateKey != first.privateKey)
+        await keeper.stop()
+    }
+
+    /// The first server may not know the gateway's host names yet.
+    @Test func aLeafThatLacksWantedNamesIsRenewedUntilItHasThem() async throws {
+        let world = try MeshWorld()
+        let keeper = world.keeper()
+        let first = try await keeper.leaf(of: "edge", after: 0, timeout: self.long)
+        await keeper.want(["www.example.com"], inLeafOf: "edge")
+        let second = try await keeper.leaf(of: "edge", after: first.index, timeout: self.long)
+        #expect(second.hostNames.isEmpty)
+        world.name(["www.example.com"])
+        world.pass(hours: 1)
+        let third = try await keeper.leaf(of: "edge", after: second.index, timeout: self.long)
+        #expect(third.hostNames == ["www.example.com"])
+        // The certificate has all names, so it is not renewed.
+        await keeper.want(["www.example.com"], inLeafOf: "edge")
+        world.pass(hours: 1)
+        #expect(
+            try await keeper.leaf(of: "edge", after: third.index, timeout: .milliseconds(50)).serial == third.serial)
+        await keeper.stop()
+    }
+
+    @Test func whenTheTimeIsOverTheOldLeafComesAgain() async throws {
+        let keeper = try MeshWorld().keeper()
+        let first = try await keeper.leaf(of: "web", after: 0, timeout: self.long)
+        let again = try await keeper.leaf(of: "web", after: first.index, timeout: .milliseconds(20))
+        #expect(again.serial == first.serial)
+        await keeper.stop()
+    }
+
+    @Test func anotherRootBringsNewLeavesUnderIt() async throws {
+        let world = try MeshWorld()
+        let keeper = world.keeper()
+        let first = try await keeper.leaf(of: "web", after: 0, timeout: self.long)
+        let roots = try await keeper.roots(after: 0, timeout: self.long)
+        try world.rotate()
+        let others = try await keeper.roots(after: roots.index, timeout: self.long)
+        #expect(others.roots.count == 2)
+        #expect(others.activeID != roots.activeID)
+        let next = try await keeper.leaf(of: "web", after: first.index, timeout: self.long)
+        // The leaf, its intermediate, and the certificate that connects the new root to the old one.
+        #expect(next.certificateChain.split(separator: "BEGIN CERTIFICATE").count == 4)
+        await keeper.stop()
+    }
+
+    @Test func aRestartWithoutServersFindsLeafAndRootsOnDisk() async throws {
+        let world = try MeshWorld()
+        let before = world.keeper()
+        let leaf = try await before.leaf(of: "web", after: 0, timeout: self.long)
+        let roots = try await before.roots(after: 0, timeout: self.long)
+        await before.stop()
+        world.setDown(true)
+        let after = world.keeper()
+        await after.start()
+        #expect(try await after.leaf(of: "web", after: 0, timeout: .milliseconds(50)).serial == leaf.serial)
+        #expect(try await after.roots(after: 0, timeout: .milliseconds(50)) == roots)
+        // An expired certificate is not returned.
+        world.pass(hours: 73)
+        await #expect(throws: ClusterError.noServers) {
+            try await after.leaf(of: "web", after: 0, timeout: .milliseconds(50))
+        }
+        // Indexes increase across restarts, too.
+        world.setDown(false)
+        #expect(try await after.leaf(of: "web", after: 0, timeout: self.long).index > leaf.index)
+        await after.stop()
+    }
+
+    @Test func whatIsNoSavedStateIsMadeAnew() async throws {
+        let world = try MeshWorld()
+        try await world.save(Array("junk".utf8))
+        let keeper = world.keeper()
+        await keeper.start()
+        #expect(try await keeper.leaf(of: "web", after: 0, timeout: self.long).service == "web")
+        await keeper.stop()
+    }
+
+    @Test func aServerThatRefusesIsBelievedAfterSomeAttempts() async throws {
+        let world = try MeshWorld()
+        world.refuse("no service \"web\" is registered on node \"n1\"")
+        let keeper = world.keeper()
+        await #expect(
+            throws: ClusterError.refused(status: 403, text: "no service \"web\" is registered on node \"n1\"")
+        ) {
+            try await keeper.leaf(of: "web", after: 0, timeout: self.long)
+        }
+        // A service that was just registered soon appears in the catalog.
+        world.refuse(nil)
+        #expect(try await keeper.leaf(of: "web", after: 0, timeout: self.long).service == "web")
+        await keeper.stop()
+    }
+
+    @Test func leavesAreRenewedAgainAfterATimeWithoutAny() async throws {
+        let world = try MeshWorld()
+        world.refuse("not yet")
+        let keeper = world.keeper()
+        await #expect(throws: ClusterError.refused(status: 403, text: "not yet")) {
+            try await keeper.leaf(of: "web", after: 0, timeout: self.long)
+        }
+        // The refusal removes the only entry, so the renewal task ends.
+        try await Task.sleep(for: .milliseconds(100))
+        world.refuse(nil)
+        _ = try await keeper.leaf(of: "web", after: 0, timeout: self.long)
+        // The keeper must renew the leaf by itself, without a request for it.
+        let before = world.signed.count
+        world.pass(hours: 37)
+        for _ in 0..<3000 where world.signed.count == before { try await Task.sleep(for: .milliseconds(10)) }
+        #expect(world.signed.count > before)
+        await keeper.stop()
+    }
+
+    @Test func beyondTheBoundTheLeafGoesThatNobodyAskedForTheLongest() async throws {
+        let world = try MeshWorld()
+        let keeper = world.keeper(mostLeaves: 2)
+        for service in ["a", "b", "a", "c"] { _ = try await keeper.leaf(of: service, after: 0, timeout: self.long) }
+        #expect(world.signed == ["a", "b", "c"])
+        #expect(await keeper.isThere("a", after: 0))
+        #expect(await keeper.isThere("b", after: 0) == false)
+        #expect(
+            await keeper.certificates().filter { $0.kind == .leaf }.map(\.name) == ["a", "c"])
+        await keeper.stop()
+    }
+
+    // MARK: - Services that are not registered
+
+    @Test func aTokenGetsALeafThatIsRenewedWhileItsClientAsks() async throws {
+        let world = try MeshWorld()
+        let keeper = world.keeper()
+        let first = try await keeper.leaf(of: "stranger", token: "a", after: 0, timeout: self.long)
+        world.pass(hours: 37)
+        let second = try await keeper.leaf(of: "stranger", token: "b", after: first.index, timeout: self.long)
+        #expect(second.serial != first.serial)
+        #expect(world.tokens == ["a", "b"])
+        // A proxy needs a registration, even if the leaf is here.
+        await #expect(throws: ClusterError.self) { try await keeper.leaf(of: "stranger", after: 0, timeout: self.long) }
+        world.pass(hours: 37)
+        try await eventually("nobody asks, so the leaf is gone") { await !keeper.isThere("stranger", after: 0) }
+        #expect(world.signed.count == 2)
+        await keeper.stop()
+    }
+
+    @Test func suchLeavesHaveABoundAndNeverDisplaceThoseOfRegisteredServices() async throws {
+        let keeper = try MeshWorld().keeper(mostLeaves: 4)
+        for name in ["a", "b", "c"] { _ = try await keeper.leaf(of: name, after: 0, timeout: self.long) }
+        for number in 1...5 {
+            _ = try await keeper.leaf(of: "stranger\(number)", token: "t", after: 0, timeout: self.long)
+        }
+        #expect(await keeper.certificates().filter { $0.kind == .leaf }.map(\.name) == ["a", "b", "c", "stranger5"])
+        _ = try await keeper.leaf(of: "d", after: 0, timeout: self.long)
+        let error = await #expect(throws: ClusterError.self) {
+            try await keeper.leaf(of: "stranger6", token: "t", after: 0, timeout: self.long)
+        }
+        guard case .refused(let status, _)? = error else { throw CancellationError() }
+        #expect(status == 429)
+        #expect(await keeper.certificates().filter { $0.kind == .leaf }.map(\.name) == ["a", "b", "c", "d"])
+        await keeper.stop()
+    }
+
+    @Test func aLeafThatCantBeHadIsOneWarningHoweverOftenAClientAsks() async throws {
+        let world = try MeshWorld()
+        world.refuse("ACL not found")
+        let keeper = world.keeper()
+        for _ in 0..<2 {
+            await #expect(throws: ClusterError.refused(status: 403, text: "ACL not found")) {
+                try await keeper.leaf(of: "stranger", token: "t", after: 0, timeout: self.long)
+            }
+        }
+        #expect(world.log.all == ["a service gets no mesh certificate, so it can't call or be called: ACL not found"])
+        await keeper.stop()
+    }
+}
