@@ -104,13 +104,25 @@ public enum ClusterAnswerer: Sendable {
     case elsewhere(any RequestForwarder)
 }
 
+/// Whether an agent sends a request again when it has lost the connection and a server may have got the request.
+public enum ForwardRetry: Sendable {
+    /// The outcome stays unknown.
+    case never
+    /// The request adds exactly one command to the log. It gets a number, so the servers apply it only once.
+    case numbered
+    /// A repetition does no harm.
+    case always
+}
+
 /// Forwards whole requests from a client agent to a server.
 public protocol RequestForwarder: AnyObject, Sendable {
-    func forward(_ request: PeerHTTPRequest, timeout: Nanoseconds) async throws(ClusterError) -> PeerHTTPResponse
+    func forward(
+        _ request: PeerHTTPRequest, retry: ForwardRetry, timeout: Nanoseconds
+    ) async throws(ClusterError) -> PeerHTTPResponse
 
     /// The fast path of `forward` without a task. `completion` is called once on any thread and must return quickly.
     func forward(
-        _ request: PeerHTTPRequest, timeout: Nanoseconds,
+        _ request: PeerHTTPRequest, retry: ForwardRetry, timeout: Nanoseconds,
         completion: @escaping @Sendable (Result<PeerHTTPResponse, ClusterError>) -> Void)
 
     /// - Parameters:
@@ -122,12 +134,20 @@ public protocol RequestForwarder: AnyObject, Sendable {
 }
 
 extension RequestForwarder {
+    /// For the agent's own requests. Only reads are sent again.
+    public func forward(_ request: PeerHTTPRequest, timeout: Nanoseconds) async throws(ClusterError) -> PeerHTTPResponse
+    {
+        try await self.forward(request, retry: request.method == "GET" ? .always : .never, timeout: timeout)
+    }
+
     /// The default implementation with a task, for types without a fast path.
     public func forward(
-        _ request: PeerHTTPRequest, timeout: Nanoseconds,
+        _ request: PeerHTTPRequest, retry: ForwardRetry, timeout: Nanoseconds,
         completion: @escaping @Sendable (Result<PeerHTTPResponse, ClusterError>) -> Void
     ) {
-        inTask(completion) { () async throws(ClusterError) in try await self.forward(request, timeout: timeout) }
+        inTask(completion) { () async throws(ClusterError) in
+            try await self.forward(request, retry: retry, timeout: timeout)
+        }
     }
 }
 

@@ -4,7 +4,7 @@ import Protocol
 import Registry
 
 /// A refused request, with the status and the text that Consul's clients expect.
-struct APIError: Error, Sendable, Equatable {
+package struct APIError: Error, Sendable, Equatable {
     var status: Int
     var text: String
     /// The value of `Retry-After` in seconds.
@@ -45,7 +45,7 @@ struct APIError: Error, Sendable, Equatable {
 // Converts the errors of the modules below to statuses and texts. This is the only place for that. The texts are those
 // of Consul's HTTP API.
 extension APIError {
-    init(_ error: ClusterError) {
+    package init(_ error: ClusterError) {
         switch error {
         case .noLeader: self.init(500, "No cluster leader")
         case .noServers: self.init(500, "No known Consul servers")

@@ -21,7 +21,10 @@ public enum APIMethod: Sendable, Equatable {
         }
     }
 
-    var name: String {
+    /// True for GET and HEAD.
+    var isRead: Bool { self == .get || self == .head }
+
+    package var name: String {
         switch self {
         case .get: "GET"
         case .put: "PUT"
@@ -41,15 +44,13 @@ public struct BodyStream: Sendable {
 }
 
 /// A request as the routes get it. It came over a socket or was forwarded by a client agent.
-struct APIRequest: Sendable {
+package struct APIRequest: Sendable {
     private(set) var received: ReceivedRequest
     var body: ByteBuffer
     /// Used instead of `body` on routes that accept a stream.
     var stream: BodyStream?
     /// Reports when the client disconnects. Nil for forwarded requests, because their tasks are cancelled instead.
     let connection: ConnectionSignal?
-    /// The number of path bytes that the route's pattern matched. The rest is a key, an id or a name.
-    var matched = 0
     /// Who sends the request, and what they may do. Nobody may do anything until the gate has found it out.
     var caller = Caller.nobody
     /// The record of used rights; nil if nothing is recorded. Not counted, because requests are copied often: the API
@@ -92,7 +93,8 @@ struct APIRequest: Sendable {
         if asAgent { agent.isAgent = true }
         var request = self
         request.received = ReceivedRequest(
-            method, target, parts, headers, token: self.token, client: self.client, agent: agent, began: self.began,
+            method, target, parts, headers, routes: self.received.routes, token: self.token, client: self.client,
+            agent: agent, began: self.began,
             isAlwaysPretty: self.received.isAlwaysPretty)
         return request
     }
@@ -101,7 +103,7 @@ struct APIRequest: Sendable {
     var identity: String { self.caller.accessor }
 
     /// The bytes of the path after the route's pattern.
-    var rest: ArraySlice<UInt8> { self.path[self.matched...] }
+    var rest: ArraySlice<UInt8> { self.path[self.received.match.length...] }
 
     /// The path after the route's pattern as text: a name or an id.
     var restText: String { String(decoding: self.rest, as: UTF8.self) }
@@ -120,9 +122,7 @@ struct APIRequest: Sendable {
 
     /// True for a read that may wait for a change. An index has no effect on a write.
     var isBlocking: Bool {
-        !self.query.isEmpty && self.query.has("index")
-            && (self.method == .get || self.method == .head
-                || self.method == .post && self.path.hasPrefix("/v1/discovery-chain/"))
+        !self.query.isEmpty && self.query.has("index") && (self.method.isRead || self.has(.blocksWithBody))
     }
 
     var acceptsText: Bool { self.accept.hasPrefix("text/plain") }

@@ -33,7 +33,7 @@ extension ReadMark {
     }
 }
 
-struct APIResponse: Sendable {
+package struct APIResponse: Sendable {
     enum Content: Sendable, Equatable {
         case none, json, text, plain, prometheus, gzip
         /// The type that a client agent's server has given its answer.

@@ -10,6 +10,9 @@ final class ReceivedRequest: Sendable {
     let path: [UInt8]
     let query: Query
     let headers: RequestHeaders
+    let routes: RouteTable
+    /// The route is looked up once, and every step asks it.
+    let match: RouteTable.Match
     /// The token from `?token`, `X-Consul-Token` or `Authorization: Bearer`. Empty when there is none.
     let token: String
     /// If an agent has forwarded the request, this is the agent's client. Then the address may be missing.
@@ -21,7 +24,8 @@ final class ReceivedRequest: Sendable {
     let isAlwaysPretty: Bool
 
     init(
-        _ method: APIMethod, _ target: String, _ parts: RequestTarget, _ headers: RequestHeaders, token: String,
+        _ method: APIMethod, _ target: String, _ parts: RequestTarget, _ headers: RequestHeaders, routes: RouteTable,
+        token: String,
         client: ClientStanding, agent: ForwardingAgent = ForwardingAgent(), began: Instant, isAlwaysPretty: Bool = false
     ) {
         self.method = method
@@ -29,6 +33,8 @@ final class ReceivedRequest: Sendable {
         self.path = parts.path
         self.query = parts.query
         self.headers = headers
+        self.routes = routes
+        self.match = routes.match(method, parts.path)
         self.token = token
         self.client = client
         self.agent = agent

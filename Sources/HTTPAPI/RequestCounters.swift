@@ -19,20 +19,6 @@ public final class RequestCounters: Sendable {
             case .other: "other"
             }
         }
-
-        /// Determines the part by the path after `/v1/`.
-        init(path: [UInt8]) {
-            let parts: [(StaticString, Part)] = [
-                ("/v1/kv/", .kv), ("/v1/txn", .txn), ("/v1/session/", .session), ("/v1/catalog/", .catalog),
-                ("/v1/health/", .health), ("/v1/agent/", .agent), ("/v1/status/", .status),
-                ("/v1/operator/", .operator), ("/v1/snapshot", .snapshot),
-            ]
-            for (prefix, part) in parts where path.hasPrefix(prefix) {
-                self = part
-                return
-            }
-            self = .other
-        }
     }
 
     public struct Count: Sendable, Equatable {
@@ -60,14 +46,5 @@ public final class RequestCounters: Sendable {
             if isWrite { counts[part.rawValue].writes += 1 } else { counts[part.rawValue].reads += 1 }
             if status >= 400 { counts[part.rawValue].refused += 1 }
         }
-    }
-}
-
-extension [UInt8] {
-    func hasPrefix(_ prefix: StaticString) -> Bool {
-        let count = prefix.utf8CodeUnitCount
-        guard self.count >= count else { return false }
-        for position in 0..<count where self[position] != prefix.utf8Start[position] { return false }
-        return true
     }
 }

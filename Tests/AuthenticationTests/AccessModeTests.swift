@@ -20,7 +20,9 @@ struct AccessModeTests {
             self.isOld = isOld
         }
 
-        func forward(_ request: PeerHTTPRequest, timeout: Nanoseconds) async throws(ClusterError) -> PeerHTTPResponse {
+        func forward(_ request: PeerHTTPRequest, retry: ForwardRetry, timeout: Nanoseconds) async throws(ClusterError)
+            -> PeerHTTPResponse
+        {
             while let mode = self.mode.withLock({ $0 }), request.target.hasSuffix("&mode=\(mode)") {
                 do { try await Task.sleep(for: .milliseconds(2)) } catch { throw .shuttingDown }
             }

@@ -15,7 +15,7 @@ struct AgentCallersTests {
         let secret = Mutex("secret")
 
         func forward(
-            _ request: PeerHTTPRequest, timeout: Nanoseconds
+            _ request: PeerHTTPRequest, retry: ForwardRetry, timeout: Nanoseconds
         ) async throws(ClusterError) -> PeerHTTPResponse {
             if self.isLost.withLock({ $0 }) { throw .noServers }
             self.asked.withLock { $0 += 1 }

@@ -231,7 +231,9 @@ final class TestCluster: ServerAccess, RequestForwarder {
     func peerAddresses() async -> [String] { [] }
     func raftStatus() async throws(ClusterError) -> PeerRaftStatus { throw .notAServer }
     func raftAdmin(_ request: PeerRaftAdmin) async throws(ClusterError) {}
-    func forward(_ request: PeerHTTPRequest, timeout: Nanoseconds) async throws(ClusterError) -> PeerHTTPResponse {
+    func forward(_ request: PeerHTTPRequest, retry: ForwardRetry, timeout: Nanoseconds) async throws(ClusterError)
+        -> PeerHTTPResponse
+    {
         throw .notAServer
     }
 }

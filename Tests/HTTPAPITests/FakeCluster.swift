@@ -28,7 +28,7 @@ final class FakeCluster: ServerAccess, RequestForwarder {
         var views: [Consistency] = []
         var status = PeerRaftStatus()
         var admins: [PeerRaftAdmin] = []
-        var forwarded: [PeerHTTPRequest] = []
+        var forwarded: [(request: PeerHTTPRequest, retry: ForwardRetry)] = []
         var hasViews = true
         var viewsWereThere = true
         var isStarting = false
@@ -77,7 +77,8 @@ final class FakeCluster: ServerAccess, RequestForwarder {
     var proposals: [LogCommand] { self.state.withLock { $0.proposals } }
     var views: [Consistency] { self.state.withLock { $0.views } }
     var admins: [PeerRaftAdmin] { self.state.withLock { $0.admins } }
-    var forwarded: [PeerHTTPRequest] { self.state.withLock { $0.forwarded } }
+    var forwarded: [PeerHTTPRequest] { self.state.withLock { $0.forwarded.map(\.request) } }
+    var retries: [ForwardRetry] { self.state.withLock { $0.forwarded.map(\.retry) } }
     var waiterCount: Int { (self.source ?? self).state.withLock { $0.waiters.count } }
     func loseViews() { self.state.withLock { $0.hasViews = false } }
     /// The server has a leader, but may not show its state yet.
@@ -319,10 +320,12 @@ final class FakeCluster: ServerAccess, RequestForwarder {
         return answer
     }
 
-    func forward(_ request: PeerHTTPRequest, timeout: Nanoseconds) async throws(ClusterError) -> PeerHTTPResponse {
+    func forward(_ request: PeerHTTPRequest, retry: ForwardRetry, timeout: Nanoseconds) async throws(ClusterError)
+        -> PeerHTTPResponse
+    {
         if let failure = self.state.withLock({ $0.failure }) { throw failure }
         guard let server = self.server else { throw .noServers }
-        self.state.withLock { $0.forwarded.append(request) }
+        self.state.withLock { $0.forwarded.append((request, retry)) }
         var request = request
         request.headers.append(PeerHeader(ForwardedHeader.patience, "\(timeout.rawValue / 1_000_000)"))
         let answer = await server(request)

@@ -68,9 +68,9 @@ extension AgentLink: ClusterAccess, RequestForwarder {
     }
 
     public func forward(
-        _ request: PeerHTTPRequest, timeout: Nanoseconds
+        _ request: PeerHTTPRequest, retry: ForwardRetry, timeout: Nanoseconds
     ) async throws(ClusterError) -> PeerHTTPResponse {
-        let numbered = self.numbered(request)
+        let numbered = self.numbered(request, retry)
         defer { if let ticket = numbered.ticket { self.requests.end(ticket) } }
         let attempts = Attempts(now: SystemClock.now(), timeout: timeout)
         return try Self.http(try await self.exchange(numbered.call, attempts, mayRepeat: numbered.mayRepeat))
@@ -78,10 +78,10 @@ extension AgentLink: ClusterAccess, RequestForwarder {
 
     /// The first attempt needs no task.
     public func forward(
-        _ request: PeerHTTPRequest, timeout: Nanoseconds,
+        _ request: PeerHTTPRequest, retry: ForwardRetry, timeout: Nanoseconds,
         completion: @escaping @Sendable (Result<PeerHTTPResponse, ClusterError>) -> Void
     ) {
-        let numbered = self.numbered(request)
+        let numbered = self.numbered(request, retry)
         let attempts = Attempts(now: SystemClock.now(), timeout: timeout)
         let finish: @Sendable (Result<PeerHTTPResponse, ClusterError>) -> Void = { result in
             if let ticket = numbered.ticket { self.requests.end(ticket) }
@@ -106,19 +106,15 @@ extension AgentLink: ClusterAccess, RequestForwarder {
     }
 
     private func numbered(
-        _ request: PeerHTTPRequest
+        _ request: PeerHTTPRequest, _ retry: ForwardRetry
     ) -> (call: PeerRequest, ticket: RequestTracker.Ticket?, mayRepeat: Bool) {
         var call = PeerRequest()
         call.http = request
-        let isRead = request.method == "GET" || request.method == "HEAD"
         // A client's own number stays unchanged, because the client may send the same request to another address.
         if request.client != 0 { return (call, nil, true) }
-        let isNumbered = !isRead && Self.isOneWrite(request.target)
-        let ticket = isNumbered ? self.requests.begin() : nil
+        let ticket = retry == .numbered ? self.requests.begin() : nil
         if let ticket { self.requests.stamp(&call.http, ticket) }
-        // A login may wait for its turn while the agent changes its server. It has no number, which would be forgotten
-        // during a long wait. At worst, a repeated one leaves a token whose secret nobody has seen.
-        return (call, ticket, isRead || isNumbered || request.target.hasPrefix("/v1/acl/login"))
+        return (call, ticket, retry != .never)
     }
 
     private static func http(_ response: PeerResponse) throws(ClusterError) -> PeerHTTPResponse {
@@ -126,12 +122,6 @@ extension AgentLink: ClusterAccess, RequestForwarder {
             throw .refused(status: 500, text: "the server's answer can't be read")
         }
         return answer
-    }
-
-    /// True for requests that add exactly one command to the log, so that the request's number can be the command's.
-    private static func isOneWrite(_ target: String) -> Bool {
-        ["/v1/kv/", "/v1/txn", "/v1/session/", "/v1/catalog/", "/v1/event/", "/v1/coordinate/"]
-            .contains { target.hasPrefix($0) }
     }
 
     public func forward(

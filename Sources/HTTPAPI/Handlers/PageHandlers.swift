@@ -94,7 +94,7 @@ extension HTTPAPI {
     /// The answer to a request for the web interface. Nil for all other requests. Paths are not cleaned, because names of
     /// services may contain anything.
     func page(_ request: APIRequest) throws(APIError) -> APIResponse? {
-        if request.path.hasPrefix("/v1/") { return nil }
+        if RouteTable.isInAPI(request.path) { return nil }
         guard let settings = self.settings.webUI, !request.isFromAgent else { return nil }
         let root = settings.contentPath.utf8
         let isRead = request.method == .get || request.method == .head

@@ -231,7 +231,8 @@ private struct QueryExecution {
         }
         if !caller.origin(near: near).isEmpty { instances = view.registry.sorted(instances, near: near) }
         if self.limit > 0 { instances = Array(instances.prefix(self.limit)) }
-        return self.reply(view, isFiltered: found.isReduced, capacity: instances.count * 1024) { writer in
+        return self.reply(view, isExecution: true, isFiltered: found.isReduced, capacity: instances.count * 1024) {
+            writer in
             writer.field("Service", query.service.name)
             writer.key("Nodes")
             writer.array(self.api.newest(instances)) { $0.instance($1, noneAreNull: true) }
@@ -273,9 +274,10 @@ private struct QueryExecution {
 
     /// Creates an object that ends with the fields about the read.
     private func reply(
-        _ view: ReadView, isFiltered: Bool = false, capacity: Int = 1024, _ fields: (inout JSONWriter) -> Void
+        _ view: ReadView, isExecution: Bool = false, isFiltered: Bool = false, capacity: Int = 1024,
+        _ fields: (inout JSONWriter) -> Void
     ) -> APIResponse {
-        var mark = self.api.catalogMark(self.request, self.options, view, index: 1)
+        var mark = self.api.catalogMark(self.request, self.options, view, index: 1, acceptsCached: isExecution)
         mark.isFiltered = isFiltered && self.request.caller.kind == .token
         return .json(self.request, mark: mark, capacity: capacity) { writer in
             writer.object { writer in

@@ -103,8 +103,7 @@ struct AuditedRequest: Sendable {
         self.token = request.token
         self.caller = api.callers.known(request.token)
         self.event = event
-        let subject = api.routes.find(request.cleanPath)?.entry.route(request.method)
-        self.usesLog = subject.map { !$0.isLocal && $0.usesLog } ?? false
+        self.usesLog = request.route.map { !$0.isLocal && $0.usesLog } ?? false
         // Without its heartbeats, a healthy service would be taken for a dead one.
         self.isAdmitted = trail?.isEnforced == true && !event.isRoutine
         if self.isAdmitted, let trail {
@@ -206,9 +205,8 @@ struct AuditedRequest: Sendable {
 extension Route {
     /// The routes of events and of the servers themselves do more than to write to the log.
     fileprivate var usesLog: Bool {
-        if self.isAboutAccess { return true }
-        return switch self.subject {
-        case .key, .session, .service, .node, .query, .config, .intention: true
+        switch self.subject {
+        case .key, .session, .service, .node, .query, .config, .intention, .acl: true
         case .agent, .event, .operator, .status: false
         }
     }

@@ -62,8 +62,7 @@ extension HTTPAPI {
     /// Call this for each answer to a request that can't change anything.
     func auditRefusal(_ request: APIRequest, _ response: APIResponse) {
         guard response.isRefusal, !request.mayChange, let trail = self.trail(for: request) else { return }
-        // Agents ask for the rights of their clients. They write the client's own request.
-        if request.isFromAgent, request.path.hasPrefix("/v1/internal/") { return }
+        if request.isFromAgent, request.route?.audit == .internalCall { return }
         // A stream consists of requests that pass here, too.
         if !request.query.isEmpty, request.query.has("stream") { return }
         var event = self.auditEvent(request, .refused)
@@ -88,41 +87,29 @@ extension HTTPAPI {
 
     func auditEvent(_ request: APIRequest, _ outcome: AuditEvent.Outcome) -> AuditEvent {
         let path = request.cleanPath
-        let found = self.routes.find(path)
-        let matched = min(found?.matched ?? path.count, path.count)
+        let matched = self.routes.entry(for: path)?.pattern.count ?? path.count
         let action = "\(request.method.name) \(String(decoding: path[..<matched], as: UTF8.self))"
         var event = AuditEvent(.http, outcome, action: action)
         // If the request changes a token, the server says its public name.
-        if RequestNote.secretStart(in: path) == nil {
+        if self.routes.secretStart(in: path) == nil {
             event.resource = String(decoding: path[matched...], as: UTF8.self)
         }
         if event.resource.isEmpty { event.resource = AuditedNames.of(request) }
         event.address = request.client.address
         event.agent = request.isFromAgent ? request.origin ?? "" : ""
-        event.isRoutine = outcome != .refused && request.isRoutine
+        event.isRoutine = outcome != .refused && request.route?.audit == .routine
         return event
     }
 }
 
 extension APIRequest {
-    private static let readsWithBody: [StaticString] = [
-        "/v1/internal/", "/v1/agent/connect/authorize", "/v1/discovery-chain/", "/v1/acl/templated-policy/preview/",
-        "/v1/acl/oidc/auth-url",
-    ]
-    private static let routines: [StaticString] = ["/v1/agent/check/", "/v1/session/renew/", "/v1/coordinate/update"]
-
     /// False for reads, including those that have another method because of their body.
     var mayChange: Bool {
-        switch self.method {
-        case .get, .head, .options: false
-        case .put, .post, .delete, .other: !Self.readsWithBody.contains { self.path.hasPrefix($0) }
+        switch self.route?.audit {
+        case .change, .routine: true
+        case .read, .internalCall: false
+        case nil: !self.method.isRead && self.method != .options
         }
-    }
-
-    /// True for the reports that programs repeat as long as they run.
-    var isRoutine: Bool {
-        guard Self.routines.contains(where: { self.path.hasPrefix($0) }) else { return false }
-        return !self.path.hasPrefix("/v1/agent/check/register") && !self.path.hasPrefix("/v1/agent/check/deregister")
     }
 }
 

@@ -17,7 +17,7 @@ extension APIRequest {
         } catch {
             // Consul validates the other parameters of a read before the filter. For the agent's own lists it has no
             // other parameters.
-            let isRead = !self.path.hasPrefix("/v1/agent/")
+            let isRead = self.route?.isLocal != true
             if isRead { _ = try ReadOptions(self.query, HTTPAPISettings()) }
             if case .tooLarge(let text) = error { throw APIError(400, "?filter: \(text)") }
             let refusal = APIError(500, "Failed to create boolean expression evaluator: \(error.text)")

@@ -6,22 +6,6 @@ import Protocol
 import Registry
 import Units
 
-/// The right that a route needs before its handler runs.
-enum RouteNeed: Sendable {
-    /// Everyone may use the route, even with a wrong token.
-    case free
-    /// The rights depend on what is read or written. `read` leaves out what the caller may not see, `propose` checks
-    /// each command, and the other handlers of such routes check their request themselves.
-    case byContent
-    /// The handler accepts only client agents, whose certificates prove who they are.
-    case agents
-    case single(AccessAction, AccessResource)
-    /// The resource is named by the rest of the path.
-    case named(AccessAction, AccessResource)
-    /// The resource belongs to the node that was asked.
-    case here(AccessAction, AccessResource)
-}
-
 extension HTTPAPI {
     /// Finds out who sends the request, and whether they may use the route at all.
     /// - Returns: false if a server must be asked who the caller is.
@@ -52,10 +36,7 @@ extension HTTPAPI {
 
     /// An agent can be used before its servers exist. This opens only what is its own.
     private func callerBeforeServers(_ route: Route) -> Caller? {
-        guard self.callers.awaitsFirstServer, route.isLocal else { return nil }
-        let path = route.pattern.description
-        let isOwn = route.subject == .agent || path.hasPrefix("/v1/agent/") && !path.hasPrefix("/v1/agent/connect/")
-        return isOwn ? .everybody : nil
+        route.subject == .agent && route.isLocal && self.callers.awaitsFirstServer ? .everybody : nil
     }
 
     private func takeCaller(of request: inout APIRequest, _ route: Route) -> Bool {

@@ -44,13 +44,10 @@ enum IdempotencyKey {
 
 extension APIRequest {
     /// Reads the client's number for this write. It is refused on routes whose writes consist of several commands or none.
-    mutating func takeIdempotencyKey() throws(APIError) {
-        guard !self.idempotencyKey.isEmpty, self.method != .get, self.method != .head else { return }
+    mutating func takeIdempotencyKey(for route: Route) throws(APIError) {
+        guard !self.idempotencyKey.isEmpty, !self.method.isRead else { return }
         let number = try IdempotencyKey.number(self.idempotencyKey)
-        let isOneWrite = ["/v1/kv/", "/v1/txn", "/v1/session/", "/v1/catalog/", "/v1/event/"].contains {
-            self.path.starts(with: $0.utf8)
-        }
-        guard isOneWrite else {
+        guard route.retry == .numbered, !route.traits.contains(.refusesIdempotencyKey) else {
             throw APIError(
                 400, "Idempotency-Key: only /v1/kv, /v1/txn, /v1/session, /v1/catalog and /v1/event accept this header")
         }

@@ -183,10 +183,13 @@ extension HTTPAPI {
         }
     }
 
-    func catalogMark(_ request: APIRequest, _ options: ReadOptions, _ view: ReadView, index: UInt64) -> ReadMark {
+    /// - Parameter acceptsCached: true if only some requests of the route do.
+    func catalogMark(
+        _ request: APIRequest, _ options: ReadOptions, _ view: ReadView, index: UInt64, acceptsCached: Bool = false
+    ) -> ReadMark {
         var mark = ReadMark(view, index: index)
         mark.consistency = options.consistencyName
-        if request.query.has("cached"), request.isCacheable {
+        if request.query.has("cached"), acceptsCached || request.has(.acceptsCached) {
             mark.cache = .init(isHit: request.topicWasThere, age: request.topic == nil ? .zero : view.lastContact)
         }
         return mark

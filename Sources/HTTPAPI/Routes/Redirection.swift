@@ -2,9 +2,21 @@ import NIOCore
 import Units
 
 // Redirects clients whose path is not written like the route, in the same cases as Go's server.
+extension HTTPAPI {
+    func redirectToCleanPath(_ request: APIRequest) -> APIResponse? {
+        if request.has(.keepsPath) { return nil }
+        let path = request.cleanPath
+        let isClean = path == request.path
+        let entry = isClean ? request.received.match.entry : self.routes.entry(for: path)
+        if self.routes.lacksSlash(path, entry) { return request.redirection(to: path + [UInt8(ascii: "/")]) }
+        return isClean ? nil : request.redirection(to: path)
+    }
+}
+
 extension APIRequest {
-    /// Paths of keys are never changed, because keys may contain anything.
-    var cleanPath: [UInt8] { self.path.hasPrefix("/v1/kv/") ? self.path : cleaned(self.path) }
+    var cleanPath: [UInt8] {
+        self.received.match.entry?.traits.contains(.keepsPath) == true ? self.path : cleaned(self.path)
+    }
 
     func redirection(to path: [UInt8]) -> APIResponse {
         let names = path.split(separator: UInt8(ascii: "/"), omittingEmptySubsequences: false)
@@ -12,7 +24,7 @@ extension APIRequest {
         if let mark = self.target.firstIndex(of: "?") { place += self.target[mark...] }
         var response = APIResponse(status: 301).with("Location", place)
         response.isRouted = false
-        guard self.method == .get || self.method == .head else { return response }
+        guard self.method.isRead else { return response }
         response.body = ByteBuffer(string: "<a href=\"\(escapedForHTML(place))\">Moved Permanently</a>.\n\n")
         return response.with("Content-Type", "text/html; charset=utf-8")
     }

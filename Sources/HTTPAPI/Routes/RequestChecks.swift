@@ -1,17 +1,74 @@
-// The checks before a request's handler runs. They are those of Consul's community edition.
+// The steps of `dispatch` that only refuse. They are those of Consul's community edition.
+extension HTTPAPI {
+    /// For characters that can't be printed, and for `http_config.block_endpoints`.
+    func refuseForbiddenPath(_ request: APIRequest) -> APIResponse? {
+        if self.settings.refusesUnprintablePaths, !isPrintable(request.path) { return APIError.unprintable.response }
+        if self.settings.blockedPaths.isEmpty || request.isFromAgent { return nil }
+        // Routes also match their paths without the final slash.
+        let path = request.path + [UInt8(ascii: "/")]
+        guard self.settings.blockedPaths.contains(where: { path.starts(with: $0.utf8) }) else { return nil }
+        return .text(403, "Endpoint is blocked by agent configuration")
+    }
+
+    /// For addresses that may only read, and for foreign web pages.
+    func refuseForbiddenWrite(_ request: APIRequest) throws(APIError) {
+        if request.method.isRead { return }
+        if !request.client.mayWrite { throw APIError(403, "Access is restricted") }
+        if !request.pageOrigin.isEmpty { try self.refuseForeignPage(request) }
+    }
+
+    func refuseUnavailable(_ route: Route, _ request: APIRequest) throws(APIError) {
+        if route.subject == .acl, !self.callers.isEnabled { throw APIError(401, "ACL support disabled") }
+        // An agent must not use the routes for a server's own registrations and process.
+        if route.answeredBy == .thisNode, request.isFromAgent {
+            throw APIError(403, "client agents can't use this route of a server")
+        }
+    }
+
+    func checkDatacenter(_ request: APIRequest, _ route: Route) throws(APIError) {
+        guard !route.isLocal, let datacenter = request.query.first("dc"), !datacenter.isEmpty,
+            datacenter != self.cluster.identity.datacenter, route.subject != .config || route.method == .get
+        else { return }
+        let error = APIError(500, "No path to datacenter")
+        throw route.isMarkedRead ? error.marked : error
+    }
+}
+
 extension APIRequest {
-    /// True for routes whose answers Consul's agents cache.
-    var isCacheable: Bool {
-        self.path.hasPrefix("/v1/catalog/service") || self.path.hasPrefix("/v1/health/service/")
-            || self.path.hasPrefix("/v1/health/connect/") || self.path.hasPrefix("/v1/health/ingress/")
-            || self.path.hasPrefix("/v1/catalog/connect/") || self.path.hasPrefix("/v1/discovery-chain/")
-            || (self.path.hasPrefix("/v1/query/") && self.path.suffix(8).elementsEqual("/execute".utf8))
+    /// For an unknown path, for a wrong method, and for OPTIONS.
+    var answerWithoutRoute: APIResponse {
+        if let allow = self.received.match.entry?.allow {
+            if self.method == .options { return APIResponse.empty.with("Allow", allow) }
+            return APIResponse.text(405, "method \(self.method.name) not allowed").with("Allow", allow)
+        }
+        var response = APIResponse.text(
+            404,
+            RouteTable.mentionsAPI(self.path)
+                ? "Invalid URL path: not a recognized HTTP API endpoint"
+                : "Invalid URL path: if attempting to use the HTTP API, ensure the path starts with '/v1/'")
+        response.isRouted = false
+        return response
+    }
+
+    func refuseEnterpriseParameters() throws(APIError) {
+        // Everything is in the default namespace.
+        if !self.namespace.isEmpty, self.namespace != "default" {
+            throw APIError(400, "Invalid header: \"X-Consul-Namespace\" - Namespaces are a Consul Enterprise feature")
+        }
+        if self.query.isEmpty { return }
+        if let namespace = self.query.first("ns"), !namespace.isEmpty, namespace != "default" {
+            throw APIError(400, "Invalid query parameter: \"ns\" - Namespaces are a Consul Enterprise feature")
+        }
+        if let partition = self.query.first("partition"), !partition.isEmpty, partition != "default" {
+            throw APIError(
+                400, "Invalid query parameter: \"partition\" - Partitions are a Consul Enterprise feature")
+        }
     }
 
     /// Refuses an invalid `Cache-Control`. Valid ones have no effect here, because answers come from this server's own
     /// state and are never too old.
-    func checkCacheControl() throws(APIError) {
-        if self.cacheControl.isEmpty { return }
+    func checkCacheControl(for route: Route) throws(APIError) {
+        if route.isLocal || self.cacheControl.isEmpty { return }
         for directive in self.cacheControl.split(separator: ",") {
             let directive = directive.trimmingSpaces.lowercased()
             for name in ["max-age=", "stale-if-error="] where directive.hasPrefix(name) {

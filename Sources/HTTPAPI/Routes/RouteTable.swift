@@ -1,229 +1,190 @@
-import AccessPolicy
 import LocalAgent
-import NIOCore
-import Registry
 import Units
 
-/// A method and path with its handler. A pattern that ends with `*` matches every path with that prefix, and also the
-/// prefix without its final slash. The handler gets the rest of the path.
-struct Route: Sendable {
-    typealias Handler = @Sendable (HTTPAPI, APIRequest) async throws(APIError) -> APIResponse
-    /// The fast path without a task. It runs on the event loop and calls `reply` once on that loop.
-    typealias LoopHandler = @Sendable (HTTPAPI, APIRequest, any EventLoop, @escaping LoopReply) throws(APIError) -> Void
-    typealias LoopReply = @Sendable (APIResponse) -> Void
+/// All routes by their decoded path. If several patterns match, the longest wins. This is the only place that decides by the
+/// text of a path.
+package final class RouteTable: Sendable {
+    /// The routes with one pattern.
+    final class Entry: Sendable {
+        /// Without the `*`.
+        let pattern: [UInt8]
+        let isPrefix: Bool
+        let routes: [Route]
+        /// The place of the first route in `RouteTable.all`.
+        let firstNumber: Int
+        /// Those of all its routes: what a path contains does not depend on the method.
+        let traits: Route.Traits
 
-    /// What a route is about.
-    enum Subject: Sendable {
-        case key, session, service, node, query, agent, event, config, intention, `operator`, status
-    }
+        fileprivate init(_ pattern: String, _ routes: [Route], firstNumber: Int) {
+            self.isPrefix = pattern.hasSuffix("*")
+            self.pattern = Array(pattern.utf8.dropLast(self.isPrefix ? 1 : 0))
+            self.routes = routes
+            self.firstNumber = firstNumber
+            self.traits = routes.reduce([]) { $0.union($1.traits) }
+        }
 
-    var method: APIMethod
-    var pattern: StaticString
-    var subject: Subject
-    var needs: RouteNeed
-    var handler: Handler
-    /// For quick requests, see `APIRequest.isQuick`. Nil if the route has none.
-    var onLoop: LoopHandler?
-    /// The index in `RouteTable.labels`.
-    var number = 0
-    /// True if the process that gets the request answers it. A client agent forwards all other routes to a server.
-    var isLocal = false
-    /// True for a local route that a server also answers for its agents.
-    var isOpenToAgents = false
-    /// True for a local route that only servers can answer. Client agents forward it.
-    var isPassedOn = false
-    /// True for the routes of access control, which have no function while it is off.
-    var isAboutAccess = false
-    /// Returns the view that a client agent needs to answer such a request itself. Nil if it can't.
-    var topic: (@Sendable (APIRequest) -> ViewTopic?)?
+        /// `OPTIONS,GET,PUT`, in the order of the routes.
+        var allow: String { (["OPTIONS"] + self.routes.map(\.method.name)).joined(separator: ",") }
 
-    /// What callers need to see the whole answer. Nil if the handler asks for it itself.
-    var listed: ListedRights.Find?
-
-    /// Returns the same route with a fast path for quick requests.
-    func onLoop(_ handler: @escaping LoopHandler) -> Route {
-        var route = self
-        route.onLoop = handler
-        return route
-    }
-
-    /// Returns the same route with a view, from which a client agent may answer.
-    func viewed(_ topic: @escaping @Sendable (APIRequest) -> ViewTopic?) -> Route {
-        var route = self
-        route.topic = topic
-        return route
-    }
-
-    /// The same route, but client agents forward it to a server.
-    var passedOn: Route {
-        var route = self.openToAgents
-        route.isPassedOn = true
-        return route
-    }
-
-    /// The same route, which is refused while access control is off.
-    var ofAccessLists: Route {
-        var route = self
-        route.isAboutAccess = true
-        return route
-    }
-
-    /// True for reads whose answers have the headers of a read even when they fail.
-    var isMarkedRead: Bool {
-        self.method == .get && [.node, .service, .session, .query].contains(self.subject)
-    }
-
-    /// True for writes that always go to the primary datacenter, whatever `?dc` is.
-    var isForPrimary: Bool { self.method != .get && self.pattern.description.hasPrefix("/v1/config") }
-
-    /// Returns the same route, which a server then also answers for its agents.
-    var openToAgents: Route {
-        var route = self
-        route.isOpenToAgents = true
-        return route
-    }
-
-    static func get(
-        _ pattern: StaticString, of subject: Subject, needs: RouteNeed, _ handler: @escaping Handler
-    ) -> Route { Route(method: .get, pattern: pattern, subject: subject, needs: needs, handler: handler) }
-
-    static func put(
-        _ pattern: StaticString, of subject: Subject, needs: RouteNeed, _ handler: @escaping Handler
-    ) -> Route { Route(method: .put, pattern: pattern, subject: subject, needs: needs, handler: handler) }
-
-    static func post(
-        _ pattern: StaticString, of subject: Subject, needs: RouteNeed, _ handler: @escaping Handler
-    ) -> Route { Route(method: .post, pattern: pattern, subject: subject, needs: needs, handler: handler) }
-
-    static func delete(
-        _ pattern: StaticString, of subject: Subject, needs: RouteNeed, _ handler: @escaping Handler
-    ) -> Route { Route(method: .delete, pattern: pattern, subject: subject, needs: needs, handler: handler) }
-}
-
-/// All routes by their decoded path. If several patterns match, the longest wins.
-struct RouteTable: Sendable {
-    struct Entry: Sendable {
-        var pattern: [UInt8]
-        var isPrefix: Bool
-        /// `OPTIONS,GET,PUT`, in the order in which the routes were added.
-        var allow = "OPTIONS"
-        var routes: [Route] = []
-
-        /// The number of path bytes that the pattern matches, or nil.
-        func match(_ path: [UInt8]) -> Int? {
+        fileprivate func matches(_ path: UnsafeBufferPointer<UInt8>) -> Bool {
             let count = self.pattern.count
-            if path.count < count {
-                // `/v1/kv` is the same as `/v1/kv/` with an empty key.
-                let fits = self.isPrefix && path.count == count - 1 && self.pattern.starts(with: path)
-                return fits ? path.count : nil
+            return (self.isPrefix ? path.count >= count : path.count == count) && self.begins(path)
+        }
+
+        fileprivate func begins(_ path: UnsafeBufferPointer<UInt8>) -> Bool {
+            self.pattern.withUnsafeBufferPointer { path.starts(with: $0) }
+        }
+
+        fileprivate func place(of method: APIMethod) -> Int? {
+            let wanted = method == .head ? APIMethod.get : method
+            return self.routes.firstIndex { $0.method == wanted }
+        }
+
+        /// A wrong method has the limit of the first route.
+        fileprivate func body(_ method: APIMethod) -> Route.Body { self.routes[self.place(of: method) ?? 0].body }
+    }
+
+    /// What the table knows about a request.
+    struct Match: Sendable {
+        /// Nil for an unknown path.
+        var entry: Entry?
+        /// Nil for a wrong method, too.
+        var route: Route?
+        /// The route's place in `RouteTable.all`.
+        var number = 0
+        /// The number of path bytes that the pattern has matched. The rest is a key, an id or a name.
+        var length = 0
+    }
+
+    private static var root: StaticString { "/v1/" }
+    private static var slash: UInt8 { UInt8(ascii: "/") }
+
+    package let all: [Route]
+    /// By the byte after the root. All other paths have the index 0.
+    private let buckets: [[Entry]]
+    /// For each bucket: what its routes can answer on an event loop.
+    private let fastPaths: [(hasLoopHandler: Bool, hasCache: Bool)]
+    /// The few entries whose bodies have a limit of their own, and the length of their longest pattern.
+    private let ownBodies: [Entry]
+    private let longestOwnBody: Int
+
+    package init(_ routes: [Route]) {
+        let byPattern = Dictionary(grouping: routes, by: \.pattern.description)
+        var all: [Route] = []
+        var buckets: [[Entry]] = Array(repeating: [], count: 128)
+        // Longer patterns come first, so that they win.
+        for (pattern, routes) in byPattern.sorted(by: { ($1.key.count, $0.key) < ($0.key.count, $1.key) }) {
+            invariant(Set(routes.map(\.name)).count == routes.count, "two routes have the same method and \(pattern)")
+            let entry = Entry(pattern, routes, firstNumber: all.count)
+            all += routes
+            let bucket = entry.pattern.withUnsafeBufferPointer(Self.bucket)
+            let place = buckets[bucket].firstIndex { $0.pattern.count < entry.pattern.count }
+            buckets[bucket].insert(entry, at: place ?? buckets[bucket].count)
+        }
+        self.all = all
+        self.buckets = buckets
+        self.fastPaths = buckets.map { entries in
+            let routes = entries.flatMap(\.routes)
+            return (routes.contains { $0.onLoop != nil }, routes.contains { $0.traits.contains(.answersFromCache) })
+        }
+        let ownBodies = buckets.joined().filter { $0.routes.contains { $0.body != .other } }
+        self.ownBodies = ownBodies
+        self.longestOwnBody = ownBodies.map(\.pattern.count).max() ?? 0
+    }
+
+    private static func bucket(_ path: UnsafeBufferPointer<UInt8>) -> Int {
+        path.count > 4 && self.isInAPI(path) && path[4] < 128 ? Int(path[4]) : 0
+    }
+
+    private static func isInAPI(_ path: UnsafeBufferPointer<UInt8>) -> Bool {
+        path.starts(with: UnsafeBufferPointer(start: self.root.utf8Start, count: self.root.utf8CodeUnitCount))
+    }
+
+    // MARK: - Decoded paths
+
+    func entry(for path: [UInt8]) -> Entry? {
+        path.withUnsafeBufferPointer { path in self.buckets[Self.bucket(path)].first { $0.matches(path) } }
+    }
+
+    func match(_ method: APIMethod, _ path: [UInt8]) -> Match {
+        guard let entry = self.entry(for: path) else { return Match() }
+        guard let place = entry.place(of: method) else { return Match(entry: entry, length: entry.pattern.count) }
+        return Match(
+            entry: entry, route: entry.routes[place], number: entry.firstNumber + place, length: entry.pattern.count)
+    }
+
+    /// True if the path is a pattern without its final slash, and no pattern of its own.
+    func lacksSlash(_ path: [UInt8], _ entry: Entry?) -> Bool {
+        if let entry, !entry.isPrefix { return false }
+        return path.withUnsafeBufferPointer { path in
+            self.buckets[Self.bucket(path)].contains {
+                $0.pattern.count == path.count + 1 && $0.isPrefix && $0.pattern.starts(with: path)
             }
-            if !self.isPrefix && path.count != count { return nil }
-            return path.starts(with: self.pattern) ? count : nil
-        }
-
-        func route(_ method: APIMethod) -> Route? {
-            let wanted = method == .head ? APIMethod.get : method
-            return self.routes.first { $0.method == wanted }
-        }
-
-        func number(_ method: APIMethod) -> Int? {
-            let wanted = method == .head ? APIMethod.get : method
-            return self.routes.firstIndex { $0.method == wanted }.map { self.routes[$0].number }
         }
     }
 
-    /// By the byte after `/v1/`. All other paths have the index 0.
-    private var entries: [[Entry]] = Array(repeating: [], count: 128)
+    /// False for the paths that the web interface may have.
+    static func isInAPI(_ path: [UInt8]) -> Bool { path.withUnsafeBufferPointer { self.isInAPI($0) } }
+
+    /// True if the client has probably meant a route.
+    static func mentionsAPI(_ path: [UInt8]) -> Bool {
+        String(decoding: path, as: UTF8.self).contains(self.root.description)
+    }
+
+    /// The counters that are named like the first word of a pattern, or of a path without a route.
+    static func counters(for path: [UInt8]) -> RequestCounters.Part {
+        let word = self.isInAPI(path) ? path.dropFirst(self.root.utf8CodeUnitCount).prefix { $0 != self.slash } : []
+        return RequestCounters.Part.allCases.first { word.elementsEqual($0.name.utf8) } ?? .other
+    }
+
+    /// Where the part of a path begins that may contain a secret.
+    package func secretStart(in path: [UInt8]) -> Int? {
+        guard let entry = self.entry(for: path) else { return nil }
+        let hasSettings = entry.traits.contains(.settingsInPath) && path.contains(UInt8(ascii: "="))
+        return hasSettings || entry.traits.contains(.secretInPath) ? entry.pattern.count : nil
+    }
+
     /// Each route's labels in Consul's metrics.
-    private(set) var labels: [[Metric.Label]] = []
-
-    /// The routes come in several short lists, because the compiler can't type-check one long list in reasonable time.
-    init(cluster: [Route], local: [Route]) {
-        for route in cluster { self.add(route) }
-        for route in local {
-            var route = route
-            route.isLocal = true
-            self.add(route)
-        }
-        for position in self.entries.indices {
-            self.entries[position].sort { $0.pattern.count > $1.pattern.count }
+    var labels: [[Metric.Label]] {
+        self.all.map { route in
+            let path = String(route.pattern.description.dropFirst().filter { $0 != "*" }).replacing("/", with: "_")
+            return [.init("method", route.method.name), .init("path", path)]
         }
     }
 
-    private mutating func add(_ route: Route) {
-        var pattern = Array("\(route.pattern)".utf8)
-        let isPrefix = pattern.last == UInt8(ascii: "*")
-        if isPrefix { pattern.removeLast() }
-        var route = route
-        route.number = self.labels.count
-        if route.method == .get { route.listed = ListedRights.byPattern[route.pattern.description] }
-        let path = String(
-            decoding: pattern.dropFirst().map { $0 == UInt8(ascii: "/") ? UInt8(ascii: "_") : $0 }, as: UTF8.self)
-        self.labels.append([.init("method", route.method.name), .init("path", path)])
-        let bucket = Self.bucket(pattern)
-        var entry = Entry(pattern: pattern, isPrefix: isPrefix)
-        let known = self.entries[bucket].firstIndex { $0.pattern == pattern && $0.isPrefix == isPrefix }
-        if let known { entry = self.entries[bucket].remove(at: known) }
-        entry.allow += "," + route.method.name
-        entry.routes.append(route)
-        self.entries[bucket].append(entry)
-    }
+    // MARK: - Targets as in the request line
 
-    private static func bucket(_ path: [UInt8]) -> Int {
-        path.count > 4 && path.hasPrefix("/v1/") && path[4] < 128 ? Int(path[4]) : 0
-    }
-
-    func find(_ path: [UInt8]) -> (entry: Entry, matched: Int)? {
-        let entries = self.entries[Self.bucket(path)]
-        for entry in entries {
-            guard let matched = entry.match(path) else { continue }
-            // `/v1/acl/policy` is a separate route beside `/v1/acl/policy/*`.
-            if matched < entry.pattern.count, let own = entries.first(where: { !$0.isPrefix && $0.pattern == path }) {
-                return (own, matched)
+    /// What the body contains. This is needed before the body is read, so the target is decoded only if it must be.
+    package func body(_ method: APIMethod, target: String) -> Route.Body {
+        var text = target
+        let plain: Route.Body? = text.withUTF8 { bytes in
+            for entry in self.ownBodies where entry.begins(bytes) {
+                let end = entry.pattern.count
+                if entry.isPrefix || bytes.count == end || bytes[end] == UInt8(ascii: "?") { return entry.body(method) }
             }
-            return (entry, matched)
+            let isPlain = bytes.first == Self.slash && !bytes.prefix(self.longestOwnBody).contains(UInt8(ascii: "%"))
+            return isPlain ? Route.Body.other : nil
         }
-        return nil
+        return plain ?? (try? RequestTarget(target)).flatMap { self.entry(for: $0.path) }?.body(method) ?? .other
     }
 
-    /// The number of the route that answers, or nil.
-    func number(of path: [UInt8], _ method: APIMethod) -> Int? {
-        let bucket = Self.bucket(path)
-        for place in self.entries[bucket].indices where self.entries[bucket][place].match(path) != nil {
-            return self.entries[bucket][place].number(method)
-        }
-        return nil
+    /// False if the request certainly needs a task. This first look takes less time than reading the whole request.
+    func mayAnswerOnLoop(isGet: Bool, target: String) -> Bool {
+        var text = target
+        let paths = self.fastPaths[text.withUTF8(Self.bucket)]
+        return paths.hasLoopHandler || isGet && paths.hasCache
     }
-
-    /// The names of all routes, for example `GET /v1/kv/*`.
-    fileprivate var names: Set<String> { Set(self.all.map(\.name)) }
-    fileprivate var all: [Route] { self.entries.joined().flatMap(\.routes) }
 }
 
-extension Route {
-    fileprivate var name: String { "\(self.method.name) \(self.pattern)" }
+extension RouteTable {
+    package static let consul = RouteTable(
+        [
+            FrequentRoutes.all, ACLRoutes.all, AgentRoutes.all, MeshRoutes.all, OperatorRoutes.all, QueryRoutes.all,
+            UIRoutes.all,
+        ].flatMap { $0 })
 }
 
 extension HTTPAPI {
-    /// The methods and patterns of all routes, for the documentation and its tests.
-    package static let routeNames = RouteTable.consul.names
     /// Those that only give a reason for having no function.
-    package static let refusedRouteNames = Set(RouteTable.missing.map(\.name))
-
-    /// The routes that need one right before their handlers run: the name, a path for it, and the right.
-    package static func guardedRoutes(
-        name: String, node: String
-    ) -> [(method: String, path: String, need: AccessQuestion)] {
-        RouteTable.consul.all.compactMap { route in
-            let path = route.pattern.description.replacing("*", with: name)
-            let need: AccessQuestion
-            switch route.needs {
-            case .free, .byContent, .agents: return nil
-            case .single(let action, let resource): need = .init(action, resource, .single)
-            case .named(let action, let resource): need = .init(action, resource, .named(ByteKey(name)))
-            case .here(let action, let resource): need = .init(action, resource, .named(ByteKey(node)))
-            }
-            return (route.method.name, path, need)
-        }
-    }
+    package static let refusedRouteNames = Set(ACLRoutes.removed.map(\.name))
 }

@@ -51,7 +51,8 @@ extension APIRequest {
     /// True if a view can answer the request, provided that its route has one. Views don't contain the distances between nodes.
     var asksForView: Bool {
         guard !self.query.isEmpty, self.query["near"].isEmpty else { return false }
-        return self.mayBeStale || (self.query.has("cached") && self.isCacheable && !self.query.has("consistent"))
+        return self.mayBeStale
+            || (self.query.has("cached") && self.has(.acceptsCached) && !self.query.has("consistent"))
     }
 
     /// The maximum age that the client accepts (`?max_stale`, `Cache-Control: max-age`). Nil for any.
@@ -74,7 +75,7 @@ extension APIRequest {
 extension HTTPAPI {
     /// The agent's view for this request. Nil if there is none or it is too old. Then a server must answer.
     func topicView(for request: APIRequest, _ route: Route) async -> (topic: ViewTopic, view: TopicView)? {
-        guard let topic = route.topic?(request), request.asksForView else { return nil }
+        guard let topic = route.view?(request), request.asksForView else { return nil }
         let datacenter = request.query.first("dc") ?? ""
         if !datacenter.isEmpty, datacenter != self.cluster.identity.datacenter { return nil }
         guard let found = try? await self.cluster.view(of: topic, timeout: self.settings.readTimeout) else {

@@ -54,19 +54,19 @@ extension HTTPAPI {
         agent.patience = peer.last(ForwardedHeader.patience).flatMap { UInt32($0) }.map { .milliseconds(UInt64($0)) }
         let token = headers.token(unlessIn: target.query)
         let received = ReceivedRequest(
-            APIMethod(peer.method), peer.target, target, headers,
+            APIMethod(peer.method), peer.target, target, headers, routes: self.routes,
             token: agent.isAgent ? self.callers.forwarded(token) : token,
             client: ClientStanding(address: peer.last(ForwardedHeader.client) ?? ""), agent: agent,
             began: self.surroundings.now())
         var request = APIRequest(received, body: ByteBuffer(peer.body))
         request.number = RequestNumber(peer)
-        if request.path.hasPrefix("/v1/snapshot") { request.stream = BodyStream(whole: request.body) }
+        if request.route?.body == .stream { request.stream = BodyStream(whole: request.body) }
         return .success(request)
     }
 
     /// For direct requests, the connection enforces these limits while it reads.
     private func refuseTooLarge(_ request: APIRequest) -> APIResponse? {
-        let (size, kind) = (request.body.readableBytes, BodyKind(path: request.path))
+        let (size, kind) = (request.body.readableBytes, request.route?.body ?? .other)
         guard kind == .value || kind == .transaction, size > self.limit(of: kind) else { return nil }
         return .text(413, self.tooLarge(size, for: kind))
     }
@@ -133,7 +133,7 @@ extension HTTPAPI {
             peer.sequence = number.sequence
             peer.lowestOutstanding = number.lowestOutstanding
         }
-        if request.path.hasPrefix("/v1/query/") {
+        if request.has(.needsClientAddress) {
             let client = request.clientAddress
             if !client.isEmpty { peer.headers.append(.init("X-Forwarded-For", client)) }
         }
@@ -149,7 +149,7 @@ extension HTTPAPI {
     ) {
         let peer = self.passedOn(request, body: request.body)
         request.auditNote?.begin()
-        forwarder.forward(peer, timeout: self.forwardMargin) { result in
+        forwarder.forward(peer, retry: request.route?.retry ?? .never, timeout: self.forwardMargin) { result in
             loop.run { reply(result.mapError { APIError($0) }.response { self.decode($0) }) }
         }
     }
@@ -174,11 +174,11 @@ extension HTTPAPI {
         var body = request.body
         if let stream = request.stream { body = try await self.collect(stream) }
         let peer = self.passedOn(request, body: body)
-        let timeout = try self.forwardTimeout(request)
+        let (timeout, retry) = (try self.forwardTimeout(request), request.route?.retry ?? .never)
         request.auditNote?.begin()
         let send: @Sendable (Nanoseconds) async -> Result<PeerHTTPResponse, ClusterError> = { timeout in
             do throws(ClusterError) {
-                return .success(try await forwarder.forward(peer, timeout: timeout))
+                return .success(try await forwarder.forward(peer, retry: retry, timeout: timeout))
             } catch {
                 return .failure(error)
             }
@@ -228,7 +228,7 @@ extension HTTPAPI {
     /// The server's own wait with its jitter, plus the time for the transfer.
     private func forwardTimeout(_ request: APIRequest) throws(APIError) -> Nanoseconds {
         let margin = self.forwardMargin
-        guard request.isBlocking else { return margin + LoginHandlers.patience(for: request) }
+        guard request.isBlocking else { return margin + (request.has(.asksProvider) ? .seconds(50) : .zero) }
         let wait = try ReadOptions(request.query, self.settings).wait
         return wait + Nanoseconds(wait.rawValue / 16) + margin
     }

@@ -46,7 +46,9 @@ extension HTTPConnection {
 
     private func begin(_ head: HTTPRequestHead, _ context: ChannelHandlerContext) {
         self.isAnswering = true
-        if self.api.logger.logLevel <= .debug { self.note = RequestNote(head, from: context.remoteAddress) }
+        if self.api.logger.logLevel <= .debug {
+            self.note = RequestNote(head, from: context.remoteAddress, routes: self.api.routes)
+        }
     }
 
     private func answerOnLoop(_ head: HTTPRequestHead, _ body: ByteBuffer, _ context: ChannelHandlerContext) -> Bool {

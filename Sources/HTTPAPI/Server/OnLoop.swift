@@ -12,7 +12,7 @@ extension HTTPAPI {
         to head: HTTPRequestHead, body: ByteBuffer, from client: ClientStanding = .init(), _ loop: any EventLoop,
         _ reply: @escaping @Sendable (APIResponse) -> Void
     ) -> Bool {
-        guard self.mayBeQuick(head),
+        guard self.routes.mayAnswerOnLoop(isGet: head.method == .GET, target: head.uri),
             case .success(let request) = self.request(head, body: body, stream: nil, connection: nil, from: client)
         else { return false }
         if !request.acceptsGzip { return self.respondOnLoop(to: request, loop, reply) }
@@ -22,16 +22,6 @@ extension HTTPAPI {
                 let compressed = response.compressed
                 loop.execute { reply(compressed) }
             }
-        }
-    }
-
-    /// A first look at the path, which takes less time than reading the whole request: keys, health and catalog.
-    private func mayBeQuick(_ head: HTTPRequestHead) -> Bool {
-        var uri = head.uri
-        return uri.withUTF8 { bytes in
-            guard bytes.count >= 7 else { return false }
-            if bytes[4] == UInt8(ascii: "k") { return bytes[5] == UInt8(ascii: "v") }
-            return head.method == .GET && (bytes[4] == UInt8(ascii: "h") || bytes[4] == UInt8(ascii: "c"))
         }
     }
 
@@ -54,10 +44,10 @@ extension HTTPAPI {
         }
         var request = request
         do throws(APIError) {
-            switch try self.way(of: &request) {
+            switch try self.dispatch(&request) {
             case .answer(let answer): finish(answer)
             case .forward(let forwarder): self.forward(request, by: forwarder, loop, finish)
-            case .look, .identify: return false
+            case .view, .identify: return false
             case .handle(let route):
                 guard let handler = route.onLoop else { return false }
                 try handler(self, request, loop, finish)
@@ -81,7 +71,7 @@ extension HTTPAPI {
         else { return false }
         var request = request
         // The rights may have changed since the check above, and the body contains the whole list.
-        guard case .handle(let route)? = try? self.way(of: &request), request.caller.seesCatalog else { return false }
+        guard case .handle(let route)? = try? self.dispatch(&request), request.caller.seesCatalog else { return false }
         let finish: @Sendable (APIResponse) -> Void = { [request] response in
             self.note(request, response)
             reply(response)

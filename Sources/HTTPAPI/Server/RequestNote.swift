@@ -10,9 +10,9 @@ struct RequestNote {
     private let client: String
     private let began = NIODeadline.now()
 
-    init(_ head: HTTPRequestHead, from address: SocketAddress?) {
+    init(_ head: HTTPRequestHead, from address: SocketAddress?, routes: RouteTable) {
         self.method = head.method.rawValue
-        self.target = Self.withoutSecrets(head.uri)
+        self.target = Self.withoutSecrets(head.uri, routes)
         self.client = address.map { "\($0.clientText):\($0.port ?? 0)" } ?? ""
     }
 
@@ -26,28 +26,17 @@ struct RequestNote {
             ])
     }
 
-    private static func withoutSecrets(_ target: String) -> String {
+    private static func withoutSecrets(_ target: String, _ routes: RouteTable) -> String {
         // Identity providers send browsers back to the web interface with a code for one login.
         if let end = target.range(of: "/oidc/callback?") { return target[..<end.upperBound] + "<hidden>" }
         let parts = target.split(separator: "?", maxSplits: 1, omittingEmptySubsequences: false)
         let path = Array(PercentEncoding.decoded(parts[0]).utf8)
-        let shown = self.secretStart(in: path).map { String(decoding: path[..<$0], as: UTF8.self) + "<hidden>" }
+        let shown = routes.secretStart(in: path).map { String(decoding: path[..<$0], as: UTF8.self) + "<hidden>" }
         let query = parts.dropFirst().first?.split(separator: "&", omittingEmptySubsequences: false).map { part in
             let name = part.prefix { $0 != "=" }
             if PercentEncoding.decoded(name).lowercased().hasSuffix("token") { return name + "=<hidden>" }
             return part.range(of: "token=").map { part[..<$0.upperBound] + "<hidden>" } ?? part
         }
         return (shown ?? String(parts[0])) + (query.map { "?" + $0.joined(separator: "&") } ?? "")
-    }
-
-    /// Clients write a token's secret where its public name belongs. Consul's removed routes have it there, too.
-    private static let beforeSecrets = ["token", "info", "destroy", "clone", "rules/translate"].map { "/v1/acl/\($0)/" }
-
-    /// Where the part of a decoded path begins that may contain a secret.
-    static func secretStart(in path: [UInt8]) -> Int? {
-        let join = "/v1/agent/join/".utf8
-        if path.starts(with: join), path.contains(UInt8(ascii: "=")) { return join.count }
-        guard path.hasPrefix("/v1/acl/"), !path.elementsEqual("/v1/acl/token/self".utf8) else { return nil }
-        return self.beforeSecrets.first { path.starts(with: $0.utf8) }?.utf8.count
     }
 }

@@ -4,18 +4,18 @@ import Units
 
 // Converts requests from a socket for the routes, and the answers back.
 extension HTTPAPI {
-    /// How to read a request's body. The path determines it before the body is read.
+    /// How to read a request's body. The route determines it before the body is read.
     func bodyRule(for head: HTTPRequestHead) -> BodyRule {
-        let kind = BodyKind(target: head.uri)
-        return kind == .snapshot && head.method == .PUT ? .stream : .collect(limit: self.limit(of: kind))
+        let kind = self.routes.body(APIMethod(head.method), target: head.uri)
+        return kind == .stream ? .stream : .collect(limit: self.limit(of: kind))
     }
 
     /// In bytes, for a body that is collected.
-    func limit(of kind: BodyKind) -> Int {
+    func limit(of kind: Route.Body) -> Int {
         switch kind {
         case .value: self.settings.kvMaximumValue.rawValue
         case .transaction: self.transactionLimit
-        case .snapshot, .other: self.settings.maximumBody.rawValue
+        case .stream, .other: self.settings.maximumBody.rawValue
         }
     }
 
@@ -23,17 +23,17 @@ extension HTTPAPI {
     var transactionLimit: Int { max(self.settings.txnMaximumBody, self.settings.kvMaximumValue).rawValue }
 
     func refuseTooLarge(_ head: HTTPRequestHead, size: Int) -> APIResponse {
-        var error = APIError(413, self.tooLarge(size, for: BodyKind(target: head.uri)))
+        var error = APIError(413, self.tooLarge(size, for: self.routes.body(APIMethod(head.method), target: head.uri)))
         error.closes = true
         return error.response
     }
 
-    func tooLarge(_ size: Int, for kind: BodyKind) -> String {
+    func tooLarge(_ size: Int, for kind: Route.Body) -> String {
         let limit = self.limit(of: kind)
         return switch kind {
         case .value: self.tooLarge(size, limit, "kv_max_value_size")
         case .transaction: self.tooLarge(size, limit, "txn_max_req_len")
-        case .snapshot, .other: "Request body too large, max size: \(limit) bytes"
+        case .stream, .other: "Request body too large, max size: \(limit) bytes"
         }
     }
 
@@ -102,7 +102,8 @@ extension HTTPAPI {
         }
         let headers = RequestHeaders(head.headers)
         let received = ReceivedRequest(
-            APIMethod(head.method), head.uri, target, headers, token: headers.token(unlessIn: target.query),
+            APIMethod(head.method), head.uri, target, headers, routes: self.routes,
+            token: headers.token(unlessIn: target.query),
             client: client, began: self.surroundings.now(), isAlwaysPretty: self.settings.isPretty)
         if let address = client.exposedAddress, !received.token.isEmpty,
             let refusal = self.noteExposedToken(of: address)
@@ -114,10 +115,10 @@ extension HTTPAPI {
 }
 
 extension APIRequest {
-    /// True for a request that concerns one key and does not wait for a change. It takes only microseconds of work.
+    /// True for a request that has a handler for the event loop and does not wait. It takes only microseconds of work.
     /// Parameters that are not named here, also those of later versions, send a request the usual way.
     var isQuick: Bool {
-        guard self.path.hasPrefix("/v1/kv/") else { return false }
+        guard self.route?.onLoop != nil else { return false }
         return self.query.parameters.allSatisfy { parameter in
             switch parameter.name {
             case "consistent", "stale", "raw", "cas", "flags", "acquire", "release", "token", "dc", "wait", "max_stale",
@@ -125,36 +126,6 @@ extension APIRequest {
                 true
             default: false
             }
-        }
-    }
-}
-
-/// What a request's body contains. Its limit depends on this.
-enum BodyKind {
-    case value, transaction, snapshot, other
-
-    /// - Parameter path: decoded, as the routes get it.
-    init(path: [UInt8]) { self = path.withUnsafeBufferPointer { BodyKind(beginning: $0) } }
-
-    /// - Parameter target: as in the request line. It is decoded only if its beginning could then look different.
-    init(target: String) {
-        var text = target
-        let plain: BodyKind? = text.withUTF8 { bytes in
-            let kind = BodyKind(beginning: bytes)
-            if kind != .other { return kind }
-            return bytes.first == UInt8(ascii: "/") && !bytes.prefix(12).contains(UInt8(ascii: "%")) ? kind : nil
-        }
-        self = plain ?? BodyKind(path: (try? RequestTarget(target))?.path ?? [])
-    }
-
-    /// Reads at most 12 bytes.
-    private init(beginning bytes: UnsafeBufferPointer<UInt8>) {
-        if starts(bytes, with: "/v1/kv/") {
-            self = .value
-        } else if starts(bytes, with: "/v1/txn") {
-            self = .transaction
-        } else {
-            self = starts(bytes, with: "/v1/snapshot") ? .snapshot : .other
         }
     }
 }
@@ -171,11 +142,4 @@ extension APIMethod {
         default: self = .other(method.rawValue)
         }
     }
-}
-
-private func starts(_ bytes: UnsafeBufferPointer<UInt8>, with prefix: StaticString) -> Bool {
-    let count = prefix.utf8CodeUnitCount
-    guard bytes.count >= count else { return false }
-    for position in 0..<count where bytes[position] != prefix.utf8Start[position] { return false }
-    return true
 }

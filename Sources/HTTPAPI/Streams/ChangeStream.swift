@@ -35,8 +35,7 @@ final class ChangeStream: @unchecked Sendable {
 
     /// - Throws: 400 if the path is not such a list, 429 if too many requests are waiting.
     init(_ api: HTTPAPI, _ request: APIRequest) throws(APIError) {
-        let decoded = String(decoding: request.path, as: UTF8.self)
-        guard request.method == .get, let kind = ListKind(path: decoded, request.query) else {
+        guard request.method == .get, let kind = request.route?.stream, kind.hasRows(with: request.query) else {
             throw APIError(
                 400,
                 "?stream is not supported for this path, only for "

@@ -1,7 +1,7 @@
 import Units
 
 /// A list whose changes can be followed, with the fields that identify its rows.
-enum ListKind: Sendable, Equatable {
+package enum ListKind: Sendable, Equatable {
     case keys
     case nodes
     /// The response is an object of names and tags, not a list.
@@ -13,26 +13,8 @@ enum ListKind: Sendable, Equatable {
     /// The newest changes. A row is deleted when newer ones take its place.
     case journal
 
-    /// Nil when the path is not such a list.
-    init?(path: String, _ query: Query) {
-        switch path {
-        case "/v1/catalog/nodes": self = .nodes
-        case "/v1/catalog/services": self = .serviceNames
-        case "/v1/session/list": self = .sessions
-        case "/v1/operator/journal": self = .journal
-        default:
-            let prefixes: [(String, ListKind)] = [
-                ("/v1/kv/", .keys), ("/v1/catalog/service/", .instances), ("/v1/catalog/connect/", .instances),
-                ("/v1/health/service/", .health), ("/v1/health/connect/", .health), ("/v1/health/ingress/", .health),
-                ("/v1/health/node/", .checks), ("/v1/health/checks/", .checks), ("/v1/health/state/", .checks),
-                ("/v1/session/node/", .sessions),
-            ]
-            guard let kind = prefixes.first(where: { path.hasPrefix($0.0) })?.1 else { return nil }
-            self = kind
-        }
-        // With these parameters, the response has only names or bytes, and no rows.
-        if self == .keys, query.has("keys") || query.has("raw") { return nil }
-    }
+    /// False for parameters with which the response has only names or bytes.
+    func hasRows(with query: Query) -> Bool { self != .keys || !query.has("keys") && !query.has("raw") }
 
     /// The fields that identify a row, each with its path.
     private var identity: [(name: String, way: [String])] {

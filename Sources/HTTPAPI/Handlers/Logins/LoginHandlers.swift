@@ -6,11 +6,6 @@ import Units
 
 /// Gives tokens to those who can prove to another system who they are (see Consul's API documentation, "ACL", "Login").
 enum LoginHandlers {
-    /// What a login may take beyond a write: the wait for its turn, and the requests to the provider. 0 for other requests.
-    static func patience(for request: APIRequest) -> Nanoseconds {
-        request.path.hasPrefix("/v1/acl/login") || request.path.hasPrefix("/v1/acl/oidc/") ? .seconds(50) : .zero
-    }
-
     /// What all logins have in common. A token in the request has no effect.
     private struct Form {
         let fields: JSONFields

@@ -1,0 +1,41 @@
+import AccessPolicy
+import Units
+
+/// The summaries that the web interface shows.
+enum UIRoutes {
+    static let all = summaries
+
+    private static let summaries: [Route] = [
+        Route(
+            .get, "/v1/health/nodes", HealthHandlers.nodes, of: .node, needs: .byContent, lists: .all(.node, .service),
+            traits: .answersFromCache),
+        Route(
+            .get, "/v1/health/overview", HealthHandlers.overview, of: .service, needs: .byContent,
+            lists: .all(.node, .service), traits: .answersFromCache),
+        Route(
+            .get, "/v1/internal/ui/keys/*", UIHandlers.keys, of: .key, needs: .byContent, lists: .keysBeneath,
+            audit: .internalCall),
+        Route(
+            .get, "/v1/internal/ui/nodes", UIHandlers.nodes, of: .node, needs: .byContent, lists: .all(.node, .service),
+            audit: .internalCall),
+        Route(
+            .get, "/v1/internal/ui/node/*", UIHandlers.node, of: .node, needs: .byContent, lists: .onNode,
+            audit: .internalCall),
+        Route(
+            .get, "/v1/internal/ui/services", UIHandlers.services, of: .service, needs: .byContent,
+            lists: .all(.node, .service), audit: .internalCall),
+        Route(
+            .get, "/v1/internal/ui/gateway-services-nodes/*", UIHandlers.gatewayServices, of: .service,
+            needs: .named(.read, .service), lists: .all(.node, .service), audit: .internalCall),
+        Route(
+            .get, "/v1/internal/ui/service-topology/*", UIHandlers.topology, of: .service,
+            needs: .named(.read, .service), lists: .all(.node, .service), audit: .internalCall),
+        Route(
+            .get, "/v1/internal/ui/metrics-proxy/*", UIHandlers.metrics, of: .service, needs: .byContent,
+            answeredBy: .thisNode, audit: .internalCall),
+    ]
+}
+
+extension ListedRights {
+    fileprivate static let keysBeneath = ListedRights { [.init(.read, .key, .beneath(ByteKey(Array($1.rest))))] }
+}

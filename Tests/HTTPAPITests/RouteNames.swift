@@ -1,0 +1,24 @@
+import AccessPolicy
+import HTTPAPI
+import Units
+
+extension HTTPAPI {
+    static let allRoutes = RouteTable.consul.all
+    /// The methods and patterns of all routes.
+    static let routeNames = Set(allRoutes.map(\.name))
+
+    /// The routes that need one right before their handlers run: the name, a path for it, and the right.
+    static func guardedRoutes(name: String, node: String) -> [(method: String, path: String, need: AccessQuestion)] {
+        self.allRoutes.compactMap { route in
+            let path = route.pattern.description.replacing("*", with: name)
+            let need: AccessQuestion
+            switch route.needs {
+            case .free, .byContent, .agents: return nil
+            case .single(let action, let resource): need = .init(action, resource, .single)
+            case .named(let action, let resource): need = .init(action, resource, .named(ByteKey(name)))
+            case .here(let action, let resource): need = .init(action, resource, .named(ByteKey(node)))
+            }
+            return (route.method.name, path, need)
+        }
+    }
+}
