@@ -2,7 +2,7 @@ import Authentication
 import Certificates
 import Cluster
 import ClusterAPI
-import Foundation
+import FoundationEssentials
 import Logging
 import NIOPosix
 

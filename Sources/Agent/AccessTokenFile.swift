@@ -1,6 +1,6 @@
 import Certificates
 import ClusterAPI
-import Foundation
+import FoundationEssentials
 
 /// The tokens that were set over the API, in the data directory. Only the agent's user can read the file. All calls block.
 package struct AccessTokenFile: Sendable {

@@ -2,7 +2,7 @@ import AccessPolicy
 import Certificates
 import Cluster
 import ClusterAPI
-import Foundation
+import FoundationEssentials
 import LocalAgent
 import Logging
 import Protocol

@@ -2,7 +2,7 @@ import AccessPolicy
 import Audit
 import Certificates
 import ClusterAPI
-import Foundation
+import FoundationEssentials
 import HTTPAPI
 import LocalAgent
 import Logging

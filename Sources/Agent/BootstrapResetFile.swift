@@ -1,4 +1,4 @@
-import Foundation
+import FoundationEssentials
 import HTTPAPI
 import NIOPosix
 
@@ -12,7 +12,8 @@ extension BootstrapReset {
                 let text = try? await NIOThreadPool.singleton.runIfActive {
                     try String(contentsOfFile: path, encoding: .utf8)
                 }
-                return text.flatMap { UInt64($0.trimmingCharacters(in: .whitespacesAndNewlines)) }
+                let words = text?.split(whereSeparator: \.isWhitespace) ?? []
+                return words.count == 1 ? UInt64(words[0]) : nil
             },
             remove: {
                 _ = try? await NIOThreadPool.singleton.runIfActive { try FileManager.default.removeItem(atPath: path) }

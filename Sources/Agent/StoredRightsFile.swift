@@ -1,6 +1,6 @@
 import Authentication
 import Certificates
-import Foundation
+import FoundationEssentials
 import Logging
 import NIOPosix
 import Units

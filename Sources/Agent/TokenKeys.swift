@@ -1,7 +1,7 @@
-import Foundation
 import IdentityProviders
 import MeshPolicy
 import NIOPosix
+import Storage
 
 /// Loads the keys with which proxies check tokens.
 struct TokenKeys: Sendable {
@@ -34,13 +34,11 @@ struct TokenKeys: Sendable {
 
     private static func read(_ path: String) async throws -> [UInt8] {
         try await NIOThreadPool.singleton.runIfActive {
-            guard let file = FileHandle(forReadingAtPath: path) else {
+            guard let content = try? PosixFileSystem().read(path, at: 0, count: Self.mostBytes + 1) else {
                 throw AgentFailure("the agent can't open \(path)")
             }
-            defer { try? file.close() }
-            let content = try file.read(upToCount: Self.mostBytes + 1) ?? Data()
             guard content.count <= Self.mostBytes else { throw AgentFailure("\(path) has more than a megabyte") }
-            return Array(content)
+            return content
         }
     }
 }

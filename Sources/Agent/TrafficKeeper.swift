@@ -1,6 +1,6 @@
 import Certificates
 import ClusterAPI
-import Foundation
+import FoundationEssentials
 import LocalAgent
 import Logging
 import NIOPosix

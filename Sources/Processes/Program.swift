@@ -1,4 +1,4 @@
-import Foundation
+import FoundationEssentials
 import Glibc
 
 /// A program to run. It gets its own process group and the default action for every signal. It runs in the current folder of this

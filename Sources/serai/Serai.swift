@@ -1,5 +1,5 @@
 import ArgumentParser
-import Foundation
+import Glibc
 import Replica
 import WebClient
 
@@ -119,7 +119,7 @@ package struct Serai: AsyncParsableCommand {
     private static func tell(_ error: any Error) -> Int32 {
         let code = exitCode(for: error)
         let text = Help.ownFlagsFirst(Help.singleDashed(fullMessage(for: error)))
-            .replacingOccurrences(of: "[<options>]", with: "[flags]")
+            .replacing("[<options>]", with: "[flags]")
         if code.isSuccess {
             Output.line(text)
             return 0

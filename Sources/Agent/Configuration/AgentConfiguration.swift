@@ -1,7 +1,6 @@
 import Audit
 import Certificates
 import ClusterAPI
-import Foundation
 import HTTPAPI
 import LocalAgent
 import MeshPolicy

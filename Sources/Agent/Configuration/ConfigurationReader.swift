@@ -1,4 +1,5 @@
-import Foundation
+import FoundationEssentials
+import Glibc
 import HCL
 import Storage
 import Units
@@ -97,8 +98,8 @@ struct ConfigurationReader {
     }
 
     private static func isFolder(_ path: String) -> Bool {
-        var isDirectory: ObjCBool = false
-        return FileManager.default.fileExists(atPath: path, isDirectory: &isDirectory) && isDirectory.boolValue
+        var status = stat()
+        return stat(path, &status) == 0 && status.st_mode & S_IFMT == S_IFDIR
     }
 
     private static func looking<Found>(
@@ -111,11 +112,13 @@ struct ConfigurationReader {
     }
 
     private static func reason(_ error: any Error) -> String {
-        let known = error as NSError
-        switch CocoaError.Code(rawValue: known.code) {
+        guard let known = error as? CocoaError else { return "\(error)" }
+        switch known.code {
         case .fileReadNoSuchFile, .fileNoSuchFile: return "no such file or folder"
         case .fileReadNoPermission: return "permission denied"
-        default: return known.localizedDescription
+        default:
+            guard let cause = known.underlying as? POSIXError else { return "it is not a file that can be read" }
+            return String(cString: strerror(cause.code.rawValue)).lowercased()
         }
     }
 

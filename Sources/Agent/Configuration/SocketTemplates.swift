@@ -1,4 +1,3 @@
-import Foundation
 import Pattern
 
 /// Evaluates addresses in the form `{{ … }}`. This is the template language of hashicorp/go-sockaddr, which Consul's
@@ -19,9 +18,9 @@ package struct SocketTemplates {
     package func expanded(_ text: String) throws(Failure) -> String {
         var result = ""
         var rest = text[...]
-        while let open = rest.range(of: "{{") {
+        while let open = rest.firstRange(of: "{{") {
             result += rest[..<open.lowerBound]
-            guard let close = rest[open.upperBound...].range(of: "}}") else {
+            guard let close = rest[open.upperBound...].firstRange(of: "}}") else {
                 throw Failure(text: "{{ without }} in \(text)")
             }
             result += try self.evaluated(rest[open.upperBound..<close.lowerBound])

@@ -1,5 +1,5 @@
 import ClusterAPI
-import Foundation
+import FoundationEssentials
 import Glibc
 import Synchronization
 import Threads

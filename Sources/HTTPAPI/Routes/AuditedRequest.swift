@@ -1,6 +1,6 @@
 import AccessPolicy
 import Audit
-import Foundation
+import FoundationEssentials
 import NIOCore
 import NIOPosix
 import Protocol

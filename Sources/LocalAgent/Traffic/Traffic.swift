@@ -1,4 +1,4 @@
-import Foundation
+import FoundationEssentials
 
 /// A service that calls another one. Both names are in lower case.
 public struct TrafficPair: Hashable, Sendable {

@@ -1,4 +1,4 @@
-import Foundation
+import FoundationEssentials
 import Synchronization
 
 /// The traffic that agents have reported to a server: of the last minutes in minutes, and of the last day in hours.

@@ -1,4 +1,3 @@
-import Foundation
 import Units
 
 /// Asks the API for tokens, policies and roles, and prints the answers as `-format` says.
@@ -147,7 +146,7 @@ enum AccessInput {
     /// The argument is `@file`, `-` for standard input, or the text itself, which others can see in the process list.
     static func text(_ argument: String, failing: String) throws -> String {
         do throws(FileFailure) {
-            if argument == "-" { return String(decoding: Files.standardInput(), as: UTF8.self) }
+            if argument == "-" { return String(decoding: try Files.standardInput(), as: UTF8.self) }
             guard argument.hasPrefix("@") else { return argument }
             return String(decoding: try Files.read(String(argument.dropFirst())), as: UTF8.self)
         } catch {

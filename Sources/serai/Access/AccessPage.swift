@@ -1,4 +1,4 @@
-import Foundation
+import FoundationEssentials
 import Units
 
 /// The output of `serai acl` for people. It is Consul's, with the spaces behind a label without a value, because
@@ -15,7 +15,7 @@ package struct AccessPage {
     }
 
     mutating func row(_ label: String, _ value: String) {
-        self.text += self.indent + "\(label):".padding(toLength: self.width, withPad: " ", startingAt: 0) + value + "\n"
+        self.text += self.indent + "\(label):".padded(to: self.width) + value + "\n"
     }
 
     mutating func rows(_ object: AccessObject, _ labels: [String]) {
@@ -64,7 +64,7 @@ package struct AccessPage {
     /// Converts the API's time to that of Go's program: `2026-12-20 10:57:33.95 +0000 UTC`. Other text stays as it is.
     package static func time(_ text: String) -> String {
         guard text.hasSuffix("Z"), text.contains("T") else { return text }
-        return text.dropLast().replacingOccurrences(of: "T", with: " ") + " +0000 UTC"
+        return text.dropLast().replacing("T", with: " ") + " +0000 UTC"
     }
 }
 

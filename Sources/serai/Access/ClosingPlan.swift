@@ -1,5 +1,5 @@
 import AccessPolicy
-import Foundation
+import FoundationEssentials
 import Units
 
 /// The policies and tokens that let through what `default_policy = "deny"` would refuse.
@@ -109,7 +109,7 @@ package struct ClosingPlan {
             try Data(self.script.utf8).write(to: URL(fileURLWithPath: script))
             try files.setAttributes([.posixPermissions: 0o700], ofItemAtPath: script)
         } catch {
-            throw CommandFailure("Error writing to \(folder): \(error.localizedDescription)")
+            throw CommandFailure("Error writing to \(folder): \(Files.reason(error))")
         }
     }
 

@@ -1,6 +1,5 @@
 import AccessPolicy
 import ArgumentParser
-import Foundation
 import Units
 
 struct ACLDryRun: AsyncParsableCommand {

@@ -136,7 +136,7 @@ package enum TemplateFile {
     static func read(_ path: String) throws -> [AccessObject] {
         let bytes: [UInt8]
         do throws(FileFailure) {
-            bytes = path == "-" ? Files.standardInput() : try Files.read(path)
+            bytes = path == "-" ? try Files.standardInput() : try Files.read(path)
         } catch {
             throw CommandFailure("Error reading the templated policies: \(error.text)")
         }

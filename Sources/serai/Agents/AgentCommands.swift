@@ -1,7 +1,7 @@
 import Agent
 import ArgumentParser
 import Certificates
-import Foundation
+import FoundationEssentials
 import Units
 
 struct AgentCommand: AsyncParsableCommand {
@@ -174,23 +174,23 @@ enum FileSystem {
         do {
             try FileManager.default.createDirectory(atPath: path, withIntermediateDirectories: true)
         } catch {
-            throw CommandFailure("Error! \(path) can't be created: \(error.localizedDescription)")
+            throw CommandFailure("Error! \(path) can't be created: \(Files.reason(error))")
         }
     }
 
     /// Writes one line to a new file with mode 0600. Fails if the file already exists.
     static func writeSecret(_ text: String, to path: String) throws {
-        let file = open(path, O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, 0o600)
-        guard file >= 0 else {
-            throw CommandFailure("Error! \(path) can't be created: \(String(cString: strerror(errno)))")
-        }
-        let handle = FileHandle(fileDescriptor: file, closeOnDealloc: true)
+        let file: OpenFile
         do {
-            try handle.write(contentsOf: Data((text + "\n").utf8))
-            try handle.synchronize()
-            try handle.close()
+            file = try OpenFile(writing: path, mustBeNew: true)
         } catch {
-            throw CommandFailure("Error! \(path) can't be written: \(error.localizedDescription)")
+            throw CommandFailure("Error! \(path) can't be created: \(error.reason)")
+        }
+        do {
+            try file.write(Array((text + "\n").utf8))
+            try file.synchronize()
+        } catch {
+            throw CommandFailure("Error! \(path) can't be written: \(error.reason)")
         }
     }
 }

@@ -1,5 +1,5 @@
 import ArgumentParser
-import Foundation
+import FoundationEssentials
 import HTTPAPI
 import Units
 
@@ -142,7 +142,7 @@ struct DebugCapture: AsyncParsableCommand {
         do {
             try Data(bytes).write(to: URL(fileURLWithPath: path), options: .withoutOverwriting)
         } catch {
-            throw CommandFailure("Error creating archive: \(path): \(error.localizedDescription)")
+            throw CommandFailure("Error creating archive: \(path): \(Files.reason(error))")
         }
     }
 }

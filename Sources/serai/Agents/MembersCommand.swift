@@ -1,6 +1,6 @@
 import ArgumentParser
-import Foundation
 import Pattern
+import Units
 
 struct MembersCommand: AsyncParsableCommand {
     static let configuration = CommandConfiguration(commandName: "members", abstract: "Lists the cluster's members")
@@ -70,7 +70,7 @@ struct MembersCommand: AsyncParsableCommand {
             let rows = sorted.map { member in
                 [
                     member.name, member.place, member.statusText,
-                    Listing.pairs(member.shownTags).replacingOccurrences(of: ", ", with: ","),
+                    Listing.pairs(member.shownTags).replacing(", ", with: ","),
                 ]
             }
             return Output.print(table: [["Node", "Address", "Status", "Tags"]] + rows)
@@ -87,10 +87,7 @@ struct MembersCommand: AsyncParsableCommand {
 
     /// Prints only the selected members, exactly as the API returned them.
     private func printJSON(_ answer: APIResponse, _ names: Set<String>) throws {
-        let all = try JSONSerialization.jsonObject(with: Data(answer.body)) as? [[String: Any]] ?? []
-        let shown = all.filter { names.contains($0["Name"] as? String ?? "") }
-        let options: JSONSerialization.WritingOptions = [.prettyPrinted, .sortedKeys, .withoutEscapingSlashes]
-        Output.line(
-            String(decoding: try JSONSerialization.data(withJSONObject: shown, options: options), as: UTF8.self))
+        let shown = try answer.decoded([JSONValue].self).filter { names.contains($0.fields["Name"]?.text ?? "") }
+        Output.line(try JSONText.indented(shown))
     }
 }

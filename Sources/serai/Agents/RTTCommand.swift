@@ -1,5 +1,5 @@
 import ArgumentParser
-import Foundation
+import Glibc
 import Registry
 
 struct RTTCommand: AsyncParsableCommand {
@@ -21,13 +21,20 @@ struct RTTCommand: AsyncParsableCommand {
         let client = try self.api.client()
         let (first, second, seconds) =
             self.wan ? try await self.betweenDatacenters(client) : try await self.within(client)
-        let text = String(format: "%.3f", seconds * 1000)
+        let text = Self.threeDecimals(seconds * 1000)
         let kind = self.wan ? "WAN" : "LAN"
         if self.api.format == .json {
             return Output.line(
                 try JSONText.of(["Node": first, "Other": second, "Milliseconds": text, "Coordinates": kind]))
         }
         Output.line("Estimated \(first) <-> \(second) rtt: \(text) ms (using \(kind) coordinates)")
+    }
+
+    private static func threeDecimals(_ number: Double) -> String {
+        // The largest `Double` has 309 digits.
+        var text = [CChar](repeating: 0, count: 320)
+        _ = withVaList([number]) { vsnprintf(&text, 320, "%.3f", $0) }
+        return String(decoding: text.prefix { $0 != 0 }.map(UInt8.init(bitPattern:)), as: UTF8.self)
     }
 
     private func within(_ client: APIClient) async throws -> (String, String, Double) {

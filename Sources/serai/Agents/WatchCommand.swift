@@ -1,6 +1,6 @@
 import Agent
 import ArgumentParser
-import Foundation
+import Glibc
 import HTTPAPI
 import NIOCore
 import Units
@@ -117,7 +117,7 @@ struct WatchCommand: AsyncParsableCommand {
     private static func ask(_ client: APIClient, _ target: String) async throws -> WatchAnswer {
         let parts = target.split(separator: "?", maxSplits: 1)
         let query: [(String, String?)] = parts.dropFirst().flatMap { $0.split(separator: "&") }.map { pair in
-            let sides = pair.split(separator: "=", maxSplits: 1).map { $0.removingPercentEncoding ?? String($0) }
+            let sides = pair.split(separator: "=", maxSplits: 1).map { PercentEncoding.decoded($0) }
             return (sides[0], sides.count > 1 ? sides[1] : nil)
         }
         do {

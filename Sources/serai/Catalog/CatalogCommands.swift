@@ -1,5 +1,4 @@
 import ArgumentParser
-import Foundation
 import Units
 
 struct CatalogCommand: AsyncParsableCommand {
@@ -18,18 +17,6 @@ struct CatalogDatacenters: AsyncParsableCommand {
         let names = try answer.decoded([String].self)
         if self.api.format == .json { return Output.line(JSONText.list(names)) }
         names.forEach(Output.line)
-    }
-}
-
-enum JSONText {
-    static func list(_ items: [String]) -> String { (try? self.of(items)) ?? "[]" }
-
-    /// Returns indented JSON with sorted keys.
-    static func of(_ value: some Encodable) throws -> String {
-        let encoder = JSONEncoder()
-        encoder.outputFormatting = [.prettyPrinted, .sortedKeys, .withoutEscapingSlashes]
-        return String(decoding: try encoder.encode(value), as: UTF8.self)
-            .replacingOccurrences(of: "[\n\n]", with: "[]")
     }
 }
 

@@ -42,7 +42,7 @@ package enum ServiceFile {
 
     private static func read(_ path: String) throws -> [UInt8] {
         do throws(FileFailure) {
-            return path == "-" ? Files.standardInput() : try Files.read(path)
+            return path == "-" ? try Files.standardInput() : try Files.read(path)
         } catch {
             throw CommandFailure("Error: config: Open failed on \(path). \(error.text)")
         }

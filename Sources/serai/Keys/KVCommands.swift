@@ -1,5 +1,5 @@
 import ArgumentParser
-import Foundation
+import FoundationEssentials
 import Units
 
 struct KVCommand: AsyncParsableCommand {
@@ -50,7 +50,7 @@ enum KVPath {
 
     /// The argument is `@file`, `-` for standard input, or the text itself.
     static func data(_ argument: String) throws -> [UInt8] {
-        if argument == "-" { return Files.standardInput() }
+        if argument == "-" { return try Files.standardInput() }
         guard argument.hasPrefix("@") else { return Array(argument.utf8) }
         do throws(FileFailure) {
             return try Files.read(String(argument.dropFirst()))

@@ -1,4 +1,4 @@
-import Foundation
+import Glibc
 import Units
 
 /// A granted lock, with the numbers that let a resource detect a holder that has already lost the lock.

@@ -1,4 +1,4 @@
-import Foundation
+import FoundationEssentials
 
 /// A semaphore for up to `limit` holders, as described in Consul's guide to semaphores. Each contender locks its own key under
 /// the prefix with its session. `PREFIX/.lock` lists the holders. A listed holder without such a key no longer exists.

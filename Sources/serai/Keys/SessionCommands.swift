@@ -1,5 +1,5 @@
 import ArgumentParser
-import Foundation
+import FoundationEssentials
 import Units
 
 struct SessionCommand: AsyncParsableCommand {

@@ -39,7 +39,7 @@ enum EntryFile {
     static func read(_ path: String) throws -> HCLValue {
         let bytes: [UInt8]
         do throws(FileFailure) {
-            bytes = path == "-" ? Files.standardInput() : try Files.read(path)
+            bytes = path == "-" ? try Files.standardInput() : try Files.read(path)
         } catch {
             throw CommandFailure("Failed to load data: Failed to read file: \(error.text)")
         }

@@ -1,5 +1,6 @@
 import ArgumentParser
-import Foundation
+import FoundationEssentials
+import Units
 
 struct ConnectCA: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
@@ -36,16 +37,16 @@ struct ConnectCASet: AsyncParsableCommand {
         guard let file, !file.isEmpty else { throw CommandFailure("The -config-file flag is required") }
         let bytes: [UInt8]
         do throws(FileFailure) {
-            bytes = file == "-" ? Files.standardInput() : try Files.read(file)
+            bytes = file == "-" ? try Files.standardInput() : try Files.read(file)
         } catch {
             throw CommandFailure("Error reading config file: \(error.text)")
         }
-        guard var fields = (try? JSONSerialization.jsonObject(with: Data(bytes))) as? [String: Any] else {
+        guard var fields = try? JSONDecoder().decode([String: JSONValue].self, from: Data(bytes)) else {
             throw CommandFailure("Error parsing config file: it is not a JSON object")
         }
-        if self.withoutCrossSigning { fields["ForceWithoutCrossSigning"] = true }
+        if self.withoutCrossSigning { fields["ForceWithoutCrossSigning"] = .bool(true) }
         _ = try await self.api.client().demand(
-            .PUT, "/v1/connect/ca/configuration", body: Array(try JSONSerialization.data(withJSONObject: fields)),
+            .PUT, "/v1/connect/ca/configuration", body: try JSONText.body(fields),
             failing: "Error setting CA configuration")
         Output.line("Configuration updated!")
     }

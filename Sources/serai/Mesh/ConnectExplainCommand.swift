@@ -1,5 +1,4 @@
 import ArgumentParser
-import Foundation
 import MeshPolicy
 import NIOCore
 import SidecarProxy

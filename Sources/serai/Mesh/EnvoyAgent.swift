@@ -1,4 +1,4 @@
-import Foundation
+import FoundationEssentials
 import Units
 
 /// The requests that `connect envoy` sends to the agent.
@@ -12,7 +12,7 @@ struct EnvoyAgent: Sendable {
         case terminating = "terminating-gateway"
 
         /// For messages.
-        var name: String { self.rawValue.replacingOccurrences(of: "-", with: " ") }
+        var name: String { self.rawValue.replacing("-", with: " ") }
 
         /// True if the gateway listens for clients outside of the mesh, at ports of its own.
         var isEntrance: Bool { self != .terminating }

@@ -1,4 +1,5 @@
-import Foundation
+import FoundationEssentials
+import Glibc
 import MeshPolicy
 import Units
 
@@ -71,9 +72,7 @@ package struct EnvoyBootstrap: Sendable {
 
     /// - Throws: `CommandFailure` with the name of a setting that can't be parsed.
     package func json() throws -> String {
-        let content = try self.content()
-        let options: JSONSerialization.WritingOptions = [.prettyPrinted, .sortedKeys, .withoutEscapingSlashes]
-        return String(decoding: try JSONSerialization.data(withJSONObject: content, options: options), as: UTF8.self)
+        try JSONText.indented(JSONValue(tree: self.content()))
     }
 
     typealias Fields = [String: Any]
@@ -173,7 +172,7 @@ package struct EnvoyBootstrap: Sendable {
     private func messages(_ key: String) throws -> [Any] {
         guard let text = self.text(key) else { return [] }
         for candidate in [text, "[\(text)]"] {
-            if let list = (try? JSONSerialization.jsonObject(with: Data(candidate.utf8))) as? [Any] { return list }
+            if let list = try? JSONDecoder().decode([JSONValue].self, from: Data(candidate.utf8)) { return list }
         }
         throw CommandFailure("Config.\(key) of the proxy is not JSON")
     }
@@ -267,7 +266,7 @@ package struct EnvoyBootstrap: Sendable {
     private static func sinkAddress(_ text: String, key: String) throws -> Fields {
         let variables = ProcessInfo.processInfo.environment
         var place = text.hasPrefix("$") ? variables[String(text.dropFirst())] ?? "" : text
-        if let host = variables["HOST_IP"] { place = place.replacingOccurrences(of: "${HOST_IP}", with: host) }
+        if let host = variables["HOST_IP"] { place = place.replacing("${HOST_IP}", with: host) }
         if place.hasPrefix("unix:///") { return ["pipe": ["path": String(place.dropFirst("unix://".count))]] }
         guard place.hasPrefix("udp://"), let address = Address(String(place.dropFirst("udp://".count))) else {
             throw CommandFailure(

@@ -1,4 +1,4 @@
-import Foundation
+import FoundationEssentials
 
 // The limits for a gateway, as Envoy's guide "Configuring Envoy as an edge proxy" recommends them.
 
@@ -36,7 +36,7 @@ enum EnvoyMemory {
     static var forGateway: UInt64 {
         var most = ProcessInfo.processInfo.physicalMemory
         if let text = try? String(contentsOfFile: "/sys/fs/cgroup/memory.max", encoding: .utf8),
-            let limit = UInt64(text.trimmingCharacters(in: .whitespacesAndNewlines))
+            let limit = UInt64(text.trimmed)
         {
             most = min(most, limit)
         }

@@ -1,4 +1,5 @@
-import Foundation
+import FoundationEssentials
+import Glibc
 
 /// Replaces this process with Envoy.
 package enum EnvoyProcess {

@@ -1,5 +1,3 @@
-import Foundation
-
 extension EnvoyBootstrap {
     /// Envoy extracts tags from a metric's name. It removes the first group of the regular expression from the name and
     /// uses the second as the tag's value. Prometheus shows the dots as underscores: `consul_destination_service`.

@@ -1,6 +1,5 @@
 import Agent
 import ArgumentParser
-import Foundation
 import LocalAgent
 import Units
 
@@ -172,7 +171,7 @@ package struct GatewayRegistration {
             config["envoy_gateway_bind_tagged_addresses"] = true
             fields["Proxy"] = ["Config": config]
         }
-        return Array(try JSONSerialization.data(withJSONObject: fields, options: [.sortedKeys]))
+        return try JSONText.body(JSONValue(tree: fields))
     }
 
     private static func fields(_ address: EnvoyBootstrap.Address) -> Fields {

@@ -1,5 +1,5 @@
 import ArgumentParser
-import Foundation
+import FoundationEssentials
 import Units
 
 struct IntentionCommand: AsyncParsableCommand {
@@ -61,14 +61,8 @@ package struct IntentionRow: Decodable {
     package static func longTime(_ text: String) -> String? {
         // The time may have a fraction of a second.
         let seconds = text.prefix { $0 != "." && $0 != "Z" }
-        guard !seconds.hasPrefix("0001-"), let date = ISO8601DateFormatter().date(from: seconds + "Z") else {
-            return nil
-        }
-        let formatter = DateFormatter()
-        formatter.locale = Locale(identifier: "en_US_POSIX")
-        formatter.timeZone = TimeZone(secondsFromGMT: 0)
-        formatter.dateFormat = "EEEE, dd-MMM-yy HH:mm:ss 'UTC'"
-        return formatter.string(from: date)
+        if seconds.hasPrefix("0001-") { return nil }
+        return TimeText.of(seconds + "Z", format: "%A, %d-%b-%y %H:%M:%S UTC", isLocal: false)
     }
 }
 
@@ -148,7 +142,7 @@ struct IntentionCreate: AsyncParsableCommand {
 
     private func read(_ path: String) throws -> Data {
         do throws(FileFailure) {
-            return Data(path == "-" ? Files.standardInput() : try Files.read(path))
+            return Data(path == "-" ? try Files.standardInput() : try Files.read(path))
         } catch {
             throw CommandFailure("Error: \(error.text)")
         }
@@ -166,7 +160,7 @@ struct IntentionCreate: AsyncParsableCommand {
             let pairs = try self.meta.map { try Listing.pair($0, flag: "meta") }
             fields["Meta"] = Dictionary(pairs) { $1 }
         }
-        return try JSONSerialization.data(withJSONObject: fields, options: [.sortedKeys])
+        return Data(try JSONText.body(JSONValue(tree: fields)))
     }
 }
 

@@ -1,4 +1,4 @@
-import Foundation
+import FoundationEssentials
 
 /// The sockets of this network namespace that accept TCP connections, from `/proc/net/tcp` (see proc(5)).
 package struct ListeningSockets: Sendable {

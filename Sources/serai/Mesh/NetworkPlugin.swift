@@ -1,4 +1,5 @@
-import Foundation
+import FoundationEssentials
+import Glibc
 import JSON
 import Units
 
@@ -41,7 +42,7 @@ package enum NetworkPlugin {
         }
         var version = "0.4.0"
         do throws(Failure) {
-            let input = Files.standardInput()
+            let input = (try? Files.standardInput()) ?? []
             // Runtimes older than 0.4.0 ask for the version without input.
             let configuration = command == "VERSION" && input.isEmpty ? [:] : try self.object(input, "standard input")
             version = configuration["cniVersion"]?.text ?? version

@@ -1,5 +1,6 @@
 import ArgumentParser
-import Foundation
+import FoundationEssentials
+import Glibc
 
 /// The flags of `connect envoy` that say how Envoy reaches the agent.
 package struct XdsOptions: ParsableArguments {
@@ -129,7 +130,7 @@ enum AuthorityFiles {
         // Files may contain keys, too. These must not get into the configuration.
         let (begin, end) = ("-----BEGIN CERTIFICATE-----", "-----END CERTIFICATE-----")
         let certificates = texts.flatMap { $0.components(separatedBy: begin).dropFirst() }.compactMap { block in
-            block.range(of: end).map { begin + block[..<$0.upperBound] + "\n" }
+            block.firstRange(of: end).map { begin + block[..<$0.upperBound] + "\n" }
         }
         if certificates.isEmpty { throw CommandFailure("Error loading CA file: no certificate in \(path)") }
         return certificates.joined()

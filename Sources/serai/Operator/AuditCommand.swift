@@ -1,6 +1,6 @@
 import ArgumentParser
 import Audit
-import Foundation
+import FoundationEssentials
 
 struct AuditCommand: ParsableCommand {
     static let configuration = CommandConfiguration(

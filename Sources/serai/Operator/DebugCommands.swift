@@ -1,6 +1,6 @@
 import ArgumentParser
 import Cluster
-import Foundation
+import FoundationEssentials
 import Raft
 import Registry
 import Storage

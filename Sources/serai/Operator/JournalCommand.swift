@@ -1,5 +1,5 @@
 import ArgumentParser
-import Foundation
+import FoundationEssentials
 import Units
 
 struct JournalCommand: AsyncParsableCommand {
@@ -131,12 +131,7 @@ struct JournalChange: Codable {
 
     /// In this machine's time zone.
     var localTime: String {
-        let plain = self.time.prefix(19) + "Z"
-        guard let date = ISO8601DateFormatter().date(from: String(plain)) else { return self.time }
-        let formatter = DateFormatter()
-        formatter.locale = Locale(identifier: "en_US_POSIX")
-        formatter.dateFormat = "yyyy-MM-dd HH:mm:ss"
-        return formatter.string(from: date)
+        TimeText.of(self.time.prefix(19) + "Z", format: "%Y-%m-%d %H:%M:%S", isLocal: true) ?? self.time
     }
 
     var sentence: String {

@@ -1,5 +1,4 @@
 import ArgumentParser
-import Foundation
 import Units
 
 struct OperatorCommand: AsyncParsableCommand {

@@ -1,4 +1,4 @@
-import Foundation
+import FoundationEssentials
 import Units
 
 /// The report for an operator when there is no leader: which servers can't be reached, since when, and what to do.
@@ -40,7 +40,7 @@ package struct QuorumReport {
         }
         let rows = lost.map { server -> String in
             let seconds = (server.silence ?? .zero).rawValue / 1_000_000_000
-            let since = ISO8601DateFormatter().string(from: self.now.addingTimeInterval(-Double(seconds)))
+            let since = Date.ISO8601FormatStyle().format(self.now.addingTimeInterval(-Double(seconds)))
             return "  \(server.name)  \(server.address)  since \(since) (\(GoDuration.format(.seconds(seconds))))"
         }
         return """

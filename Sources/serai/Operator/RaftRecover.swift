@@ -1,6 +1,6 @@
 import ArgumentParser
 import Certificates
-import Foundation
+import FoundationEssentials
 import Raft
 import Storage
 import Units

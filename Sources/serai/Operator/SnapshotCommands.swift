@@ -1,6 +1,7 @@
 import ArgumentParser
 import ClusterAPI
-import Foundation
+import FoundationEssentials
+import Glibc
 import HTTPAPI
 import NIOCore
 import Registry
@@ -24,7 +25,7 @@ enum SnapshotFile {
     /// True for a gzip archive, which the API returns and Consul's command saves. Our `save` writes the SQLite file
     /// from inside it.
     static func isArchive(_ path: String) -> Bool {
-        (try? FileHandle(forReadingFrom: URL(fileURLWithPath: path)).read(upToCount: 2)) == Data([0x1F, 0x8B])
+        (try? OpenFile(reading: path).read(upTo: 2)) == [0x1F, 0x8B]
     }
 
     static func reason(_ error: any Error) -> String {
@@ -43,19 +44,15 @@ enum SnapshotFile {
     }
 
     static func unpack(_ path: String, to target: String) async throws {
-        let input = try FileHandle(forReadingFrom: URL(fileURLWithPath: path))
-        let file = open(target, O_WRONLY | O_CREAT | O_TRUNC | O_CLOEXEC, 0o600)
-        guard file >= 0 else {
-            throw CommandFailure("open \(target): " + String(cString: strerror(errno)).lowercased())
-        }
-        let output = FileHandle(fileDescriptor: file, closeOnDealloc: true)
+        let input = try OpenFile(reading: path)
+        let output = try OpenFile(writing: target, mustBeNew: false)
         let state = SnapshotPackage.unpacked(
             BodyStream {
-                let piece = try input.read(upToCount: 256 * 1024) ?? Data()
+                let piece = try input.read(upTo: 256 * 1024)
                 return piece.isEmpty ? nil : ByteBuffer(bytes: piece)
             })
         do {
-            while let piece = try await state.next() { try output.write(contentsOf: Data(piece.readableBytesView)) }
+            while let piece = try await state.next() { try output.write(Array(piece.readableBytesView)) }
             try output.synchronize()
         } catch {
             unlink(target)
@@ -127,22 +124,20 @@ struct SnapshotSave: AsyncParsableCommand {
     /// like a snapshot.
     private func write(_ response: WebResponse, to path: String) async throws {
         let partial = path + ".unverified"
-        let file = open(partial, O_WRONLY | O_CREAT | O_TRUNC | O_CLOEXEC, 0o600)
-        guard file >= 0 else {
-            throw CommandFailure(
-                "Error writing unverified snapshot file: open \(partial): "
-                    + String(cString: strerror(errno)).lowercased())
+        let file: OpenFile
+        do {
+            file = try OpenFile(writing: partial, mustBeNew: false)
+        } catch {
+            throw CommandFailure("Error writing unverified snapshot file: \(error)")
         }
-        let handle = FileHandle(fileDescriptor: file, closeOnDealloc: true)
         var progress = TransferProgress("Saving \(path)")
         do {
             for try await piece in response.body {
-                try handle.write(contentsOf: Data(piece.readableBytesView))
+                try file.write(Array(piece.readableBytesView))
                 progress.add(piece.readableBytes)
             }
             progress.finish()
-            try handle.synchronize()
-            try handle.close()
+            try file.synchronize()
         } catch {
             unlink(partial)
             throw CommandFailure("Error writing unverified snapshot file: \(error)")
@@ -175,7 +170,7 @@ struct SnapshotRestore: AsyncParsableCommand {
         let path = try SnapshotFile.one(self.files)
         var bytes: [UInt8]
         do throws(FileFailure) {
-            bytes = path == "-" ? Files.standardInput() : try Files.read(path)
+            bytes = path == "-" ? try Files.standardInput() : try Files.read(path)
         } catch {
             throw CommandFailure("Error opening snapshot file: \(error.text)")
         }

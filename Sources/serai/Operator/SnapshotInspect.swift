@@ -1,5 +1,5 @@
 import ArgumentParser
-import Foundation
+import Glibc
 import Registry
 import Storage
 import Units
@@ -57,7 +57,6 @@ struct SnapshotInspect: AsyncParsableCommand {
             throw CommandFailure("Error opening snapshot file: \(error.text)")
         }
         defer { if file != path { unlink(file) } }
-        let attributes = try? FileManager.default.attributesOfItem(atPath: file)
         let registry: Registry
         do {
             registry = try await SnapshotFile.content(file)
@@ -66,7 +65,7 @@ struct SnapshotInspect: AsyncParsableCommand {
         }
         let keys = registry.kvEntries(prefix: ByteKey([])).value
         let document = Document(
-            file: path, size: (attributes?[.size] as? NSNumber)?.uint64Value ?? 0,
+            file: path, size: (try? PosixFileSystem().size(file)) ?? 0,
             index: registry.appliedIndex.rawValue, types: Self.types(registry, keys),
             keys: self.kvDetails ? Self.grouped(keys, depth: self.kvDepth, prefix: self.kvFilter) : nil)
         switch self.format {

@@ -1,4 +1,5 @@
-import Foundation
+import FoundationEssentials
+import Glibc
 import NIOCore
 import NIOPosix
 import Synchronization
@@ -78,7 +79,7 @@ struct APIClient: Sendable {
         return response
     }
 
-    static func trimmed(_ text: String) -> String { text.trimmingCharacters(in: .whitespacesAndNewlines) }
+    static func trimmed(_ text: String) -> String { text.trimmed }
 
     /// Sends a request whose response is read as a stream.
     /// - Parameter timeout: the limit until the response begins. The body has no limit.

@@ -1,5 +1,5 @@
 import ArgumentParser
-import Foundation
+import Glibc
 
 package enum OutputFormat: String, ExpressibleByArgument {
     case pretty
@@ -98,7 +98,7 @@ struct APIOptions: ParsableArguments {
             return environment["HTTP_TOKEN"]
         }
         do throws(FileFailure) {
-            return String(decoding: try Files.read(path), as: UTF8.self).trimmingCharacters(in: .whitespacesAndNewlines)
+            return String(decoding: try Files.read(path), as: UTF8.self).trimmed
         } catch {
             throw CommandFailure("Error connecting to agent: Error loading token file: \(error.text)")
         }

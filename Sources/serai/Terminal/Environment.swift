@@ -1,4 +1,5 @@
-import Foundation
+import FoundationEssentials
+import Glibc
 
 /// The environment variables that replace flags: Consul's `CONSUL_…`, and `SERAI_…` with the same suffix, which takes
 /// precedence.

@@ -1,31 +1,25 @@
-import Foundation
+import FoundationEssentials
+import Glibc
 import Storage
 
 /// Reads files from the command line. Errors contain the system's reason.
 enum Files {
     /// Reads until the end of the file instead of using its size, so that pipes work too: `<(…)`, `/dev/stdin`.
     static func read(_ path: String) throws(FileFailure) -> [UInt8] {
-        let file = open(path, O_RDONLY | O_CLOEXEC)
-        guard file >= 0 else { throw FileFailure("open", path, errno) }
-        defer { close(file) }
-        var bytes: [UInt8] = []
-        var piece = [UInt8](repeating: 0, count: 64 * 1024)
-        while true {
-            let count = piece.withUnsafeMutableBytes { Glibc.read(file, $0.baseAddress, $0.count) }
-            if count == 0 { return bytes }
-            if count > 0 {
-                bytes += piece[..<count]
-            } else if errno != EINTR {
-                throw FileFailure("read", path, errno)
-            }
-        }
+        try OpenFile(reading: path).readToEnd()
     }
 
-    static func standardInput() -> [UInt8] { Array(FileHandle.standardInput.readDataToEndOfFile()) }
+    static func standardInput() throws(FileFailure) -> [UInt8] { try OpenFile.standardInput.readToEnd() }
 
     static func isFolder(_ path: String) -> Bool {
-        var isDirectory: ObjCBool = false
-        return FileManager.default.fileExists(atPath: path, isDirectory: &isDirectory) && isDirectory.boolValue
+        var status = stat()
+        return stat(path, &status) == 0 && status.st_mode & S_IFMT == S_IFDIR
+    }
+
+    /// The system's reason for an error of `FileManager` or `Data`.
+    static func reason(_ error: any Error) -> String {
+        guard let cause = (error as? CocoaError)?.underlying as? POSIXError else { return "\(error)" }
+        return String(cString: strerror(cause.code.rawValue))
     }
 
     /// Returns the paths of the files in a folder, in lexical order. Subfolders are skipped.
@@ -75,11 +69,15 @@ enum Files {
     }
 }
 
-struct FileFailure: Error {
-    var text: String
-
+struct FileFailure: Error, CustomStringConvertible {
     /// The same wording as Go's: `open web.json: no such file or directory`.
+    var text: String
+    /// The system's words: `No such file or directory`.
+    var reason: String
+    var description: String { self.text }
+
     init(_ call: String, _ path: String, _ error: Int32) {
-        self.text = "\(call) \(path): \(String(cString: strerror(error)).lowercased())"
+        self.reason = String(cString: strerror(error))
+        self.text = "\(call) \(path): \(self.reason.lowercased())"
     }
 }

@@ -1,5 +1,4 @@
 import ArgumentParser
-import Foundation
 import Units
 
 /// The texts that explain how to use the command line.
@@ -45,8 +44,7 @@ package enum Help {
     static func list(_ commands: [any ParsableCommand.Type]) -> String {
         let width = (commands.map { $0._commandName.count }.max() ?? 0) + 4
         return commands.map { command in
-            "    " + command._commandName.padding(toLength: width, withPad: " ", startingAt: 0)
-                + command.configuration.abstract
+            "    " + command._commandName.padded(to: width) + command.configuration.abstract
         }.joined(separator: "\n")
     }
 

@@ -1,4 +1,4 @@
-import Foundation
+import Glibc
 
 /// Shows the progress of long operations, but only if standard error is a terminal. Programs that read standard error
 /// get none of it.

@@ -1,4 +1,5 @@
-import Foundation
+import Dispatch
+import Glibc
 
 /// Reports the signals that ask this process to end.
 final class Signals: Sendable {

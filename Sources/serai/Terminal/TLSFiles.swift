@@ -1,4 +1,3 @@
-import Foundation
 import NIOSSL
 
 /// The TLS settings for an https connection to an agent: the CA to trust and the client's certificate.

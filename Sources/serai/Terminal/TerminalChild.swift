@@ -1,4 +1,6 @@
-import Foundation
+import Dispatch
+import FoundationEssentials
+import Glibc
 import Processes
 
 /// A command of the user. If the command reads standard input, it controls the terminal while it runs.
@@ -45,7 +47,7 @@ struct TerminalChild: Sendable {
     /// Calls `body` when the command has ended. `collect` is still necessary.
     func whenEnded(_ body: @escaping @Sendable () -> Void) {
         let process = self.process
-        Thread.detachNewThread {
+        DispatchQueue(label: "serai-child").async {
             process.waitForEnd()
             body()
         }
