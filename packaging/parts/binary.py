@@ -11,15 +11,8 @@ from .source import ROOT, Failure, Source
 from .tree import Entry
 
 # Libraries of Swift that a static link needs. Objects that were compiled for shared libraries don't name them.
-FOUNDATION = [
-    "Foundation",
-    "FoundationInternationalization",
-    "FoundationEssentials",
-    "_FoundationCollections",
-    "_FoundationICU",
-    "CoreFoundation",
-    "_FoundationCShims",
-]
+# The rest of Foundation is left out, because it brings ICU's data. So the link fails if any module or package uses it.
+FOUNDATION = ["FoundationEssentials", "_FoundationCollections", "_FoundationCShims"]
 # Other libraries that are linked statically, and their Debian packages.
 ARCHIVES = {
     "libsqlite3.a": "libsqlite3-dev",
@@ -106,7 +99,8 @@ def link(build: pathlib.Path, out: pathlib.Path) -> Binary:
         allocator = folder / "jemalloc.o"
         run("ld", "-r", "--whole-archive", folder / "libjemalloc_pic.a", "-o", allocator)
         libraries = ["--start-group", *(f"-l{name}" for name in FOUNDATION), "--end-group"]
-        options = [*libraries, "--gc-sections", "--no-export-dynamic", "--build-id=sha1"]
+        # Functions with the same instructions become one, which saves 1.6 MB. Data keeps its addresses.
+        options = [*libraries, "--gc-sections", "--icf=all", "--no-export-dynamic", "--build-id=sha1"]
         options += [f"--wrap={name}" for name in SWITCHED]
         # SwiftPM gives the main function this name, because tests have their own.
         options.append("--defsym=main=serai_main")
