@@ -89,6 +89,7 @@ let rooms: [Room] = [
         products: [nioCore, nioPosix, nioSSL, nioTLS, logging]),
     Room(name: "ServerNames", rooms: ["Units"], products: [nioCore, nioSSL]),
     Room(name: "WebClient", rooms: ["Units", "ServerNames"], products: [nioCore, nioPosix, nioSSL, nioTLS]),
+    Room(name: "APIClient", rooms: ["Units", "WebClient"], products: [nioCore, nioPosix, nioSSL], optimized: .no),
     Room(
         name: "GRPC", rooms: ["Units", "ServerNames"],
         products: [nioCore, nioPosix, nioHTTP2, hpack, nioSSL, nioTLS, logging]),
@@ -165,28 +166,26 @@ let rooms: [Room] = [
         products: [nioCore, nioPosix, logging], testRooms: ["Compatibility"]),
     // A program of its own, beside the agent.
     Room(
-        name: "SidecarProxy", rooms: ["Units", "JSON", "MeshPolicy"],
+        name: "SidecarProxy", rooms: ["Units", "JSON", "MeshPolicy", "APIClient"],
         products: [nioCore, nioPosix, nioSSL, nioTLS, logging],
         testRooms: ["Certificates"]),
     // whole
     Room(
         name: "Agent",
         rooms: [
-            "Units", "JSON", "Pattern", "HCL", "DNSCodec", "Protocol", "Raft", "Registry", "Replica", "Storage",
-            "Certificates",
-            "Transport", "Processes", "WebClient", "HealthChecks", "MeshPolicy", "AccessPolicy", "Cluster",
-            "Threads", "ClusterAPI", "Audit", "Authentication", "MeshCA",
-            "IdentityProviders", "LocalAgent", "Xds", "HTTPAPI", "DNSServer",
+            "Units", "JSON", "Pattern", "HCL", "Protocol", "DNSCodec", "Raft", "Registry", "MeshPolicy", "AccessPolicy",
+            "Replica", "Processes", "Threads", "Storage", "Certificates", "Transport", "WebClient", "APIClient",
+            "HealthChecks", "IdentityProviders", "ClusterAPI", "Audit", "Authentication", "MeshCA", "Cluster",
+            "LocalAgent", "Xds", "HTTPAPI", "DNSServer",
         ],
         products: [nioCore, nioPosix, nioHTTP1, nioSSL, logging],
         testRooms: ["Compatibility"], optimized: .no),
     Room(
         name: "serai",
         rooms: [
-            "Units", "JSON", "Pattern", "HCL", "Protocol", "Raft", "Registry", "MeshPolicy", "AccessPolicy", "Agent",
-            "ClusterAPI", "Audit",
-            "Certificates", "Storage", "Cluster", "Replica", "HTTPAPI", "SidecarProxy", "Processes", "WebClient",
-            "Allocator", "LocalAgent", "Gzip",
+            "Units", "JSON", "Pattern", "HCL", "Protocol", "Raft", "Registry", "MeshPolicy", "AccessPolicy", "Replica",
+            "Processes", "Allocator", "Gzip", "Storage", "Certificates", "WebClient", "APIClient", "ClusterAPI",
+            "Audit", "Cluster", "LocalAgent", "HTTPAPI", "SidecarProxy", "Agent",
         ],
         products: [arguments, nioCore, nioPosix, nioHTTP1, nioSSL, protobuf, logging],
         testRooms: ["Compatibility"], optimized: .no, kind: .executable),

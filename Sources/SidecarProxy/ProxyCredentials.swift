@@ -1,3 +1,4 @@
+import APIClient
 import MeshPolicy
 import NIOSSL
 
@@ -6,13 +7,6 @@ struct AgentLeaf: Decodable, Sendable {
     var CertPEM: String
     var PrivateKeyPEM: String
     var ServiceURI: String
-}
-
-/// `/v1/agent/connect/ca/roots`
-struct AgentRoots: Decodable, Sendable {
-    struct Root: Decodable, Sendable { var RootCert: String }
-    var TrustDomain: String
-    var Roots: [Root]
 }
 
 /// The credentials for new connections. Existing connections keep their old ones.

@@ -1,3 +1,4 @@
+import APIClient
 import JSON
 import MeshPolicy
 import Units

@@ -1,3 +1,4 @@
+import APIClient
 import Logging
 import NIOCore
 import Units
@@ -23,7 +24,7 @@ public actor SidecarProxy {
     /// Follows the registration of a proxy and applies its changes. Returns when the task is cancelled.
     public func serve(proxyID: String) async {
         let logger = self.logger
-        let follower = Follower(api: self.api, path: "/v1/agent/service/\(PercentEncoding.of(proxyID))", isHashed: true)
+        let follower = BlockingQuery(api: self.api, path: "/v1/agent/service/\(PercentEncoding.of(proxyID))", isHashed: true)
         await follower.run(RegisteredProxy.self) { proxy in
             if let definition = proxy.definition {
                 await self.report(unusable: proxy.unusableUpstreams)
@@ -36,7 +37,7 @@ public actor SidecarProxy {
             // The proxy may be registered later and is then served.
             if count == 3 {
                 logger.warning(
-                    (error as? AgentRefusal)?.status == 404
+                    (error as? APIClientError)?.refusal?.status == 404
                         ? "the proxy is not registered yet" : "could not get the proxy's registration from the agent",
                     metadata: ["id": "\(proxyID)", "reason": "\(error)"])
             }
@@ -172,7 +173,7 @@ private actor ProxyRun {
         _ type: Value.Type, _ path: String, _ what: String, _ take: @escaping @Sendable (Value) async -> Void
     ) async {
         let logger = self.logger
-        await Follower(api: self.api, path: path).run(type, take) { error, count in
+        await BlockingQuery(api: self.api, path: path).run(type, take) { error, count in
             logger.complain(that: what, failed: error, count)
         }
     }

@@ -1,3 +1,4 @@
+import APIClient
 import Logging
 import Units
 
@@ -43,7 +44,7 @@ actor UpstreamFollower {
     private func followChain() async {
         // With routes, the chain may not depend on the resolver of the service itself, which counts here. Its changes are
         // then noticed after this time.
-        let follower = Follower(api: self.api, path: self.chainPath, query: self.chainQuery, wait: 60)
+        let follower = BlockingQuery(api: self.api, path: self.chainPath, query: self.chainQuery, wait: 60)
         await follower.run(AgentChain.Reply.self) { reply in
             await self.take(reply.Chain)
         } failed: { error, count in
@@ -53,7 +54,7 @@ actor UpstreamFollower {
 
     private var chainPath: String { "/v1/discovery-chain/\(PercentEncoding.of(self.upstream.service))" }
 
-    private var chainQuery: [(String, String)] {
+    private var chainQuery: [(String, String?)] {
         [("stale", "")] + (self.upstream.datacenter.isEmpty ? [] : [("compile-dc", self.upstream.datacenter)])
     }
 
@@ -91,7 +92,7 @@ actor UpstreamFollower {
     }
 
     private func chainFailed(_ error: any Error, _ count: Int) {
-        let refusal = error as? AgentRefusal
+        let refusal = (error as? APIClientError)?.refusal
         // Older agents have no chains.
         if refusal?.status == 404 || refusal?.status == 405 { return self.followServiceAlone() }
         self.logger.complain(that: "chain of \(self.upstream.service)", failed: error, count)
@@ -119,7 +120,7 @@ actor UpstreamFollower {
     }
 
     private nonisolated func followInstances(of target: UpstreamTarget, _ instances: UpstreamInstances) async {
-        var query = [("stale", "")]
+        var query: [(String, String?)] = [("stale", "")]
         // A terminating gateway selects the instances of a subset itself.
         if !target.filter.isEmpty {
             query.append(("filter", #"(\#(target.filter)) or Service.Kind == "terminating-gateway""#))
@@ -127,13 +128,13 @@ actor UpstreamFollower {
         if !target.datacenter.isEmpty { query.append(("dc", target.datacenter)) }
         let path = "/v1/health/connect/\(PercentEncoding.of(target.service))"
         let logger = self.logger
-        await Follower(api: self.api, path: path, query: query).run([AgentInstance].self) { found in
+        await BlockingQuery(api: self.api, path: path, query: query).run([AgentInstance].self) { found in
             instances.take(found.compactMap { $0.reaching(port: target.port) })
             await self.settle()
         } failed: { error, count in
             logger.complain(that: "instances of \(target.service)", failed: error, count)
             // The agent can't find this target, for example because of its filter. The others must not wait for it.
-            if count >= 3, let refusal = error as? AgentRefusal, !refusal.isTemporary, !instances.isKnown {
+            if count >= 3, let refusal = (error as? APIClientError)?.refusal, !refusal.isTemporary, !instances.isKnown {
                 instances.take([])
                 await self.settle()
             }

@@ -1,3 +1,4 @@
+import APIClient
 import ArgumentParser
 import Glibc
 import Replica
@@ -75,6 +76,9 @@ package struct Serai: AsyncParsableCommand {
         } catch let failure as CommandFailure {
             if !failure.text.isEmpty { Output.error(failure.text) }
             return failure.code
+        } catch let failure as APIClientError {
+            Output.error(failure.description)
+            return 1
         } catch {
             let code = tell(error)
             // These commands use exit code 1 for a denied connection, so errors must use another code.
@@ -136,9 +140,10 @@ package struct Serai: AsyncParsableCommand {
 }
 
 /// An error that ends a command, with its exit code.
-package struct CommandFailure: Error {
+package struct CommandFailure: Error, CustomStringConvertible {
     package var text: String
     var code: Int32
+    package var description: String { self.text }
 
     init(_ text: String, code: Int32 = 1) {
         self.text = Redaction.of(text)

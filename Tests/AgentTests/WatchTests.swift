@@ -1,3 +1,4 @@
+import APIClient
 import Agent
 import Foundation
 import Testing
@@ -9,8 +10,8 @@ private func watch(_ change: (inout WatchDefinition) -> Void) -> WatchDefinition
     return definition
 }
 
-private func answer(_ index: UInt64, _ body: String, status: Int = 200) -> WatchAnswer {
-    WatchAnswer(status: status, index: index, body: Array(body.utf8))
+private func answer(_ index: UInt64, _ body: String, status: Int = 200) -> AgentReply {
+    AgentReply(status: status, headers: [("X-Consul-Index", "\(index)")], body: Array(body.utf8))
 }
 
 @Suite("Watches")
@@ -88,7 +89,7 @@ struct WatchTests {
     @Test func aRegistrationIsWaitedForBehindItsHash() throws {
         var progress = WatchProgress(.agentService)
         #expect(progress.position == nil)
-        let first = WatchAnswer(status: 200, index: 0, hash: "a+b", body: Array("{}".utf8))
+        let first = AgentReply(status: 200, headers: [("X-Consul-ContentHash", "a+b")], body: Array("{}".utf8))
         #expect(try progress.take(first) != nil)
         #expect(progress.position == "hash=a%2Bb")
         #expect(throws: WatchFailure.self) { try progress.take(answer(0, "unknown service ID: web", status: 404)) }

@@ -1,5 +1,7 @@
+import APIClient
 import Certificates
 import Foundation
+import NIOCore
 import SidecarProxy
 import Synchronization
 import Testing
@@ -49,7 +51,9 @@ final class FakeMesh: AgentAPI {
 
     func tellRoots() throws {
         let roots = try self.state.withLock { try $0.authority.state.roots(at: 1) }
-        let list = try roots.roots.map { #"{"RootCert":\#(try Self.json($0.certificate))}"# }.joined(separator: ",")
+        let about = #""ID":"1","Name":"root","NotAfter":"2036-01-01T00:00:00Z","Active":true"#
+        let list = try roots.roots.map { #"{\#(about),"RootCert":\#(try Self.json($0.certificate))}"# }
+            .joined(separator: ",")
         self.tell("/v1/agent/connect/ca/roots", #"{"TrustDomain":"\#(roots.trustDomain)","Roots":[\#(list)]}"#)
     }
 
@@ -122,23 +126,21 @@ final class FakeMesh: AgentAPI {
 
     struct Away: Error {}
 
-    func post(
-        _ path: String, body: [UInt8], query: [(String, String)], timeout: Nanoseconds
+    func respond(
+        _ method: HTTPVerb, _ path: String, query: [(String, String?)], body: [UInt8]?, timeout: TimeAmount
     ) async throws -> AgentReply {
-        #expect(String(decoding: body, as: UTF8.self) == #"{"OverrideProtocol":"tcp"}"#)
-        return try await self.get("POST \(path)", query: query, timeout: timeout)
-    }
-
-    func get(_ path: String, query: [(String, String)], timeout: Nanoseconds) async throws -> AgentReply {
-        let path = Self.key(path, query.first { $0.0 == "filter" }?.1 ?? "")
-        let known = query.first { $0.0 == "index" }.flatMap { UInt64($0.1) }
+        #expect(method == (body == nil ? .GET : .POST))
+        if let body { #expect(String(decoding: body, as: UTF8.self) == #"{"OverrideProtocol":"tcp"}"#) }
+        let path = Self.key(method == .POST ? "POST \(path)" : path, query.first { $0.0 == "filter" }?.1 ?? "")
+        let known = query.first { $0.0 == "index" }.flatMap { UInt64($0.1 ?? "") }
         while true {
             let (answer, isAway, isHeld) = self.state.withLock { ($0.answers[path], $0.isAway, $0.held.contains(path)) }
             if isAway { throw Away() }
             if isHeld { try await Task.sleep(for: .milliseconds(5)); continue }
             guard let answer else { return AgentReply(status: 404, body: Array("nothing here".utf8)) }
             if answer.index != known {
-                return AgentReply(status: 200, index: answer.index, body: Array(answer.body.utf8))
+                return AgentReply(
+                    status: 200, headers: [("X-Consul-Index", "\(answer.index)")], body: Array(answer.body.utf8))
             }
             try await Task.sleep(for: .milliseconds(5))
         }

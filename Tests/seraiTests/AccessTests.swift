@@ -1,3 +1,4 @@
+import APIClient
 import JSON
 import Testing
 import Units
@@ -291,17 +292,17 @@ struct AccessExplanationTests {
     }
 
     @Test func aRefusalSaysWhatToDoNext() {
-        let off = AccessClient.advice(status: 401, text: "ACL support disabled", hasToken: true)
+        let off = AccessClient.advice(AgentRefusal(status: 401, text: "ACL support disabled"), hasToken: true)
         #expect(off?.contains("acl { enabled = true }") == true)
         let again = AccessClient.advice(
-            status: 403, text: "Permission denied: ACL bootstrap no longer allowed (reset index: 14)", hasToken: false)
+            AgentRefusal(status: 403, text: "Permission denied: ACL bootstrap no longer allowed (reset index: 14)"), hasToken: false)
         #expect(again?.contains("write 14 to the file acl-bootstrap-reset") == true)
-        #expect(AccessClient.advice(status: 403, text: "x", hasToken: false)?.contains("-token-file") == true)
-        #expect(AccessClient.advice(status: 403, text: "x", hasToken: true) == nil)
-        #expect(AccessClient.advice(status: 500, text: "x", hasToken: false) == nil)
+        #expect(AccessClient.advice(AgentRefusal(status: 403, text: "x"), hasToken: false)?.contains("-token-file") == true)
+        #expect(AccessClient.advice(AgentRefusal(status: 403, text: "x"), hasToken: true) == nil)
+        #expect(AccessClient.advice(AgentRefusal(status: 500, text: "x"), hasToken: false) == nil)
         // A login never sends a token.
-        let login = AccessClient.advice(status: 403, text: "Permission denied", hasToken: false, isLogin: true)
+        let login = AccessClient.advice(AgentRefusal(status: 403, text: "Permission denied"), hasToken: false, isLogin: true)
         #expect(login?.contains("binding rule") == true)
-        #expect(AccessClient.advice(status: 403, text: "x", hasToken: false, isLogin: true) == nil)
+        #expect(AccessClient.advice(AgentRefusal(status: 403, text: "x"), hasToken: false, isLogin: true) == nil)
     }
 }

@@ -1,30 +1,7 @@
+import APIClient
 import HTTPAPI
 import NIOCore
 import Units
-
-/// An agent's response.
-public struct WatchAnswer: Sendable, Equatable {
-    public var status: Int
-    /// `X-Consul-Index`, or 0 without that header.
-    public var index: UInt64
-    /// `X-Consul-ContentHash`, or "" without that header. The agent's own registrations have a hash instead of an index.
-    public var hash: String
-    public var body: [UInt8]
-
-    public init(status: Int, index: UInt64, hash: String = "", body: [UInt8]) {
-        self.status = status
-        self.index = index
-        self.hash = hash
-        self.body = body
-    }
-
-    /// - Parameter header: returns the value of a header. The name is in lower case.
-    public init(status: Int, body: [UInt8], header: (String) -> String?) {
-        self.init(
-            status: status, index: header("x-consul-index").flatMap { UInt64($0) } ?? 0,
-            hash: header("x-consul-contenthash") ?? "", body: body)
-    }
-}
 
 /// The state of a watch. It determines whether a response is new.
 public struct WatchProgress: Sendable {
@@ -46,17 +23,17 @@ public struct WatchProgress: Sendable {
         self.takesOldEvents = takesOldEvents
     }
 
-    /// Returns the JSON for the handler, or nil when nothing has changed. A lower index means that the servers' state
-    /// was restored from a snapshot, so the index starts again from 0.
-    public mutating func take(_ answer: WatchAnswer) throws(WatchFailure) -> (index: UInt64, json: [UInt8])? {
+    /// Returns the JSON for the handler, or nil when nothing has changed.
+    public mutating func take(_ answer: AgentReply) throws(WatchFailure) -> (index: UInt64, json: [UInt8])? {
         let isMissing = answer.status == 404 && (self.kind == .key || self.kind == .keyprefix)
-        guard answer.status == 200 || isMissing else {
-            let text = String(decoding: answer.body.prefix(512), as: UTF8.self)
-            throw WatchFailure("Unexpected response code: \(answer.status) (\(text))")
+        do throws(APIClientError) {
+            if !isMissing { try answer.demandSuccess(mostBytes: 512) }
+        } catch {
+            throw WatchFailure("\(error)")
         }
         self.failures = 0
         if self.kind == .event { return try self.takeEvents(answer) }
-        self.index = answer.index < self.index ? 0 : answer.index
+        self.index = BlockingQuery.index(after: self.index, answered: answer.index)
         self.hash = answer.hash
         let json = isMissing ? Array("null".utf8) : try self.result(answer)
         if json == self.last { return nil }
@@ -65,7 +42,7 @@ public struct WatchProgress: Sendable {
     }
 
     /// Reports each event once. Indexes of events have no order, and their times begin anew after a restore.
-    private mutating func takeEvents(_ answer: WatchAnswer) throws(WatchFailure) -> (index: UInt64, json: [UInt8])? {
+    private mutating func takeEvents(_ answer: AgentReply) throws(WatchFailure) -> (index: UInt64, json: [UInt8])? {
         self.index = answer.index
         let events: [(id: String, json: JSONValue)]
         do throws(JSONError) {
@@ -107,7 +84,7 @@ public struct WatchProgress: Sendable {
         return .seconds(min(5 * self.failures, 180))
     }
 
-    private func result(_ answer: WatchAnswer) throws(WatchFailure) -> [UInt8] {
+    private func result(_ answer: AgentReply) throws(WatchFailure) -> [UInt8] {
         if self.kind == .key || self.kind == .keyprefix { return try self.pairs(answer) }
         let blank: (UInt8) -> Bool = { $0 <= 0x20 }
         var body = answer.body[...].drop(while: blank)
@@ -117,7 +94,7 @@ public struct WatchProgress: Sendable {
 
     /// Returns the list of keys, or the single key. Like Consul's watches, each has a `Session` field, which the API
     /// omits while nobody holds the key.
-    private func pairs(_ answer: WatchAnswer) throws(WatchFailure) -> [UInt8] {
+    private func pairs(_ answer: AgentReply) throws(WatchFailure) -> [UInt8] {
         let pairs: [JSONValue]
         do throws(JSONError) {
             guard case .array(let list) = try JSONValue.parse(answer.body, maximumDepth: JSONLimit.answerDepth) else {
@@ -147,7 +124,7 @@ public struct WatchFailure: Error, Sendable, CustomStringConvertible {
 public struct WatchLoop: Sendable {
     public var definition: WatchDefinition
     /// Sends a GET request. Cancelling the task ends the request.
-    public var ask: @Sendable (_ target: String) async throws -> WatchAnswer
+    public var ask: @Sendable (_ target: String) async throws -> AgentReply
     /// Returns false to end the watch.
     public var handle: @Sendable (_ index: UInt64, _ json: [UInt8]) async -> Bool
     /// Gets the reason for a failure and the time until the next attempt. Returns false to end the watch.
@@ -156,7 +133,7 @@ public struct WatchLoop: Sendable {
     public var takesOldEvents = false
 
     public init(
-        _ definition: WatchDefinition, ask: @escaping @Sendable (String) async throws -> WatchAnswer,
+        _ definition: WatchDefinition, ask: @escaping @Sendable (String) async throws -> AgentReply,
         handle: @escaping @Sendable (UInt64, [UInt8]) async -> Bool,
         complain: @escaping @Sendable (String, Nanoseconds) async -> Bool
     ) {

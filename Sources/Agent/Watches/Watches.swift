@@ -1,3 +1,4 @@
+import APIClient
 import HTTPAPI
 import Logging
 import NIOCore
@@ -60,9 +61,9 @@ final class Watches: Sendable {
                     request.headers = [header]
                 }
                 let answer = await http.respond(to: request)
-                return WatchAnswer(status: Int(answer.status), body: [UInt8](answer.body)) { name in
-                    answer.headers.first { $0.name.lowercased() == name }?.value
-                }
+                return AgentReply(
+                    status: Int(answer.status), headers: answer.headers.map { ($0.name, $0.value) },
+                    body: [UInt8](answer.body))
             },
             handle: { index, json in
                 await Self.handle(definition, index, json, logger)

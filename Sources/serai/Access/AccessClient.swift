@@ -1,3 +1,4 @@
+import APIClient
 import Units
 
 /// Asks the API for tokens, policies and roles, and prints the answers as `-format` says.
@@ -20,27 +21,24 @@ package struct AccessClient {
     /// - Parameter failing: the beginning of the message if the agent refuses.
     func ask(
         _ method: HTTPVerb, _ path: String, query: [(String, String?)] = [], body: AccessObject? = nil, failing: String
-    ) async throws -> APIResponse {
+    ) async throws -> AgentReply {
         try self.demand(try await self.send(method, path, query: query, body: body), failing: failing)
     }
 
     func send(
         _ method: HTTPVerb, _ path: String, query: [(String, String?)] = [], body: AccessObject? = nil
-    ) async throws -> APIResponse {
+    ) async throws -> AgentReply {
         try await self.client.send(
             method, path, query: self.isJSON ? query + [("pretty", nil)] : query, body: try body?.body())
     }
 
-    func demand(_ answer: APIResponse, failing: String) throws -> APIResponse {
-        if answer.status == 200 {
+    func demand(_ answer: AgentReply, failing: String) throws -> AgentReply {
+        guard let refusal = answer.refusal else {
             if let warning = answer.headers["x-serai-warning"] { Output.error("Warning: \(warning)") }
             return answer
         }
-        let text = APIClient.trimmed(answer.text)
-        let advice = Self.advice(
-            status: answer.status, text: text, hasToken: !(self.client.token ?? "").isEmpty, isLogin: self.isLogin)
-        throw CommandFailure(
-            "\(failing): Unexpected response code: \(answer.status) (\(text))" + (advice.map { "\n" + $0 } ?? ""))
+        let advice = Self.advice(refusal, hasToken: !(self.client.token ?? "").isEmpty, isLogin: self.isLogin)
+        throw CommandFailure("\(APIClientError.refused(refusal, failing: failing))" + (advice.map { "\n" + $0 } ?? ""))
     }
 
     func object(_ path: String, failing: String) async throws -> AccessObject {
@@ -71,7 +69,7 @@ package struct AccessClient {
     /// left to the request that follows.
     func lacks(_ path: String) async throws -> Bool {
         let answer = try await self.send(.GET, path)
-        return answer.status == 404 || answer.status == 403 && answer.text.hasPrefix("token does not exist")
+        return answer.status == 404 || answer.refusal?.cause == .noSuchToken
     }
 
     func id(_ kind: AccessKind, _ object: ObjectOptions) async throws -> String {
@@ -82,7 +80,7 @@ package struct AccessClient {
     func delete(_ kind: AccessKind, _ id: String) async throws {
         let isMissing: Bool = try await self.lacks(kind.path(of: id))
         _ = try await self.ask(
-            .DELETE, kind.path(of: id), failing: "Error deleting \(kind.rawValue) \"\(AccessKind.shortened(id))\"")
+            .DELETE, kind.path(of: id), failing: "Error deleting \(kind.rawValue) \"\(APIClient.shortened(id))\"")
         if isMissing { return self.showNothingDeleted(kind.missing(id)) }
         self.showDone(
             "\(kind.rawValue.prefix(1).uppercased())\(kind.rawValue.dropFirst()) \"\(id)\" deleted successfully")
@@ -92,20 +90,20 @@ package struct AccessClient {
     func links(_ kind: AccessKind, ids: [String], names: [String]) async throws -> [AccessObject] {
         var links: [AccessObject] = []
         for id in ids {
-            let failing = "Error resolving \(kind.rawValue) ID \(AccessKind.shortened(id))"
+            let failing = "Error resolving \(kind.rawValue) ID \(APIClient.shortened(id))"
             links.append(AccessObject(["ID": .string(try await self.id(kind, id: id, failing: failing))]))
         }
         return links + names.map { AccessObject(["Name": .string($0)]) }
     }
 
-    func show(_ answer: APIResponse, _ text: (AccessObject) -> String) throws {
-        if self.isJSON { return Output.line(APIClient.trimmed(answer.text)) }
+    func show(_ answer: AgentReply, _ text: (AccessObject) -> String) throws {
+        if self.isJSON { return Output.line(answer.text) }
         Output.line(text(AccessObject(try AccessObject.parse(answer))))
     }
 
     /// An empty list prints nothing.
-    func showAll(_ answer: APIResponse, _ text: ([AccessObject]) -> String) throws {
-        if self.isJSON { return Output.line(APIClient.trimmed(answer.text)) }
+    func showAll(_ answer: AgentReply, _ text: ([AccessObject]) -> String) throws {
+        if self.isJSON { return Output.line(answer.text) }
         let all = try AccessObject.parse(answer).elements.map(AccessObject.init(_:))
         if !all.isEmpty { Output.line(text(all)) }
     }
@@ -119,23 +117,22 @@ package struct AccessClient {
     }
 
     /// Says what to do about a refusal. Nil when the agent's text says it all.
-    package static func advice(status: Int, text: String, hasToken: Bool, isLogin: Bool = false) -> String? {
-        if status == 401, text.contains("ACL support disabled") {
+    package static func advice(_ refusal: AgentRefusal, hasToken: Bool, isLogin: Bool = false) -> String? {
+        if refusal.cause == .accessControlIsOff {
             return "Access control is off. acl { enabled = true } in the configuration of every agent turns it on."
         }
         if isLogin {
-            return status == 403 && text == "Permission denied"
+            return refusal.cause == .permissionDenied
                 ? "The credential is valid, but no binding rule of the auth method gives it rights." : nil
         }
-        if status == 403, let index = text.firstRange(of: "reset index: ").map({ text[$0.upperBound...] }) {
-            let number = index.prefix(while: \.isNumber)
+        if case .alreadyBootstrapped(let number) = refusal.cause {
             return "If the first token is lost: write \(number) to the file acl-bootstrap-reset in the data directory "
                 + "of the server that you ask, then repeat this command."
         }
-        if status == 403, !hasToken {
+        if refusal.status == 403, !hasToken {
             return "No token was sent. -token-file or CONSUL_HTTP_TOKEN_FILE names a file that holds one."
         }
-        if status == 403, text == "ACL not found" {
+        if refusal.cause == .aclNotFound {
             return "The token that was sent is unknown or has expired, or what it asks for does not exist."
         }
         return nil
@@ -156,6 +153,6 @@ enum AccessInput {
 
     /// A secret has no spaces at its ends, but a file with a secret often ends with a new line.
     static func secret(_ argument: String, failing: String) throws -> String {
-        APIClient.trimmed(try self.text(argument, failing: failing))
+        try self.text(argument, failing: failing).trimmed
     }
 }

@@ -1,3 +1,4 @@
+import APIClient
 import FoundationEssentials
 import JSON
 import Units
@@ -31,7 +32,7 @@ package struct AccessObject: Equatable {
     /// Returns the body of a request.
     func body() throws -> [UInt8] { Array(try JSONEncoder().encode(JSONValue(self.fields))) }
 
-    static func parse(_ answer: APIResponse) throws -> JSONValue {
+    static func parse(_ answer: AgentReply) throws -> JSONValue {
         do throws(JSONError) {
             return try JSONValue.parse(answer.body)
         } catch {
@@ -54,9 +55,6 @@ package enum AccessKind: String {
 
     func path(of id: String) -> String { self.path + "/" + PercentEncoding.of(id) }
 
-    /// The beginning of an id that no object is known to have. The user may have given a secret in its place.
-    static func shortened(_ id: String) -> String { id.count > 12 ? id.prefix(8) + "…" : id }
-
     /// What to try if no object has an id: "", or a further line.
     private var advice: String {
         guard self == .token else { return "" }
@@ -65,7 +63,7 @@ package enum AccessKind: String {
     }
 
     func missing(_ id: String) -> String {
-        "No \(self.rawValue) has the \(self.idField) \(Self.shortened(id))" + self.advice
+        "No \(self.rawValue) has the \(self.idField) \(APIClient.shortened(id))" + self.advice
     }
 
     /// Finds the only object whose id begins with `text`.
@@ -73,7 +71,7 @@ package enum AccessKind: String {
         let found = all.map { $0[self.idField] }.filter { $0.lowercased().hasPrefix(text.lowercased()) }
         if found.count == 1 { return found[0] }
         if found.isEmpty {
-            throw CommandFailure("No such \(self.rawValue) ID with prefix: \(Self.shortened(text))" + self.advice)
+            throw CommandFailure("No such \(self.rawValue) ID with prefix: \(APIClient.shortened(text))" + self.advice)
         }
         let shown = found.prefix(3).joined(separator: ", ") + (found.count > 3 ? ", …" : "")
         throw CommandFailure("\(found.count) \(self.rawValue) IDs begin with \(text): \(shown). Give more of the ID.")

@@ -1,3 +1,4 @@
+import APIClient
 import ArgumentParser
 import JSON
 import Units
@@ -65,7 +66,7 @@ struct AuthMethodOptions: ParsableArguments {
         settings.set("CACert", try self.authority.map { try Self.text($0, of: "kubernetes-ca-cert") })
         settings.set(
             "ServiceAccountJWT",
-            try self.reviewer.map { APIClient.trimmed(try Self.text($0, of: "kubernetes-service-account-jwt")) })
+            try self.reviewer.map { try Self.text($0, of: "kubernetes-service-account-jwt").trimmed })
         if !settings.fields.isEmpty { method.fields["Config"] = JSONValue(settings.fields) }
     }
 

@@ -43,7 +43,7 @@ struct ACLDryRun: AsyncParsableCommand {
         } else if self.api.format != .json {
             Output.line(found.text(since: self.since))
         }
-        if self.api.format == .json { Output.line(APIClient.trimmed(answer.text)) }
+        if self.api.format == .json { Output.line(answer.text) }
         found.warnings.forEach(Output.error)
     }
 

@@ -1,3 +1,4 @@
+import APIClient
 import ArgumentParser
 import JSON
 import Units
@@ -48,7 +49,7 @@ struct LoginCommand: AsyncParsableCommand {
         }
         var form = form
         do throws(FileFailure) {
-            form["BearerToken"] = APIClient.trimmed(String(decoding: try Files.read(path), as: UTF8.self))
+            form["BearerToken"] = String(decoding: try Files.read(path), as: UTF8.self).trimmed
         } catch {
             throw CommandFailure(error.text)
         }

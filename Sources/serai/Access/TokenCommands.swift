@@ -1,3 +1,4 @@
+import APIClient
 import ArgumentParser
 import Units
 
@@ -200,7 +201,7 @@ struct ACLTokenRead: AsyncParsableCommand {
         let id = self.own ? "self" : try await self.token.find(client, orElse: "Must specify the -id parameter")
         let answer = try await client.ask(
             .GET, AccessKind.token.path(of: id), query: self.expanded ? [("expanded", "true")] : [],
-            failing: self.own ? "Error reading token" : "Error reading token \"\(AccessKind.shortened(id))\"")
+            failing: self.own ? "Error reading token" : "Error reading token \"\(APIClient.shortened(id))\"")
         try client.show(answer) { AccessPage.token($0, meta: self.shown.meta) }
     }
 }

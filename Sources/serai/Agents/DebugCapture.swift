@@ -1,3 +1,4 @@
+import APIClient
 import ArgumentParser
 import FoundationEssentials
 import HTTPAPI
@@ -87,9 +88,9 @@ struct DebugCapture: AsyncParsableCommand {
         let log = Task { () -> [UInt8] in
             guard wanted.contains("logs") else { return [] }
             var bytes: [UInt8] = []
-            let answer = try? await client.open(
-                .GET, "/v1/agent/monitor", query: [("loglevel", "debug")], body: nil, timeout: .hours(24))
-            guard let answer, answer.status == .ok else { return [] }
+            let answer = try? await client.stream(
+                "/v1/agent/monitor", query: [("loglevel", "debug")], timeout: .hours(24), failing: "Error reading the log")
+            guard let answer else { return [] }
             do {
                 for try await piece in answer.body where bytes.count < 64 << 20 {
                     bytes += Array(piece.readableBytesView)

@@ -1,3 +1,4 @@
+import APIClient
 import ArgumentParser
 import Pattern
 import Units
@@ -43,7 +44,7 @@ struct EventCommand: AsyncParsableCommand {
         let answer = try await self.api.client().demand(
             .PUT, "/v1/event/fire/" + PercentEncoding.of(self.name), query: query,
             body: Array((self.payload.first ?? "").utf8), failing: "Error firing event")
-        if self.api.format == .json { return Output.line(APIClient.trimmed(answer.text)) }
+        if self.api.format == .json { return Output.line(answer.text) }
         Output.line("Event ID: \(try answer.decoded(Fired.self).id)")
     }
 }
@@ -66,14 +67,8 @@ struct MonitorCommand: AsyncParsableCommand {
         if !self.level.isEmpty { query.append(("loglevel", self.level.lowercased())) }
         if self.json || self.api.format == .json { query.append(("logjson", nil)) }
         let streaming = Task {
-            let response = try await client.open(
-                .GET, "/v1/agent/monitor", query: query, body: nil, timeout: .hours(24 * 365))
-            guard response.status == .ok else {
-                let text = String(buffer: try await response.body.collect(upTo: 1 << 20))
-                throw CommandFailure(
-                    "Error starting monitor: Unexpected response code: \(response.status.code) "
-                        + "(\(APIClient.trimmed(text)))")
-            }
+            let response = try await client.stream(
+                "/v1/agent/monitor", query: query, timeout: .hours(24 * 365), failing: "Error starting monitor")
             for try await piece in response.body {
                 Output.bytes(Array(piece.readableBytesView))
                 // The reader of standard output is gone.
@@ -84,10 +79,9 @@ struct MonitorCommand: AsyncParsableCommand {
         defer { withExtendedLifetime(signals) {} }
         do {
             try await streaming.value
-        } catch let failure as CommandFailure where !streaming.isCancelled {
-            throw failure
         } catch {
             if streaming.isCancelled { return }
+            if error is APIClientError || error is CommandFailure { throw error }
             throw CommandFailure("Error! The agent's log ended: \(error)")
         }
         if Output.failure != nil { return }

@@ -1,3 +1,4 @@
+import APIClient
 import ArgumentParser
 import Units
 
@@ -9,20 +10,6 @@ struct ForceLeaveCommand: AsyncParsableCommand {
     var prune = false
     @Flag(name: .customLong("wan"), help: "A server of another datacenter.") var wan = false
     @Argument(help: "The node's name.") var nodes: [String] = []
-
-    private struct Answer: Decodable {
-        var servers: [Server]
-        enum CodingKeys: String, CodingKey { case servers = "Servers" }
-    }
-
-    private struct Server: Decodable {
-        var id: String
-        var node: String
-        enum CodingKeys: String, CodingKey {
-            case id = "ID"
-            case node = "Node"
-        }
-    }
 
     private struct Node: Decodable {
         var name: String
@@ -41,23 +28,23 @@ struct ForceLeaveCommand: AsyncParsableCommand {
                 .PUT, "/v1/agent/force-leave/" + PercentEncoding.of(name),
                 query: (self.prune ? [("prune", "1")] : []) + (self.wan ? [("wan", "1")] : []),
                 failing: "Error force leaving")
-        } catch let failure as CommandFailure where failure.text.contains("No cluster leader") {
+        } catch let failure as APIClientError where failure.refusal?.cause == .noLeader {
             throw CommandFailure(
-                failure.text
+                failure.description
                     + "\nWithout a leader, no node can be removed. serai operator raft list-peers shows which servers "
                     + "can't be reached, and what to do.")
         }
         Output.line(
             ForcedLeave.report(
-                name, wasServer: before != nil, stillServer: await self.server(name, client)?.id,
+                name, wasServer: before != nil, stillServer: await self.server(name, client)?.ID,
                 isInCatalog: await self.isInCatalog(name, client)))
     }
 
-    private func server(_ name: String, _ client: APIClient) async -> Server? {
+    private func server(_ name: String, _ client: APIClient) async -> RaftPeers.Server? {
         guard let answer = try? await client.send(.GET, "/v1/operator/raft/configuration"), answer.status == 200 else {
             return nil
         }
-        return try? answer.decoded(Answer.self).servers.first { $0.node == name }
+        return try? answer.decoded(RaftPeers.self).Servers.first { $0.Node == name }
     }
 
     private func isInCatalog(_ name: String, _ client: APIClient) async -> Bool {

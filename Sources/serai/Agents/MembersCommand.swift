@@ -1,3 +1,4 @@
+import APIClient
 import ArgumentParser
 import Pattern
 import Units
@@ -86,7 +87,7 @@ struct MembersCommand: AsyncParsableCommand {
     }
 
     /// Prints only the selected members, exactly as the API returned them.
-    private func printJSON(_ answer: APIResponse, _ names: Set<String>) throws {
+    private func printJSON(_ answer: AgentReply, _ names: Set<String>) throws {
         let shown = try answer.decoded([JSONValue].self).filter { names.contains($0.fields["Name"]?.text ?? "") }
         Output.line(try JSONText.indented(shown))
     }

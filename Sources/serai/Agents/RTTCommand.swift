@@ -1,3 +1,4 @@
+import APIClient
 import ArgumentParser
 import Glibc
 import Registry
@@ -88,15 +89,8 @@ struct RTTCommand: AsyncParsableCommand {
         "Node names must be specified as <node name>.<datacenter> with -wan")
 
     private static func ownName(_ client: APIClient) async throws -> (name: String, datacenter: String) {
-        struct Itself: Decodable {
-            var Config: Fields
-            struct Fields: Decodable {
-                var NodeName: String
-                var Datacenter: String
-            }
-        }
         let answer = try await client.demand(.GET, "/v1/agent/self", failing: "Unable to look up local node")
-        let config = try answer.decoded(Itself.self).Config
+        let config = try answer.decoded(AgentSelf.self).Config
         return (config.NodeName, config.Datacenter)
     }
 }

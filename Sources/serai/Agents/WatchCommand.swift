@@ -1,3 +1,4 @@
+import APIClient
 import Agent
 import ArgumentParser
 import Glibc
@@ -47,7 +48,8 @@ struct WatchCommand: AsyncParsableCommand {
         var loop = WatchLoop(
             definition,
             ask: { target in
-                let answer = try await Self.ask(client, target)
+                // The agent answers a blocking query after five minutes plus a small random delay at most.
+                let answer = try await client.send(.GET, target, timeout: .minutes(12))
                 if answer.status == 200 { await outcome.sawAnswer() }
                 return answer
             },
@@ -112,21 +114,6 @@ struct WatchCommand: AsyncParsableCommand {
         definition.filter = self.filter
         if let complaint = definition.complaint { throw CommandFailure(complaint) }
         return definition
-    }
-
-    private static func ask(_ client: APIClient, _ target: String) async throws -> WatchAnswer {
-        let parts = target.split(separator: "?", maxSplits: 1)
-        let query: [(String, String?)] = parts.dropFirst().flatMap { $0.split(separator: "&") }.map { pair in
-            let sides = pair.split(separator: "=", maxSplits: 1).map { PercentEncoding.decoded($0) }
-            return (sides[0], sides.count > 1 ? sides[1] : nil)
-        }
-        do {
-            // The agent answers a blocking query after five minutes plus a small random delay at most.
-            let answer = try await client.send(.GET, String(parts[0]), query: query, timeout: .minutes(12))
-            return WatchAnswer(status: answer.status, body: answer.body) { answer.headers[$0] }
-        } catch let failure as CommandFailure {
-            throw WatchFailure(failure.text)
-        }
     }
 
     private static func readable(_ json: [UInt8]) -> [UInt8] {

@@ -1,3 +1,4 @@
+import APIClient
 import ArgumentParser
 import Units
 
@@ -85,7 +86,7 @@ struct CatalogNodes: AsyncParsableCommand {
             ?? "/v1/catalog/nodes"
         let answer = try await self.api.client().demand(
             .GET, path, query: Listing.query(self.api, query), failing: "Error listing nodes")
-        if self.api.format == .json { return Output.line(APIClient.trimmed(answer.text)) }
+        if self.api.format == .json { return Output.line(answer.text) }
         var rows = try answer.decoded([Row].self)
         if rows.isEmpty { return Output.error("No nodes match the given query - try expanding your search.") }
         if self.service != nil { rows = Self.withoutRepeats(rows) }
@@ -136,7 +137,7 @@ struct CatalogServices: AsyncParsableCommand {
         let failing = "Error listing services"
         let path = self.node.map { "/v1/catalog/node/" + PercentEncoding.of($0) }
         let answer = try await client.demand(.GET, path ?? "/v1/catalog/services", query: query, failing: failing)
-        if self.api.format == .json { return Output.line(APIClient.trimmed(answer.text)) }
+        if self.api.format == .json { return Output.line(answer.text) }
         var found: [String: Set<String>] = [:]
         if path != nil {
             let known = try answer.decoded(NodeServices?.self)

@@ -1,3 +1,4 @@
+import APIClient
 import Agent
 import ArgumentParser
 import HCL

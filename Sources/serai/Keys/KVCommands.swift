@@ -1,3 +1,4 @@
+import APIClient
 import ArgumentParser
 import FoundationEssentials
 import Units
@@ -93,10 +94,9 @@ struct KVGet: AsyncParsableCommand {
         case 404:
             throw CommandFailure("Error! No key exists at: \(key)")
         default:
-            throw CommandFailure(
-                "Error querying agent: Unexpected response code: \(answer.status) (\(APIClient.trimmed(answer.text)))")
+            try answer.demandSuccess(failing: "Error querying agent")
         }
-        if self.api.format == .json { return Output.line(APIClient.trimmed(answer.text)) }
+        if self.api.format == .json { return Output.line(answer.text) }
         if self.keys { return try answer.decoded([String].self).forEach(Output.line) }
         let entries = try answer.decoded([KVRow].self)
         if self.recurse { self.showAll(entries) } else if let entry = entries.first { self.show(entry) }
@@ -168,7 +168,7 @@ struct KVPut: AsyncParsableCommand {
         if self.release { query.append(("release", self.session)) }
         let answer = try await self.api.client().demand(
             .PUT, KVPath.of(key), query: query, body: try self.body(), failing: "Error! Failed writing data")
-        if APIClient.trimmed(answer.text) == "true" { return Output.line(self.success(key)) }
+        if answer.text == "true" { return Output.line(self.success(key)) }
         if self.cas { throw CommandFailure("Error! Did not write to \(key): CAS failed") }
         if self.acquire { throw CommandFailure("Error! Lock is already held on: \(key)") }
         throw CommandFailure("Error! Did not release lock")
@@ -213,7 +213,7 @@ struct KVDelete: AsyncParsableCommand {
         if self.cas, let index = self.modifyIndex { query.append(("cas", "\(index)")) }
         let answer = try await self.api.client().demand(
             .DELETE, KVPath.of(key), query: query, failing: "Error! Did not delete key \(key)")
-        guard APIClient.trimmed(answer.text) == "true" else {
+        guard answer.text == "true" else {
             throw CommandFailure("Error! Did not delete key \(key): CAS failed")
         }
         Output.line(self.recurse ? "Success! Deleted keys with prefix: \(key)" : "Success! Deleted key: \(key)")
@@ -231,10 +231,7 @@ struct KVExport: AsyncParsableCommand {
         let prefix = try KVPath.one(self.arguments, what: "KEY", emptyAllowed: true)
         let answer = try await self.api.client().send(.GET, KVPath.of(prefix), query: [("recurse", nil)])
         if answer.status == 404 { return Output.line("[]") }
-        guard answer.status == 200 else {
-            throw CommandFailure(
-                "Error querying agent: Unexpected response code: \(answer.status) (\(APIClient.trimmed(answer.text)))")
-        }
+        try answer.demandSuccess(failing: "Error querying agent")
         let items = try answer.decoded([KVRow].self).map { entry in
             "\t{\n\t\t\"key\": \(Self.quoted(entry.key)),\n\t\t\"flags\": \(entry.flags),\n"
                 + "\t\t\"value\": \"\(entry.value ?? "")\"\n\t}"

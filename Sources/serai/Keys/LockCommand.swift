@@ -1,3 +1,4 @@
+import APIClient
 import ArgumentParser
 import Glibc
 import Units
@@ -174,7 +175,7 @@ final class LockedRun {
             do {
                 events.yield(.acquired(try await holder.acquire()))
             } catch {
-                events.yield(.refused((error as? CommandFailure)?.text ?? "\(error)"))
+                events.yield(.refused("\(error)"))
             }
         }
         if let patience {
@@ -253,13 +254,13 @@ final class LockedRun {
         do {
             try await self.holder.release()
         } catch {
-            throw CommandFailure("Lock release failed: \((error as? CommandFailure)?.text ?? "\(error)")")
+            throw CommandFailure("Lock release failed: \(error)")
         }
         do {
             let gone = try await self.holder.cleanUp()
             self.command.tell(gone ? "Cleanup succeeded" : "Cleanup aborted, lock in use")
         } catch {
-            throw CommandFailure("Lock cleanup failed: \((error as? CommandFailure)?.text ?? "\(error)")")
+            throw CommandFailure("Lock cleanup failed: \(error)")
         }
     }
 }

@@ -1,3 +1,4 @@
+import APIClient
 import Glibc
 import Units
 
@@ -43,13 +44,12 @@ extension LockHolder {
             do {
                 let seen = try await self.isHeld(after: index)
                 if !seen.held { return "another session may hold it now" }
-                // A lower index means that the cluster's state was restored from a snapshot, so the watch starts again from 0.
-                index = seen.index < index ? 0 : seen.index
+                index = BlockingQuery.index(after: index, answered: seen.index)
                 failures = 0
             } catch {
                 failures += 1
                 if failures > retries {
-                    return "it could not be watched: \((error as? CommandFailure)?.text ?? "\(error)")"
+                    return "it could not be watched: \(error)"
                 }
                 try? await Task.sleep(for: .seconds(1))
             }
@@ -83,27 +83,18 @@ struct LockStore: Sendable {
         if index > 0 { query += [("index", "\(index)"), ("wait", "\(Self.wait)s")] }
         let answer = try await self.client.send(
             .GET, self.path(key), query: query, timeout: .seconds(Int64(Self.wait) + 11))
-        switch answer.status {
-        case 200, 404:
-            return Entries(
-                all: answer.status == 404 ? [] : try answer.decoded([KVRow].self),
-                index: UInt64(answer.headers["x-consul-index"] ?? "") ?? 0)
-        default:
-            throw Self.refusal("failed to read lock", answer)
-        }
+        if answer.status == 404 { return Entries(all: [], index: answer.index) }
+        try answer.demandSuccess(failing: "failed to read lock")
+        return Entries(all: try answer.decoded([KVRow].self), index: answer.index)
     }
 
     /// Writes or deletes a key. Returns false if the condition in `query` was not met.
     func write(
         _ method: HTTPVerb, _ key: String, _ query: [(String, String?)], _ body: [UInt8] = []
     ) async throws -> Bool {
-        let answer = try await self.client.send(method, self.path(key), query: query, body: body)
-        guard answer.status == 200 else { throw Self.refusal("failed to write lock", answer) }
-        return APIClient.trimmed(answer.text) == "true"
-    }
-
-    private static func refusal(_ what: String, _ answer: APIResponse) -> CommandFailure {
-        CommandFailure("\(what): Unexpected response code: \(answer.status) (\(APIClient.trimmed(answer.text)))")
+        let answer = try await self.client.demand(
+            method, self.path(key), query: query, body: body, failing: "failed to write lock")
+        return answer.text == "true"
     }
 
     /// Repeats `body` after failures that may be temporary. A ``LockRefusal`` is not repeated.
@@ -112,10 +103,9 @@ struct LockStore: Sendable {
         while true {
             do {
                 return try await body()
-            } catch let failure as CommandFailure where failures < self.retries {
+            } catch let failure as APIClientError where failures < self.retries {
                 try Task.checkCancellation()
-                // A status of 4xx means that the request itself is wrong, so a retry would not help. The exception is 429.
-                if failure.text.contains("response code: 4"), !failure.text.contains("code: 429") { throw failure }
+                if failure.refusal?.isFinal == true { throw failure }
                 failures += 1
                 try await Task.sleep(for: .seconds(1))
             }
@@ -149,7 +139,7 @@ struct KeyLock: LockHolder {
             if let entry, entry.flags != Self.flags { throw LockRefusal(text: "Existing key does not match lock use") }
             if let holder = entry?.session, !holder.isEmpty, holder != self.store.session {
                 Progress.note("\(self.key) is held by session \(holder); waiting")
-                index = seen.index < index ? 0 : seen.index
+                index = BlockingQuery.index(after: index, answered: seen.index)
                 continue
             }
             if let grant = try await self.store.patiently({ try await self.take() }) { return grant }

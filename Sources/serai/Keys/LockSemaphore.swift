@@ -1,3 +1,4 @@
+import APIClient
 import FoundationEssentials
 
 /// A semaphore for up to `limit` holders, as described in Consul's guide to semaphores. Each contender locks its own key under
@@ -62,7 +63,7 @@ struct Semaphore: LockHolder {
             try Task.checkCancellation()
             if seen.holders.count >= self.limit, !seen.holders.contains(self.store.session) {
                 Progress.note("all \(self.limit) places of \(self.prefix) are held; waiting")
-                index = seen.index < index ? 0 : seen.index
+                index = BlockingQuery.index(after: index, answered: seen.index)
                 continue
             }
             index = 0

@@ -1,3 +1,4 @@
+import APIClient
 import FoundationEssentials
 import NIOCore
 import Units

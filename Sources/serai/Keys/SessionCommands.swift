@@ -1,3 +1,4 @@
+import APIClient
 import ArgumentParser
 import FoundationEssentials
 import Units
@@ -46,7 +47,7 @@ struct SessionCreate: AsyncParsableCommand {
         let answer = try await self.api.client().demand(
             .PUT, "/v1/session/create", body: Array(try JSONEncoder().encode(fields)), failing: "Error creating session"
         )
-        if self.api.format == .json { return Output.line(APIClient.trimmed(answer.text)) }
+        if self.api.format == .json { return Output.line(answer.text) }
         Output.line(try answer.decoded([String: String].self)["ID"] ?? "")
     }
 }
@@ -61,7 +62,7 @@ struct SessionList: AsyncParsableCommand {
             self.node.map { "/v1/session/node/" + PercentEncoding.of($0) } ?? "/v1/session/list"
         let answer = try await self.api.client().demand(
             .GET, path, query: Listing.query(self.api, []), failing: "Error listing sessions")
-        if self.api.format == .json { return Output.line(APIClient.trimmed(answer.text)) }
+        if self.api.format == .json { return Output.line(answer.text) }
         let rows = try answer.decoded([SessionRow].self).map { row in
             [row.id, row.name ?? "", row.node, row.behavior ?? "", row.ttl ?? ""]
         }

@@ -1,3 +1,4 @@
+import APIClient
 import ArgumentParser
 import HCL
 import MeshPolicy
@@ -71,7 +72,7 @@ struct ConfigWrite: AsyncParsableCommand {
         let answer = try await self.api.client().demand(
             .PUT, "/v1/config", query: self.cas ? [("cas", "\(self.modifyIndex)")] : [],
             body: Array(entry.json.utf8), failing: "Error writing config entry \(name.text)")
-        guard APIClient.trimmed(answer.text) == "true" else {
+        guard answer.text == "true" else {
             throw CommandFailure("Config entry not updated: \(name.text)")
         }
         Output.line("Config entry written: \(name.text)")
@@ -91,7 +92,7 @@ struct ConfigRead: AsyncParsableCommand {
         let entry = try EntryName(kind: self.kind, name: self.name)
         let answer = try await self.api.client().demand(
             .GET, entry.path, query: [("pretty", nil)], failing: "Error reading config entry \(entry.text)")
-        Output.line(APIClient.trimmed(answer.text))
+        Output.line(answer.text)
     }
 }
 
@@ -113,7 +114,7 @@ struct ConfigList: AsyncParsableCommand {
             .GET, "/v1/config/" + PercentEncoding.of(kind),
             query: Listing.query(self.api, self.filter.map { [("filter", $0)] } ?? []),
             failing: "Error listing config entries for kind \"\(kind)\"")
-        if self.api.format == .json { return Output.line(APIClient.trimmed(answer.text)) }
+        if self.api.format == .json { return Output.line(answer.text) }
         for row in try answer.decoded([Row].self) { Output.line(row.name ?? kind) }
     }
 }
@@ -139,7 +140,7 @@ struct ConfigDelete: AsyncParsableCommand {
         let answer = try await self.api.client().demand(
             .DELETE, entry.path, query: self.cas ? [("cas", "\(self.modifyIndex)")] : [],
             failing: "Error deleting config entry \(entry.text)")
-        if self.cas, APIClient.trimmed(answer.text) != "true" {
+        if self.cas, answer.text != "true" {
             throw CommandFailure("Config entry not deleted: \(entry.text)")
         }
         Output.line("Config entry deleted: \(entry.text)")

@@ -1,3 +1,4 @@
+import APIClient
 import ArgumentParser
 import FoundationEssentials
 import Units
@@ -16,7 +17,7 @@ struct ConnectCAGet: AsyncParsableCommand {
     func run() async throws {
         let answer = try await self.api.client().demand(
             .GET, "/v1/connect/ca/configuration", query: [("pretty", nil)], failing: "Error querying CA configuration")
-        Output.line(APIClient.trimmed(answer.text))
+        Output.line(answer.text)
     }
 }
 
@@ -58,29 +59,17 @@ struct ConnectCARoots: AsyncParsableCommand {
     @OptionGroup(title: "HTTP API") var api: APIOptions
     @Flag(name: .customLong("pem"), help: "Show the certificates themselves.") var pem = false
 
-    private struct Roots: Decodable {
-        var TrustDomain: String
-        var Roots: [Root]
-    }
-
-    private struct Root: Decodable {
-        var ID: String
-        var Name: String
-        var NotAfter: String
-        var Active: Bool
-    }
-
     func run() async throws {
         let path = "/v1/connect/ca/roots"
         let failing = "Error querying CA roots"
         let client = try self.api.client()
         if self.pem {
             let answer = try await client.demand(.GET, path, query: [("pem", "true")], failing: failing)
-            return Output.line(APIClient.trimmed(answer.text))
+            return Output.line(answer.text)
         }
         let answer = try await client.demand(.GET, path, query: Listing.query(self.api, []), failing: failing)
-        if self.api.format == .json { return Output.line(APIClient.trimmed(answer.text)) }
-        let roots = try answer.decoded(Roots.self)
+        if self.api.format == .json { return Output.line(answer.text) }
+        let roots = try answer.decoded(AgentRoots.self)
         Output.line("Trust domain: \(roots.TrustDomain)")
         Output.print(
             table: [["Root", "Active", "Until", "ID"]]

@@ -1,3 +1,4 @@
+import APIClient
 import ArgumentParser
 import FoundationEssentials
 import Glibc
@@ -171,7 +172,7 @@ struct ConnectEnvoy: AsyncParsableCommand {
         let way = try self.xds.way(about.addresses, .process)
         self.step("the agent serves xDS at \(way.agent.text), \(way.usesTLS ? "with" : "without") TLS")
         var settings = EnvoyBootstrap(proxyID: "", service: "", datacenter: about.datacenter, agent: way.agent)
-        if way.usesTLS { settings.agentAuthority = try self.xds.authority(.process, orThatOf: agent.client.tls) }
+        if way.usesTLS { settings.agentAuthority = try self.xds.authority(.process, orThatOf: self.api.tls()) }
         settings.token = agent.client.token ?? ""
         settings.admin = admin
         if !self.adminLog.isEmpty { settings.adminLog = self.adminLog }

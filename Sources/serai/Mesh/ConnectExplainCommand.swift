@@ -1,3 +1,4 @@
+import APIClient
 import ArgumentParser
 import MeshPolicy
 import NIOCore
@@ -28,6 +29,8 @@ struct ConnectExplain: AsyncParsableCommand {
             if !report.Works { throw CommandFailure("", code: report.Doubts == nil ? 1 : 2) }
         } catch let failure as CommandFailure {
             throw failure.text.isEmpty ? failure : CommandFailure(failure.text, code: 2)
+        } catch let failure as APIClientError {
+            throw CommandFailure("\(failure)", code: 2)
         }
     }
 
@@ -133,11 +136,6 @@ private struct ExplainingAgent {
             return .init(
                 Node: self.Node.Node, Address: "\(ProxyDefinition.Address.port(host: host, self.Service.Port))")
         }
-    }
-
-    private struct Verdict: Decodable {
-        var Allowed: Bool
-        var Reason: String?
     }
 
     /// - Parameter datacenter: that of an upstream. Nil for the agent's own.
@@ -294,7 +292,7 @@ private struct ExplainingAgent {
 
     private func verdict(
         from source: String, to destination: String, _ request: RequestFacts?
-    ) async throws -> Verdict {
+    ) async throws -> IntentionVerdict {
         var query: [(String, String?)] = [("source", source), ("destination", destination), ("explain", nil)]
         if let request {
             query += [("method", request.method), ("path", request.path)]
@@ -304,7 +302,7 @@ private struct ExplainingAgent {
         }
         return try await self.client.demand(
             .GET, "/v1/connect/intentions/check", query: query, failing: "Error checking the intentions"
-        ).decoded(Verdict.self)
+        ).decoded(IntentionVerdict.self)
     }
 }
 

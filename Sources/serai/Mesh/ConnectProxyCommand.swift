@@ -1,3 +1,4 @@
+import APIClient
 import ArgumentParser
 import Logging
 import NIOPosix
@@ -38,7 +39,9 @@ struct ConnectProxy: AsyncParsableCommand {
     var logLevel: String = "info"
 
     func run() async throws {
-        let agent = ProxyAgent(client: try self.api.client())
+        var agent = try self.api.client()
+        // The proxy waits for its agent, and each entry of its log is one line.
+        agent.adviceWithoutAgent = ""
         var logger = Logger(label: "proxy") { StreamLogHandler.standardError(label: $0) }
         guard let level = Logger.Level(rawValue: self.logLevel == "warn" ? "warning" : self.logLevel) else {
             throw CommandFailure("invalid value \"\(self.logLevel)\" for flag -log-level")
@@ -55,15 +58,13 @@ struct ConnectProxy: AsyncParsableCommand {
         }
     }
 
-    private func registered(_ agent: ProxyAgent) async throws -> String {
+    private func registered(_ agent: APIClient) async throws -> String {
         if let proxyID { return proxyID }
         guard let sidecarFor else {
             throw CommandFailure("One of -sidecar-for, -proxy-id and -service must be given")
         }
         do {
             return try await SidecarSearch.proxy(for: sidecarFor, agent)
-        } catch let failure as CommandFailure {
-            throw failure
         } catch {
             throw CommandFailure("\(error)")
         }
@@ -112,31 +113,5 @@ struct ConnectProxy: AsyncParsableCommand {
             throw CommandFailure("invalid value \"\(text)\" for flag -\(flag): its port must be from 1 to 65535")
         }
         return .port(host: host.isEmpty ? "127.0.0.1" : String(host), port)
-    }
-}
-
-/// The proxy's access to the agent's API.
-private struct ProxyAgent: AgentAPI {
-    let client: APIClient
-
-    func get(_ path: String, query: [(String, String)], timeout: Nanoseconds) async throws -> AgentReply {
-        try await self.send(.GET, path, nil, query, timeout)
-    }
-
-    func post(
-        _ path: String, body: [UInt8], query: [(String, String)], timeout: Nanoseconds
-    ) async throws -> AgentReply {
-        try await self.send(.POST, path, body, query, timeout)
-    }
-
-    private func send(
-        _ method: HTTPVerb, _ path: String, _ body: [UInt8]?, _ query: [(String, String)], _ timeout: Nanoseconds
-    ) async throws -> AgentReply {
-        let answer = try await self.client.send(
-            method, path, query: query.map { ($0.0, $0.1) }, body: body,
-            timeout: .nanoseconds(Int64(clamping: timeout.rawValue)))
-        return AgentReply(
-            status: answer.status, index: answer.headers["x-consul-index"].flatMap { UInt64($0) } ?? 0,
-            hash: answer.headers["x-consul-contenthash"] ?? "", body: answer.body)
     }
 }

@@ -1,3 +1,4 @@
+import APIClient
 import ArgumentParser
 import FoundationEssentials
 
@@ -45,7 +46,7 @@ struct ConnectStatus: AsyncParsableCommand {
         let answer = try await client.demand(
             .GET, "/v1/agent/connect/proxies", query: Listing.query(self.api, [("refused", nil)]),
             failing: "Error querying proxies")
-        if self.api.format == .json { return Output.line(APIClient.trimmed(answer.text)) }
+        if self.api.format == .json { return Output.line(answer.text) }
         let proxies = try JSONDecoder().decode([Proxy].self, from: Data(answer.body))
         if proxies.isEmpty { return Output.line("No Envoy is connected to this agent.") }
         let types = ["clusters", "endpoints", "listeners", "routes", "secrets"]

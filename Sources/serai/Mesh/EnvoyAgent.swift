@@ -1,3 +1,4 @@
+import APIClient
 import FoundationEssentials
 import Units
 
@@ -137,21 +138,6 @@ struct EnvoyAgent: Sendable {
 
     /// During an upgrade, the agent may be older than this program.
     private func aboutOlderAgent() async throws -> About {
-        struct Answer: Decodable {
-            struct Config: Decodable {
-                var Datacenter: String
-                var NodeName: String
-            }
-            struct XDS: Decodable {
-                struct Ports: Decodable {
-                    var Plaintext: Int?
-                    var TLS: Int?
-                }
-                var Ports: Ports?
-            }
-            var Config: Config
-            var xDS: XDS?
-        }
         let found = try await self.client.send(.GET, "/v1/agent/self")
         if found.status == 403 {
             // The token of a service may not read the agent's settings.
@@ -159,7 +145,7 @@ struct EnvoyAgent: Sendable {
                 try await self.client.send(.GET, "/v1/catalog/datacenters"), "the datacenter")
             return About(datacenter: datacenters.first ?? "")
         }
-        let answer: Answer = try Self.read(found, "the agent")
+        let answer: AgentSelf = try Self.read(found, "the agent")
         let ports = [(answer.xDS?.Ports?.Plaintext ?? 0, false), (answer.xDS?.Ports?.TLS ?? 0, true)]
         return About(
             datacenter: answer.Config.Datacenter, node: answer.Config.NodeName,
@@ -174,7 +160,7 @@ struct EnvoyAgent: Sendable {
         if answer.status == 404 { return [:] }
         // 429 means that the server is still starting.
         if answer.status == 429 || answer.status >= 500 {
-            let reason = APIClient.trimmed(answer.text)
+            let reason = answer.text
             Output.error("The proxy-defaults can't be read, so Envoy starts without them: \(reason)")
             return [:]
         }
@@ -196,19 +182,16 @@ struct EnvoyAgent: Sendable {
     }
 
     /// The newest version of a config entry. Without a leader, the one that the agent knows.
-    private func entry(_ path: String) async throws -> APIResponse {
-        let known: APIResponse = try await self.client.send(.GET, "/v1/config/" + path, query: [("stale", nil)])
+    private func entry(_ path: String) async throws -> AgentReply {
+        let known: AgentReply = try await self.client.send(.GET, "/v1/config/" + path, query: [("stale", nil)])
         guard [200, 404].contains(known.status), known.headers["x-consul-knownleader"] == "true" else { return known }
         // The agent may not have noticed yet that its servers are gone.
-        let newest: APIResponse? = try? await self.client.send(.GET, "/v1/config/" + path, timeout: .seconds(2))
+        let newest: AgentReply? = try? await self.client.send(.GET, "/v1/config/" + path, timeout: .seconds(2))
         return newest.flatMap { [200, 404].contains($0.status) ? $0 : nil } ?? known
     }
 
-    static func read<Answer: Decodable>(_ answer: APIResponse, _ what: String) throws -> Answer {
-        guard answer.status == 200 else {
-            throw CommandFailure(
-                "Error reading \(what): Unexpected response code: \(answer.status) (\(APIClient.trimmed(answer.text)))")
-        }
+    static func read<Answer: Decodable>(_ answer: AgentReply, _ what: String) throws -> Answer {
+        try answer.demandSuccess(failing: "Error reading \(what)")
         do {
             return try JSONDecoder().decode(Answer.self, from: Data(answer.body))
         } catch {

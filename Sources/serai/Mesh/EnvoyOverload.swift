@@ -1,3 +1,4 @@
+import APIClient
 import FoundationEssentials
 
 // The limits for a gateway, as Envoy's guide "Configuring Envoy as an edge proxy" recommends them.

@@ -1,3 +1,4 @@
+import APIClient
 import ArgumentParser
 import FoundationEssentials
 import Units
@@ -80,7 +81,7 @@ private enum IntentionPath {
     }
 
     /// Finds an intention by source and destination, or by id.
-    static func find(_ names: [String], _ client: APIClient) async throws -> APIResponse {
+    static func find(_ names: [String], _ client: APIClient) async throws -> AgentReply {
         guard (1...2).contains(names.count) else {
             throw CommandFailure("Error: command requires exactly 1 or 2 arguments")
         }
@@ -93,7 +94,7 @@ private enum IntentionPath {
         case 404: throw self.missing(names)
         default:
             throw CommandFailure(
-                "Error reading the intention: Unexpected response \(answer.status): \(APIClient.trimmed(answer.text))")
+                "Error reading the intention: Unexpected response \(answer.status): \(answer.text)")
         }
     }
 }
@@ -133,8 +134,8 @@ struct IntentionCreate: AsyncParsableCommand {
             }
             do {
                 _ = try await client.demand(.POST, IntentionPath.all, body: Array(body), failing: failing)
-            } catch let failure as CommandFailure where failure.text.contains("duplicate intention found") {
-                throw CommandFailure("\(failure.text)\nAdd -replace to replace this intention.")
+            } catch let failure as APIClientError where failure.refusal?.cause == .duplicateIntention {
+                throw CommandFailure("\(failure)\nAdd -replace to replace this intention.")
             }
             Output.line("Created: \(intention.text)")
         }
@@ -172,7 +173,7 @@ struct IntentionGet: AsyncParsableCommand {
 
     func run() async throws {
         let answer = try await IntentionPath.find(self.arguments, try self.api.client())
-        if self.api.format == .json { return Output.line(APIClient.trimmed(answer.text)) }
+        if self.api.format == .json { return Output.line(answer.text) }
         Output.line(try answer.decoded(IntentionRow.self).details)
     }
 }
@@ -207,7 +208,7 @@ struct IntentionList: AsyncParsableCommand {
         let answer = try await self.api.client().demand(
             .GET, IntentionPath.all, query: Listing.query(self.api, []),
             failing: "Failed to retrieve the intentions list")
-        if self.api.format == .json { return Output.line(APIClient.trimmed(answer.text)) }
+        if self.api.format == .json { return Output.line(answer.text) }
         let rows = try answer.decoded([IntentionRow].self).map { row in
             [row.id ?? "", row.source, row.rule, row.destination, row.precedence.map { "\($0)" } ?? ""]
         }
@@ -237,7 +238,7 @@ struct IntentionMatch: AsyncParsableCommand {
             query: Listing.query(
                 self.api, [("by", self.source ? "source" : "destination"), ("name", self.arguments[0])]),
             failing: "Error matching the connection")
-        if self.api.format == .json { return Output.line(APIClient.trimmed(answer.text)) }
+        if self.api.format == .json { return Output.line(answer.text) }
         for row in try answer.decoded([String: [IntentionRow]].self)[self.arguments[0]] ?? [] { Output.line(row.text) }
     }
 }
@@ -258,24 +259,18 @@ struct IntentionCheck: AsyncParsableCommand {
     @Flag(name: .customLong("explain"), help: "Also say which rule decides.") var isExplained = false
     @Argument(help: .init("Source and destination.", valueName: "source and destination")) var arguments: [String] = []
 
-    private struct Answer: Decodable {
-        var Allowed: Bool
-        /// Only with `explain`, and from servers that know it.
-        var Reason: String?
-    }
-
     func run() async throws {
         guard self.arguments.count == 2 else {
             throw CommandFailure("Error: command requires exactly two arguments: src and dst", code: 2)
         }
-        let answer: Answer
+        let answer: IntentionVerdict
         do {
             answer = try await self.api.client().demand(
                 .GET, IntentionPath.all + "/check", query: IntentionPath.query(self.arguments) + self.request,
                 failing: "Error checking the connection"
-            ).decoded(Answer.self)
-        } catch let failure as CommandFailure {
-            throw CommandFailure(failure.text, code: 2)
+            ).decoded(IntentionVerdict.self)
+        } catch {
+            throw CommandFailure("\(error)", code: 2)
         }
         Output.line(answer.Allowed ? "Allowed" : "Denied")
         if let reason = answer.Reason { Output.line(reason) }

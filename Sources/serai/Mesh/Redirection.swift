@@ -1,3 +1,4 @@
+import APIClient
 import Glibc
 import Processes
 import Units
@@ -54,7 +55,7 @@ enum Redirection {
             throw RedirectionFailure("nftables can't be started: \(error). Is the package \(package) installed?")
         }
         if outcome.ending == .code(0) { return }
-        let said = APIClient.trimmed(outcome.output.text)
+        let said = outcome.output.text.trimmed
         // nsenter ends with 127 if it does not find the program.
         if outcome.ending == .code(127) {
             throw RedirectionFailure("nftables can't be started: \(said). Is the package nftables installed?")

@@ -1,3 +1,4 @@
+import APIClient
 import ArgumentParser
 import FoundationEssentials
 import Units
@@ -47,7 +48,7 @@ struct AutopilotGet: AsyncParsableCommand {
         let answer = try await self.api.client().demand(
             .GET, AutopilotConfiguration.path, query: Listing.query(self.api, []),
             failing: "Error querying Autopilot configuration")
-        if self.api.format == .json { return Output.line(APIClient.trimmed(answer.text)) }
+        if self.api.format == .json { return Output.line(answer.text) }
         try answer.decoded(AutopilotConfiguration.self).lines.forEach(Output.line)
     }
 }
@@ -94,7 +95,7 @@ struct AutopilotSet: AsyncParsableCommand {
         let answer = try await client.demand(
             .PUT, AutopilotConfiguration.path, query: [("cas", "\(index)")],
             body: Array(try JSONEncoder().encode(settings)), failing: "Error setting Autopilot configuration")
-        guard APIClient.trimmed(answer.text) == "true" else {
+        guard answer.text == "true" else {
             throw CommandFailure("Configuration could not be atomically updated, please try again")
         }
         Output.line("Configuration updated!")
@@ -165,7 +166,7 @@ struct AutopilotState: AsyncParsableCommand {
         let answer = try await self.api.client().demand(
             .GET, "/v1/operator/autopilot/state", query: Listing.query(self.api, []),
             failing: "Error querying Autopilot state")
-        if self.api.format == .json { return Output.line(APIClient.trimmed(answer.text)) }
+        if self.api.format == .json { return Output.line(answer.text) }
         let state = try answer.decoded(State.self)
         Output.line(
             """
@@ -227,7 +228,7 @@ struct UsageInstances: AsyncParsableCommand {
         let answer = try await self.api.client().demand(
             .GET, "/v1/operator/usage",
             query: Listing.query(self.api, self.everywhere ? [("global", nil)] : []), failing: "Error fetching usage")
-        if self.api.format == .json { return Output.line(APIClient.trimmed(answer.text)) }
+        if self.api.format == .json { return Output.line(answer.text) }
         let all = try answer.decoded(Answer.self).Usage.sorted { $0.key < $1.key }
         if !self.connect {
             let total = all.reduce(0) { $0 + ($1.value.BillableServiceInstances ?? 0) }

@@ -1,3 +1,4 @@
+import APIClient
 import ArgumentParser
 import Units
 
@@ -6,14 +7,9 @@ struct InfoCommand: AsyncParsableCommand {
         commandName: "info", abstract: "Shows an agent's version and statistics")
     @OptionGroup(title: "HTTP API") var api: APIOptions
 
-    private struct Itself: Decodable {
-        var stats: [String: [String: String]]
-        enum CodingKeys: String, CodingKey { case stats = "Stats" }
-    }
-
     func run() async throws {
         let answer = try await self.api.client().demand(.GET, "/v1/agent/self", failing: "Error querying agent")
-        let stats = try answer.decoded(Itself.self).stats
+        let stats = try answer.decoded(AgentSelf.self).Stats ?? [:]
         if self.api.format == .json {
             return Output.line(try JSONText.of(stats))
         }
@@ -52,8 +48,8 @@ struct JoinCommand: AsyncParsableCommand {
                     .PUT, "/v1/agent/join/" + PercentEncoding.of(address, keeping: ":"),
                     query: self.wan ? [("wan", "1")] : [], failing: "Error joining address '\(address)'")
                 joined += 1
-            } catch let failure as CommandFailure {
-                Output.error(failure.text)
+            } catch {
+                Output.error("\(error)")
             }
         }
         if joined == 0 { throw CommandFailure("Failed to join any nodes.") }

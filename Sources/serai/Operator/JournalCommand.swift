@@ -1,3 +1,4 @@
+import APIClient
 import ArgumentParser
 import FoundationEssentials
 import Units
@@ -51,7 +52,7 @@ struct JournalCommand: AsyncParsableCommand {
             .GET, Self.path, query: query + [("since", self.since)], failing: "Error reading the journal")
         var changes = try self.changes(in: first)
         if self.api.format == .json, !self.follow {
-            return Output.line(APIClient.trimmed(first.text))
+            return Output.line(first.text)
         }
         if changes.isEmpty, !self.follow {
             let time = GoDuration.parse(self.since) == nil ? "since \(self.since)" : "in the last \(self.since)"
@@ -73,7 +74,7 @@ struct JournalCommand: AsyncParsableCommand {
     }
 
     /// The oldest first, as in a log.
-    private func changes(in answer: APIResponse) throws -> [JournalChange] {
+    private func changes(in answer: AgentReply) throws -> [JournalChange] {
         try answer.decoded([JournalChange].self).reversed()
     }
 

@@ -1,3 +1,4 @@
+import APIClient
 import ArgumentParser
 import Units
 
@@ -19,61 +20,34 @@ struct RaftListPeers: AsyncParsableCommand {
     @Flag(name: .customLong("detailed"), help: "Show each server's last log entry, and how many entries it is behind.")
     var detailed = false
 
-    private struct Answer: Decodable {
-        var servers: [Server]
-        enum CodingKeys: String, CodingKey { case servers = "Servers" }
-    }
-
-    private struct Server: Decodable {
-        var id: String
-        var node: String
-        var address: String
-        var leader: Bool
-        var voter: Bool
-        var protocolVersion: String?
-        var lastIndex: UInt64?
-        /// Only present while there is no leader.
-        var lastContact: String?
-        enum CodingKeys: String, CodingKey {
-            case id = "ID"
-            case node = "Node"
-            case address = "Address"
-            case leader = "Leader"
-            case voter = "Voter"
-            case protocolVersion = "ProtocolVersion"
-            case lastIndex = "LastIndex"
-            case lastContact = "LastContact"
-        }
-    }
-
     func run() async throws {
         let answer = try await self.api.client().demand(
             .GET, "/v1/operator/raft/configuration", query: Listing.query(self.api, []), failing: "Error getting peers")
-        if self.api.format == .json { return Output.line(APIClient.trimmed(answer.text)) }
-        let servers = try answer.decoded(Answer.self).servers
-        let leaderIndex = servers.first(where: \.leader)?.lastIndex ?? 0
+        if self.api.format == .json { return Output.line(answer.text) }
+        let servers = try answer.decoded(RaftPeers.self).Servers
+        let leaderIndex = servers.first(where: \.Leader)?.LastIndex ?? 0
         let rows = servers.map { server in
             [
-                server.node, server.id, server.address, server.leader ? "leader" : "follower", "\(server.voter)",
-                server.protocolVersion ?? "3",
+                server.Node, server.ID, server.Address, server.Leader ? "leader" : "follower", "\(server.Voter)",
+                server.ProtocolVersion ?? "3",
             ] + (self.detailed ? self.progress(server, leaderIndex) : [])
         }
         let more = self.detailed ? ["Commit Index", "Trails Leader By"] : []
         Output.print(table: [["Node", "ID", "Address", "State", "Voter", "RaftProtocol"] + more] + rows)
-        if servers.contains(where: \.leader) { return }
+        if servers.contains(where: \.Leader) { return }
         let report = QuorumReport(
             servers.map { server in
                 QuorumReport.Server(
-                    name: server.node, address: server.address, isVoter: server.voter,
-                    silence: server.lastContact.flatMap { GoDuration.parse($0) })
+                    name: server.Node, address: server.Address, isVoter: server.Voter,
+                    silence: server.LastContact.flatMap { GoDuration.parse($0) })
             })
         Output.error(report.text)
     }
 
-    private func progress(_ server: Server, _ leaderIndex: UInt64) -> [String] {
-        let index = server.lastIndex ?? 0
+    private func progress(_ server: RaftPeers.Server, _ leaderIndex: UInt64) -> [String] {
+        let index = server.LastIndex ?? 0
         let lag = leaderIndex > index ? leaderIndex - index : 0
-        return ["\(index)", server.leader ? "-" : "\(lag) commit\(lag == 1 ? "" : "s")"]
+        return ["\(index)", server.Leader ? "-" : "\(lag) commit\(lag == 1 ? "" : "s")"]
     }
 }
 

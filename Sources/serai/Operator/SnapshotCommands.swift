@@ -1,3 +1,4 @@
+import APIClient
 import ArgumentParser
 import ClusterAPI
 import FoundationEssentials
@@ -30,7 +31,7 @@ enum SnapshotFile {
 
     static func reason(_ error: any Error) -> String {
         if case ClusterError.refused(_, let text) = error { return text }
-        return (error as? CommandFailure)?.text ?? "\(error)"
+        return "\(error)"
     }
 
     /// Reads either format.
@@ -82,12 +83,7 @@ struct SnapshotSave: AsyncParsableCommand {
         var path = try SnapshotFile.one(self.files)
         let client = try self.api.client()
         if !self.parts.isEmpty { path = try await self.named(path, client) }
-        let response = try await client.open(.GET, "/v1/snapshot", query: [], body: nil, timeout: .minutes(10))
-        guard response.status == .ok else {
-            let text = String(buffer: try await response.body.collect(upTo: 1 << 20))
-            throw CommandFailure(
-                "Error saving snapshot: Unexpected response code: \(response.status.code) (\(APIClient.trimmed(text)))")
-        }
+        let response = try await client.stream("/v1/snapshot", timeout: .minutes(10), failing: "Error saving snapshot")
         let index = response.headers.first(name: "X-Consul-Index") ?? "unknown"
         try await self.write(response, to: path)
         Output.line("Saved and verified snapshot to index \(index)")
@@ -95,20 +91,12 @@ struct SnapshotSave: AsyncParsableCommand {
 
     /// With `-append-filename=dc,node`, `backup.snap` becomes `backup-dc1-n1.snap`.
     private func named(_ path: String, _ client: APIClient) async throws -> String {
-        struct Itself: Decodable {
-            var Config: Fields
-            struct Fields: Decodable {
-                var NodeName: String
-                var Datacenter: String
-                var Version: String
-            }
-        }
         let config = try await client.demand(.GET, "/v1/agent/self", failing: "Error querying agent")
-            .decoded(Itself.self).Config
+            .decoded(AgentSelf.self).Config
         var name = URL(fileURLWithPath: path).deletingPathExtension().lastPathComponent
         for part in self.parts.split(separator: ",") {
             switch part {
-            case "version": name += "-" + config.Version
+            case "version": name += "-" + (config.Version ?? "")
             case "dc": name += "-" + config.Datacenter
             case "node": name += "-" + config.NodeName
             case "status": name += self.api.stale ? "-stale" : "-leader"
@@ -183,14 +171,10 @@ struct SnapshotRestore: AsyncParsableCommand {
             while let piece = try await archive.next() { bytes += Array(piece.readableBytesView) }
         }
         Progress.note("Restoring \(bytes.count / 1024) KiB")
-        let answer = try await client.send(.PUT, "/v1/snapshot", body: bytes, timeout: .minutes(10))
-        guard answer.status == 200 else {
-            throw CommandFailure(
-                "Error restoring snapshot: Unexpected response code: \(answer.status) (\(APIClient.trimmed(answer.text)))"
-            )
-        }
+        let answer = try await client.demand(
+            .PUT, "/v1/snapshot", body: bytes, timeout: .minutes(10), failing: "Error restoring snapshot")
         Output.line("Restored snapshot")
         // The agent's hints go to standard error, because programs compare standard output.
-        if !answer.text.isEmpty { Output.error(APIClient.trimmed(answer.text)) }
+        if !answer.text.isEmpty { Output.error(answer.text) }
     }
 }

@@ -1,3 +1,4 @@
+import APIClient
 import ArgumentParser
 import Glibc
 
@@ -79,17 +80,30 @@ struct APIOptions: ParsableArguments {
         try Self.demandDefault(environment.value(self.partition, or: "PARTITION"), "partition")
         let secure = try environment.truth("HTTP_SSL") ?? false
         let address = environment.value(self.address, or: "HTTP_ADDR") ?? "127.0.0.1:8500"
-        return APIClient(
-            base: try Endpoint.base(of: address, secure: secure),
-            token: sendsToken ? try self.requestToken(environment) : nil, credentials: environment["HTTP_AUTH"],
-            datacenter: self.datacenter, stale: self.stale,
-            tls: TLSFiles(
+        let base = try Endpoint.base(of: address, secure: secure)
+        let token = sendsToken ? try self.requestToken(environment) : nil
+        let tls = try self.tls()
+        var client = APIClient(base: base, serverName: tls.serverName, tls: { try tls.configuration() })
+        client.token = token
+        client.credentials = environment["HTTP_AUTH"]
+        client.datacenter = self.datacenter
+        client.stale = self.stale
+        client.adviceWithoutAgent =
+            "\nIs an agent running there? \(Serai.programName) agent -dev starts one; "
+            + "use -http-addr or CONSUL_HTTP_ADDR for another address."
+        client.observe = { LeaderWarning.show(for: $0) }
+        return client
+    }
+
+    func tls() throws -> TLSFiles {
+        let environment = CommandEnvironment.process
+        return TLSFiles(
                 caFile: environment.value(self.caFile, or: "CACERT"),
                 caPath: environment.value(self.caPath, or: "CAPATH"),
                 certificate: environment.value(self.clientCertificate, or: "CLIENT_CERT"),
                 key: environment.value(self.clientKey, or: "CLIENT_KEY"),
                 serverName: environment.value(self.serverName, or: "TLS_SERVER_NAME"),
-                verify: try environment.truth("HTTP_SSL_VERIFY") ?? true))
+                verify: try environment.truth("HTTP_SSL_VERIFY") ?? true)
     }
 
     private func requestToken(_ environment: CommandEnvironment) throws -> String? {

@@ -1,3 +1,4 @@
+import APIClient
 import Synchronization
 import Units
 
@@ -18,7 +19,7 @@ package enum LeaderWarning {
     }
 
     /// Prints it once in a command, to standard error.
-    static func show(for response: APIResponse) {
+    static func show(for response: AgentReply) {
         guard let text = self.text(status: response.status, headers: response.headers),
             !self.isShown.exchange(true, ordering: .relaxed)
         else { return }
