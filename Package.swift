@@ -170,22 +170,32 @@ let rooms: [Room] = [
         products: [nioCore, nioPosix, nioSSL, nioTLS, logging],
         testRooms: ["Certificates"]),
     // whole
+    Room(name: "AgentConfig", rooms: [
+            "Units", "Pattern", "HCL", "Registry", "MeshPolicy", "AccessPolicy", "Storage", "Certificates", "WebClient",
+            "HealthChecks", "ClusterAPI", "Audit", "LocalAgent", "HTTPAPI", "DNSServer",
+        ], products: [nioCore, nioSSL], tested: false, optimized: .no),
     Room(
         name: "Agent",
         rooms: [
             "Units", "JSON", "Pattern", "HCL", "Protocol", "DNSCodec", "Raft", "Registry", "MeshPolicy", "AccessPolicy",
             "Replica", "Processes", "Threads", "Storage", "Certificates", "Transport", "WebClient", "APIClient",
             "HealthChecks", "IdentityProviders", "ClusterAPI", "Audit", "Authentication", "MeshCA", "Cluster",
-            "LocalAgent", "Xds", "HTTPAPI", "DNSServer",
+            "LocalAgent", "Xds", "HTTPAPI", "DNSServer", "AgentConfig",
         ],
         products: [nioCore, nioPosix, nioHTTP1, nioSSL, logging],
         testRooms: ["Compatibility"], optimized: .no),
+    Room(name: "Terminal", rooms: ["Units", "HCL", "Processes", "Storage", "WebClient", "APIClient"], products: [arguments, nioSSL], tested: false, optimized: .no),
+    Room(name: "MeshCommands", rooms: [
+            "Units", "JSON", "HCL", "MeshPolicy", "Processes", "APIClient", "LocalAgent", "SidecarProxy", "AgentConfig",
+            "Terminal",
+        ], products: [arguments, nioCore, nioPosix, logging], optimized: .no),
     Room(
         name: "serai",
         rooms: [
             "Units", "JSON", "Pattern", "HCL", "Protocol", "Raft", "Registry", "MeshPolicy", "AccessPolicy", "Replica",
             "Processes", "Allocator", "Gzip", "Storage", "Certificates", "WebClient", "APIClient", "ClusterAPI",
-            "Audit", "Cluster", "LocalAgent", "HTTPAPI", "SidecarProxy", "Agent",
+            "Audit", "Cluster", "LocalAgent", "HTTPAPI", "SidecarProxy", "AgentConfig", "Agent", "Terminal",
+            "MeshCommands",
         ],
         products: [arguments, nioCore, nioPosix, nioHTTP1, nioSSL, protobuf, logging],
         testRooms: ["Compatibility"], optimized: .no, kind: .executable),

@@ -1,3 +1,4 @@
+import AgentConfig
 import Authentication
 import Certificates
 import Cluster

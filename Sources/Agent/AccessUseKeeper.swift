@@ -1,4 +1,5 @@
 import AccessPolicy
+import AgentConfig
 import Certificates
 import Cluster
 import ClusterAPI

@@ -1,3 +1,4 @@
+import AgentConfig
 import Cluster
 import FoundationEssentials
 import Glibc

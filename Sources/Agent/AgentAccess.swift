@@ -1,4 +1,5 @@
 import AccessPolicy
+import AgentConfig
 import Authentication
 import Cluster
 import ClusterAPI

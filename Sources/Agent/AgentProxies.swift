@@ -1,4 +1,5 @@
 import AccessPolicy
+import AgentConfig
 import Audit
 import Certificates
 import ClusterAPI

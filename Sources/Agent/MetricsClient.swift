@@ -1,3 +1,4 @@
+import AgentConfig
 import HTTPAPI
 import NIOCore
 import WebClient

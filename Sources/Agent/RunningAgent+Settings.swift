@@ -1,3 +1,4 @@
+import AgentConfig
 import Audit
 import Certificates
 import Cluster

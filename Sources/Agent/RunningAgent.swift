@@ -1,4 +1,5 @@
 import AccessPolicy
+import AgentConfig
 import Audit
 import Cluster
 import ClusterAPI
@@ -81,7 +82,7 @@ package final class RunningAgent: Sendable {
                 agent.entries?.write(configuration.configEntries)
             } catch {
                 await agent.stop(leaving: false)
-                if let refusal = error as? LocalAgentError { throw AgentFailure(Self.text(refusal)) }
+                if let refusal = error as? LocalAgentError { throw AgentFailure(refusal.reason) }
                 throw error
             }
             agent.sayWhoIsHere()
@@ -351,7 +352,7 @@ package final class RunningAgent: Sendable {
             try await self.register(new)
         } catch {
             undo()
-            throw .failed(Self.text(error))
+            throw .failed(error.reason)
         }
         AgentAccess.warn(of: self.access.slots, self.logger)
         AgentLog.level = new.logLevel.level
@@ -363,7 +364,7 @@ package final class RunningAgent: Sendable {
         self.facilities.take(nodeMeta: new.nodeMeta)
         self.watches.set(new.watches)
         for warning in new.warnings { self.logger.warning("\(warning)") }
-        for key in ConfigurationKeys.changed(from: self.configuration, to: new) {
+        for key in self.configuration.keysThatNeedRestart(for: new) {
             self.logger.warning("\(key) was changed: restart the agent to apply this")
         }
         self.logger.info(
@@ -372,15 +373,6 @@ package final class RunningAgent: Sendable {
                 "services": "\(new.serviceDefinitions.count)", "checks": "\(new.checkDefinitions.count)",
                 "watches": "\(new.watches.count)",
             ])
-    }
-
-    /// The local agent's error as a text that makes sense without an HTTP request.
-    static func text(_ error: LocalAgentError) -> String {
-        switch error {
-        case .invalid(let text), .denied(let text), .overloaded(let text), .failed(let text): text
-        case .serviceOfCheckMissing(let id): "a check has the service_id \(id), but there is no such service"
-        case .unknownService(let id), .unknownCheck(let id), .notTTL(let id), .unknownMember(let id): id
-        }
     }
 
     // MARK: - Shutdown

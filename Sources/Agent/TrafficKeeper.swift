@@ -1,3 +1,4 @@
+import AgentConfig
 import Certificates
 import ClusterAPI
 import FoundationEssentials

@@ -1,13 +1,14 @@
 import ArgumentParser
+import Terminal
 
 struct CompletionCommand: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "completion", abstract: "Prints a completion script for bash, zsh or fish",
-        usage: "\(Serai.programName) completion SHELL",
+        usage: "\(Invocation.programName) completion SHELL",
         discussion: """
-            bash: eval "$(\(Serai.programName) completion bash)" in ~/.bashrc
-            zsh:  \(Serai.programName) completion zsh > a folder of $fpath, as _\(Serai.programName)
-            fish: \(Serai.programName) completion fish > ~/.config/fish/completions/\(Serai.programName).fish
+            bash: eval "$(\(Invocation.programName) completion bash)" in ~/.bashrc
+            zsh:  \(Invocation.programName) completion zsh > a folder of $fpath, as _\(Invocation.programName)
+            fish: \(Invocation.programName) completion fish > ~/.config/fish/completions/\(Invocation.programName).fish
             """)
     @Argument(help: "bash, zsh or fish.") var shells: [String] = []
 

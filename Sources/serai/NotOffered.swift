@@ -1,3 +1,5 @@
+import Terminal
+
 /// Consul's commands that are not supported here. The text gives the reason and, where possible, an alternative.
 package enum NotOffered {
     private static let enterprise = "it belongs to Consul's enterprise edition"
@@ -16,6 +18,6 @@ package enum NotOffered {
     }
 
     static func answer(_ verb: String, _ reason: String) -> String {
-        "Error! \(Serai.programName) \(verb) is not offered: \(reason)."
+        "Error! \(Invocation.programName) \(verb) is not offered: \(reason)."
     }
 }

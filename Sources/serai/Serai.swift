@@ -1,8 +1,9 @@
 import APIClient
 import ArgumentParser
 import Glibc
+import MeshCommands
 import Replica
-import WebClient
+import Terminal
 
 /// The command line. It also works when the file is called `consul`. Called `consul-cni`, the program is `NetworkPlugin`.
 @main
@@ -11,30 +12,27 @@ package struct Serai: AsyncParsableCommand {
 
     package static var configuration: CommandConfiguration {
         CommandConfiguration(
-            commandName: programName, abstract: "Service catalog, keys, health and names, with Consul's API.",
+            commandName: Invocation.programName, abstract: "Service catalog, keys, health and names, with Consul's API.",
             version: Version.text, subcommands: commands)
     }
 
-    static let commands: [any ParsableCommand.Type] = [
+    /// In the order of their names.
+    static let commands: [any ParsableCommand.Type] = (ownCommands + MeshCommands.all).sorted {
+        $0._commandName < $1._commandName
+    }
+
+    private static let ownCommands: [any ParsableCommand.Type] = [
         ACLCommand.self, AgentCommand.self, AuditCommand.self, CatalogCommand.self, ClusterCommand.self,
-        CompletionCommand.self,
-        ConfigCommand.self, ConnectCommand.self, DebugCommand.self,
-        EventCommand.self, ExecCommand.self, ForceLeaveCommand.self, InfoCommand.self, IntentionCommand.self,
-        JoinCommand.self, JournalCommand.self,
-        KeygenCommand.self, KeyringCommand.self, KVCommand.self, LeaveCommand.self, LockCommand.self,
-        LoginCommand.self, LogoutCommand.self,
-        MaintCommand.self, MembersCommand.self, MonitorCommand.self, OperatorCommand.self, ReloadCommand.self,
-        RTTCommand.self, ServicesCommand.self, SessionCommand.self, SnapshotCommand.self, ValidateCommand.self,
-        VersionCommand.self, WatchCommand.self,
+        CompletionCommand.self, DebugCommand.self, EventCommand.self, ExecCommand.self, ForceLeaveCommand.self,
+        InfoCommand.self, JoinCommand.self, JournalCommand.self, KeygenCommand.self, KeyringCommand.self,
+        KVCommand.self, LeaveCommand.self, LockCommand.self, LoginCommand.self, LogoutCommand.self, MaintCommand.self,
+        MembersCommand.self, MonitorCommand.self, OperatorCommand.self, ReloadCommand.self, RTTCommand.self,
+        ServicesCommand.self, SessionCommand.self, SnapshotCommand.self, ValidateCommand.self, VersionCommand.self,
+        WatchCommand.self,
     ]
 
-    /// Returns `consul` when the program was called by that name.
-    static var programName: String { self.fileName == "consul" ? "consul" : "serai" }
-
-    private static var fileName: String? { CommandLine.arguments.first?.split(separator: "/").last.map(String.init) }
-
     static func main() async {
-        if self.fileName == NetworkPlugin.name { leave(Output.ending(await NetworkPlugin.run())) }
+        if Invocation.fileName == NetworkPlugin.name { leave(Output.ending(await NetworkPlugin.run(seraiVersion: Version.number))) }
         let arguments = Array(CommandLine.arguments.dropFirst())
         leave(Output.ending(await invoke(arguments)))
     }
@@ -60,7 +58,7 @@ package struct Serai: AsyncParsableCommand {
                 return 1
             }
             let meant = Help.nearest(first, of: commands.map { $0._commandName })
-            let question = meant.map { "; did you mean \(programName) \($0)?" } ?? ""
+            let question = meant.map { "; did you mean \(Invocation.programName) \($0)?" } ?? ""
             Output.error(usage + "\n\nError! There is no command \"\(first)\"\(question)")
             return 127
         }
@@ -133,28 +131,16 @@ package struct Serai: AsyncParsableCommand {
     }
 
     private static var usage: String {
-        "Usage: \(programName) [-version] [-help] <command> [flags] [arguments]\n\nAvailable commands are:\n"
+        "Usage: \(Invocation.programName) [-version] [-help] <command> [flags] [arguments]\n\nAvailable commands are:\n"
             + Help.list(commands)
-            + "\n\n\(programName) <command> -help shows the flags of a command. Write flags with one dash or two, before the arguments."
-    }
-}
-
-/// An error that ends a command, with its exit code.
-package struct CommandFailure: Error, CustomStringConvertible {
-    package var text: String
-    var code: Int32
-    package var description: String { self.text }
-
-    init(_ text: String, code: Int32 = 1) {
-        self.text = Redaction.of(text)
-        self.code = code
+            + "\n\n\(Invocation.programName) <command> -help shows the flags of a command. Write flags with one dash or two, before the arguments."
     }
 }
 
 enum Version {
     static let number = "0.2.0"
     /// When called as `consul`, the program reports a Consul version, because other programs compare it with Consul's releases.
-    private static let isConsul = Serai.programName == "consul"
+    private static let isConsul = Invocation.programName == "consul"
     static var shown: String { self.isConsul ? ReplicaVersion.reported : self.number }
     static var text: String {
         self.isConsul ? "Consul v\(ReplicaVersion.reported)\nSerai v\(self.number)" : "Serai v\(self.number)"

@@ -1,4 +1,5 @@
 import Agent
+import AgentConfig
 import Foundation
 import Testing
 import Units

@@ -1,4 +1,5 @@
 import Agent
+import AgentConfig
 import ClusterAPI
 import Foundation
 import Testing

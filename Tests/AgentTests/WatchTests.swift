@@ -1,5 +1,6 @@
 import APIClient
 import Agent
+import AgentConfig
 import Foundation
 import Testing
 import Units

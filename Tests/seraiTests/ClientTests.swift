@@ -1,6 +1,7 @@
 import Foundation
 import HTTPAPI
 import Processes
+import Terminal
 import Testing
 import serai
 
@@ -36,7 +37,7 @@ struct ServiceFileTests {
     func bothSyntaxes(file: String, text: String) throws {
         let found = try ServiceFile.definitions(Array(text.utf8), file: file)
         #expect(found.map(\.json) == [#"{"EnableTagOverride":true,"Meta":{"a_b":"c"},"Name":"web"}"#])
-        #expect(ServiceFile.text("name", in: found[0]) == "web")
+        #expect(found[0].text(ofField: "name") == "web")
     }
 
     @Test(
@@ -66,7 +67,7 @@ struct ServiceFileTests {
         ]
         for (name, text) in files { try Data(text.utf8).write(to: folder.appendingPathComponent(name)) }
         let found = try ServiceFile.definitions(folder.path)
-        #expect(found.map { ServiceFile.text("name", in: $0) } == ["first", "second"])
+        #expect(found.map { $0.text(ofField: "name") } == ["first", "second"])
     }
 
     @Test func aPipeIsReadToItsEnd() throws {

@@ -1,5 +1,6 @@
 import Foundation
 import JSON
+import Terminal
 import Testing
 import Units
 import serai

@@ -1,5 +1,7 @@
 import ArgumentParser
 import Foundation
+import MeshCommands
+import Terminal
 import Testing
 import serai
 

@@ -1,3 +1,4 @@
+import AgentConfig
 import Glibc
 import JSON
 import Logging

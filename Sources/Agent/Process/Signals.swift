@@ -1,3 +1,4 @@
+import AgentConfig
 import Dispatch
 import Glibc
 import Synchronization

@@ -1,4 +1,5 @@
 import APIClient
+import AgentConfig
 import HTTPAPI
 import NIOCore
 import Units

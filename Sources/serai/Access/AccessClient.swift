@@ -1,4 +1,5 @@
 import APIClient
+import Terminal
 import Units
 
 /// Asks the API for tokens, policies and roles, and prints the answers as `-format` says.

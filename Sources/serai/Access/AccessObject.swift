@@ -1,6 +1,7 @@
 import APIClient
 import FoundationEssentials
 import JSON
+import Terminal
 import Units
 
 /// A token, policy or role as the API returns it. Fields that this program does not know stay, so that an update sends
@@ -58,7 +59,7 @@ package enum AccessKind: String {
     /// What to try if no object has an id: "", or a further line.
     private var advice: String {
         guard self == .token else { return "" }
-        return "\nIf this is a SecretID, write it into a file. Then \(Serai.programName) acl token read -self "
+        return "\nIf this is a SecretID, write it into a file. Then \(Invocation.programName) acl token read -self "
             + "-token-file FILE shows its AccessorID."
     }
 

@@ -1,4 +1,5 @@
 import FoundationEssentials
+import Terminal
 import Units
 
 /// The output of `serai acl` for people. It is Consul's, with the spaces behind a label without a value, because
@@ -119,7 +120,7 @@ extension AccessPage {
         page.row("Input variables", hasName ? "name" : "none")
         page.row("Example usage", "")
         page.text +=
-            "   \(Serai.programName) acl token create -templated-policy \(name)" + (hasName ? " -var name:api" : "")
+            "   \(Invocation.programName) acl token create -templated-policy \(name)" + (hasName ? " -var name:api" : "")
         if !meta { return page.text }
         return page.text + "\nSchema:\n" + template["Schema"] + "\nRaw Template:\n" + template["Template"]
     }

@@ -1,6 +1,7 @@
 import FoundationEssentials
 import Glibc
 import Processes
+import Terminal
 import Units
 
 /// `login -type=oidc`: a page of the identity provider asks who the person is, then sends the browser to this process with

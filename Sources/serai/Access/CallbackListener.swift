@@ -1,6 +1,7 @@
 import NIOCore
 import NIOHTTP1
 import NIOPosix
+import Terminal
 import Units
 
 /// Waits on this machine for the browser that comes back from the identity provider. Every other request is refused.

@@ -1,5 +1,6 @@
 import AccessPolicy
 import FoundationEssentials
+import Terminal
 import Units
 
 /// The policies and tokens that let through what `default_policy = "deny"` would refuse.
@@ -130,7 +131,7 @@ package struct ClosingPlan {
         set -eu
         umask 077
         here=$(dirname "$0")
-        serai=${SERAI:-\(Serai.programName)}
+        serai=${SERAI:-\(Invocation.programName)}
         mkdir -p "$here/tokens"
 
         policy() {  # name, description

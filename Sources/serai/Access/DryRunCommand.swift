@@ -1,5 +1,6 @@
 import AccessPolicy
 import ArgumentParser
+import Terminal
 import Units
 
 struct ACLDryRun: AsyncParsableCommand {
@@ -104,7 +105,7 @@ package struct DryRunAnswer {
         }
         return "default_policy = \"deny\" would refuse this of the last \(since), or leave it out of lists:\n\n"
             + Output.table([["Who", "Right", "Name", "Uses", "Last"]] + rows)
-            + "\n\n\(Serai.programName) acl dry-run -write FOLDER writes policies and tokens that allow it."
+            + "\n\n\(Invocation.programName) acl dry-run -write FOLDER writes policies and tokens that allow it."
     }
 }
 

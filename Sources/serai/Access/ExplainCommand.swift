@@ -1,13 +1,14 @@
 import AccessPolicy
 import ArgumentParser
+import Terminal
 import Units
 
 struct ACLExplain: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "explain", abstract: "Shows which rule allows or refuses a request, and what would change that",
         discussion: """
-            \(Serai.programName) acl explain service:write api asks for the token that the request carries, \
-            \(Serai.programName) acl explain -accessor 986193b5 key:read app/config for another one. Resources are \
+            \(Invocation.programName) acl explain service:write api asks for the token that the request carries, \
+            \(Invocation.programName) acl explain -accessor 986193b5 key:read app/config for another one. Resources are \
             \(AccessResource.allCases.map(\.name).joined(separator: ", ")).
             """)
     @OptionGroup(title: "HTTP API") var api: APIOptions
@@ -34,7 +35,7 @@ package enum AccessRight {
         let parts = (arguments.first ?? "").split(separator: ":", omittingEmptySubsequences: false).map(String.init)
         guard parts.count == 2, arguments.count <= 2 else {
             throw CommandFailure(
-                "Error! Ask for a right and a name, as in \(Serai.programName) acl explain service:write api")
+                "Error! Ask for a right and a name, as in \(Invocation.programName) acl explain service:write api")
         }
         guard let resource = AccessResource(name: parts[0]) else {
             let all = AccessResource.allCases.map(\.name)

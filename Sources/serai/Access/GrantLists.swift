@@ -1,6 +1,7 @@
 import ArgumentParser
 import HCL
 import JSON
+import Terminal
 import Units
 
 /// What gives a token or a role its rights, by the names of the API's fields: policies, roles, identities, templates.

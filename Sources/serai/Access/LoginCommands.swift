@@ -1,6 +1,7 @@
 import APIClient
 import ArgumentParser
 import JSON
+import Terminal
 import Units
 
 struct LoginCommand: AsyncParsableCommand {

@@ -1,5 +1,6 @@
 import ArgumentParser
 import JSON
+import Terminal
 import Units
 
 struct ACLPolicy: AsyncParsableCommand {

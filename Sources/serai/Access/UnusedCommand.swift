@@ -1,4 +1,5 @@
 import ArgumentParser
+import Terminal
 import Units
 
 struct ACLUnused: AsyncParsableCommand {

@@ -1,7 +1,9 @@
 import Agent
+import AgentConfig
 import ArgumentParser
 import Certificates
 import FoundationEssentials
+import Terminal
 import Units
 
 struct AgentCommand: AsyncParsableCommand {
@@ -11,7 +13,7 @@ struct AgentCommand: AsyncParsableCommand {
 
     func run() async throws {
         if self.arguments.contains(where: { ["-h", "-help", "--help"].contains($0) }) {
-            return Output.line("Usage: \(Serai.programName) agent [flags]\n\n" + AgentFlags.help)
+            return Output.line("Usage: \(Invocation.programName) agent [flags]\n\n" + AgentFlags.help)
         }
         let settings: AgentConfiguration
         do {

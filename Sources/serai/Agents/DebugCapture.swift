@@ -2,6 +2,7 @@ import APIClient
 import ArgumentParser
 import FoundationEssentials
 import HTTPAPI
+import Terminal
 import Units
 
 /// Consul's `debug`: collects what an agent reports about itself, repeatedly and for a limited time, in one archive.

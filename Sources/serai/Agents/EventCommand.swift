@@ -1,12 +1,13 @@
 import APIClient
 import ArgumentParser
 import Pattern
+import Terminal
 import Units
 
 struct EventCommand: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "event", abstract: "Sends an event to the watches of all agents",
-        usage: "\(Serai.programName) event [flags] -name NAME [PAYLOAD]")
+        usage: "\(Invocation.programName) event [flags] -name NAME [PAYLOAD]")
     @OptionGroup(title: "HTTP API") var api: APIOptions
     @Option(name: .customLong("name"), help: .init("The event's name.", valueName: "name")) var name = ""
     @Option(

@@ -1,6 +1,7 @@
 import APIClient
 import ArgumentParser
 import Pattern
+import Terminal
 import Units
 
 struct MembersCommand: AsyncParsableCommand {

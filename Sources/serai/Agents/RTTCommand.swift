@@ -2,11 +2,12 @@ import APIClient
 import ArgumentParser
 import Glibc
 import Registry
+import Terminal
 
 struct RTTCommand: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "rtt", abstract: "Estimates the round trip time between two nodes",
-        usage: "\(Serai.programName) rtt [flags] NODE [NODE]",
+        usage: "\(Invocation.programName) rtt [flags] NODE [NODE]",
         discussion: """
             The second node is the agent's own by default. With -wan, write servers as NAME.DATACENTER. The estimate \
             comes from network coordinates, so both nodes must have them.

@@ -1,15 +1,17 @@
 import APIClient
 import Agent
+import AgentConfig
 import ArgumentParser
 import Glibc
 import HTTPAPI
 import NIOCore
+import Terminal
 import Units
 
 struct WatchCommand: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "watch", abstract: "Runs a command for each change, or prints the current state",
-        usage: "\(Serai.programName) watch [flags] -type TYPE [COMMAND…]",
+        usage: "\(Invocation.programName) watch [flags] -type TYPE [COMMAND…]",
         discussion: """
             TYPE is key, keyprefix, services, nodes, service, checks, event, connect_roots, connect_leaf or \
             agent_service. Without a COMMAND, the current state is printed as JSON. With a COMMAND, it is run for the \

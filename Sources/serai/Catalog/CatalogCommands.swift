@@ -1,5 +1,6 @@
 import APIClient
 import ArgumentParser
+import Terminal
 import Units
 
 struct CatalogCommand: AsyncParsableCommand {
@@ -18,34 +19,6 @@ struct CatalogDatacenters: AsyncParsableCommand {
         let names = try answer.decoded([String].self)
         if self.api.format == .json { return Output.line(JSONText.list(names)) }
         names.forEach(Output.line)
-    }
-}
-
-/// Helpers for all commands that list something. With `-format json` they request `?pretty` and print the response unchanged.
-enum Listing {
-    static func query(_ api: APIOptions, _ query: [(String, String?)]) -> [(String, String?)] {
-        api.format == .json ? query + [("pretty", nil)] : query
-    }
-
-    /// Converts `k=v` pairs to the API's query parameter `node-meta=k:v`.
-    static func meta(_ pairs: [String]) throws -> [(String, String?)] {
-        try pairs.map { text in
-            let (key, value) = try self.pair(text, flag: "node-meta")
-            return ("node-meta", "\(key):\(value)")
-        }
-    }
-
-    /// Splits `key=value` into its two sides.
-    static func pair(_ text: String, flag: String) throws -> (String, String) {
-        guard let sign = text.firstIndex(of: "=") else {
-            throw CommandFailure(
-                "invalid value \"\(text)\" for flag -\(flag): Missing \"=\" value in argument: \(text)")
-        }
-        return (String(text[..<sign]), String(text[text.index(after: sign)...]))
-    }
-
-    static func pairs(_ map: [String: String]?) -> String {
-        (map ?? [:]).sorted { $0.key < $1.key }.map { "\($0.key)=\($0.value)" }.joined(separator: ", ")
     }
 }
 

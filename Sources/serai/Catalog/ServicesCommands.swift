@@ -1,7 +1,8 @@
 import APIClient
-import Agent
+import AgentConfig
 import ArgumentParser
 import HCL
+import Terminal
 import Units
 
 struct ServicesCommand: AsyncParsableCommand {
@@ -64,14 +65,6 @@ package enum ServiceFile {
             throw CommandFailure("Error reading \(error)")
         }
     }
-
-    /// Returns the text of a field. The case of the field's name does not matter.
-    package static func text(_ key: String, in value: HCLValue) -> String? {
-        for field in value.fields ?? [] where field.name.lowercased() == key {
-            if case .text(let text) = field.value.content { return text }
-        }
-        return nil
-    }
 }
 
 struct ServicesRegister: AsyncParsableCommand {
@@ -103,7 +96,7 @@ struct ServicesRegister: AsyncParsableCommand {
         if definitions.isEmpty { throw CommandFailure("Service registration requires at least one argument or flags.") }
         let client = try self.api.client()
         for definition in definitions {
-            let name = ServiceFile.text("name", in: definition) ?? ""
+            let name = definition.text(ofField: "name") ?? ""
             _ = try await client.demand(
                 .PUT, "/v1/agent/service/register", body: Array(definition.json.utf8),
                 failing: "Error registering service \"\(name)\"")
@@ -184,7 +177,7 @@ struct ServicesDeregister: AsyncParsableCommand {
         }
         for file in self.files {
             for definition in try ServiceFile.definitions(file) {
-                guard let id = ServiceFile.text("id", in: definition) ?? ServiceFile.text("name", in: definition) else {
+                guard let id = definition.text(ofField: "id") ?? definition.text(ofField: "name") else {
                     throw CommandFailure("Error reading \(file): a service has neither id nor name")
                 }
                 ids.append(id)
@@ -209,6 +202,6 @@ struct ServicesExport: AsyncParsableCommand {
 
     func run() async throws {
         throw CommandFailure(
-            "Error! \(Serai.programName) services export is not offered: there is no cluster peering yet.")
+            "Error! \(Invocation.programName) services export is not offered: there is no cluster peering yet.")
     }
 }

@@ -1,12 +1,13 @@
 import APIClient
 import ArgumentParser
 import Glibc
+import Terminal
 import Units
 
 struct LockCommand: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "lock", abstract: "Runs a command while it holds a lock",
-        usage: "\(Serai.programName) lock [flags] PREFIX COMMAND…",
+        usage: "\(Invocation.programName) lock [flags] PREFIX COMMAND…",
         discussion: """
             Takes the lock PREFIX/.lock, runs COMMAND, and releases the lock when COMMAND ends. With -n, it takes a \
             place in the semaphore under PREFIX instead. If the lock is lost, COMMAND and all processes that it started \

@@ -1,5 +1,6 @@
 import APIClient
 import Glibc
+import Terminal
 import Units
 
 /// A granted lock, with the numbers that let a resource detect a holder that has already lost the lock.

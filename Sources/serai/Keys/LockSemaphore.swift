@@ -1,5 +1,6 @@
 import APIClient
 import FoundationEssentials
+import Terminal
 
 /// A semaphore for up to `limit` holders, as described in Consul's guide to semaphores. Each contender locks its own key under
 /// the prefix with its session. `PREFIX/.lock` lists the holders. A listed holder without such a key no longer exists.

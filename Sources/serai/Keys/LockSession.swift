@@ -1,6 +1,7 @@
 import APIClient
 import FoundationEssentials
 import NIOCore
+import Terminal
 import Units
 
 /// A session that is renewed for as long as the lock is needed.

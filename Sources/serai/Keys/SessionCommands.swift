@@ -1,6 +1,7 @@
 import APIClient
 import ArgumentParser
 import FoundationEssentials
+import Terminal
 import Units
 
 struct SessionCommand: AsyncParsableCommand {

@@ -1,6 +1,7 @@
 import ArgumentParser
 import Audit
 import FoundationEssentials
+import Terminal
 
 struct AuditCommand: ParsableCommand {
     static let configuration = CommandConfiguration(

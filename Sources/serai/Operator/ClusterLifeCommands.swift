@@ -1,5 +1,6 @@
 import APIClient
 import ArgumentParser
+import Terminal
 import Units
 
 struct InfoCommand: AsyncParsableCommand {

@@ -5,6 +5,7 @@ import FoundationEssentials
 import Raft
 import Registry
 import Storage
+import Terminal
 import Units
 
 struct DebugCommand: AsyncParsableCommand {

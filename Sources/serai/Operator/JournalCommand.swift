@@ -1,12 +1,13 @@
 import APIClient
 import ArgumentParser
 import FoundationEssentials
+import Terminal
 import Units
 
 struct JournalCommand: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "journal", abstract: "Shows what changed, when and by whom",
-        usage: "\(Serai.programName) journal [flags]",
+        usage: "\(Invocation.programName) journal [flags]",
         discussion: """
             The servers keep the changes of a day: health, registrations, nodes, keys, intentions, configuration and \
             tokens. You see what your token may read.

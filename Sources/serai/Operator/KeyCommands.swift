@@ -1,5 +1,6 @@
 import ArgumentParser
 import FoundationEssentials
+import Terminal
 
 struct KeygenCommand: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
@@ -58,6 +59,6 @@ struct ExecCommand: AsyncParsableCommand {
         if self.arguments.isEmpty { throw CommandFailure("Must specify a command to execute") }
         throw CommandFailure(
             "Error! exec is not offered: everyone who can write to the cluster could run commands on all its machines. "
-                + "Use ssh or a deployment tool; \(Serai.programName) members lists the machines.")
+                + "Use ssh or a deployment tool; \(Invocation.programName) members lists the machines.")
     }
 }

@@ -3,6 +3,7 @@ import Certificates
 import FoundationEssentials
 import Raft
 import Storage
+import Terminal
 import Units
 
 /// Recovers from the loss of a majority: turns one surviving server into a new cluster. All servers must be stopped.

@@ -7,6 +7,7 @@ import HTTPAPI
 import NIOCore
 import Registry
 import Storage
+import Terminal
 import Units
 import WebClient
 

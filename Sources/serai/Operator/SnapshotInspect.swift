@@ -2,6 +2,7 @@ import ArgumentParser
 import Glibc
 import Registry
 import Storage
+import Terminal
 import Units
 
 struct SnapshotInspect: AsyncParsableCommand {

@@ -1,0 +1,156 @@
+import HCL
+import HTTPAPI
+import LocalAgent
+import Units
+
+// Reads the services, checks and watches of configuration files. They use the same decoder as the API.
+extension AgentConfiguration {
+    mutating func takeDefinitions(_ reader: ConfigurationReader) throws(AgentConfigurationError) {
+        var places: [ByteKey: String] = [:]
+        for definition in reader.services {
+            let service = try self.service(definition)
+            let id = ByteKey(service.effectiveID)
+            if case .text(let kind) = definition.value.value(at: "Kind"), kind != service.kind {
+                self.warnings.append(
+                    "\(definition.place): service \(service.effectiveID): the kind \(kind) is unknown; "
+                        + "it becomes an ordinary service")
+            }
+            if let first = places.updateValue(definition.place, forKey: id) {
+                self.warnings.append(
+                    "\(definition.place): service \(service.effectiveID) is also defined at \(first); the definition here is used"
+                )
+                self.serviceDefinitions.removeAll { ByteKey($0.effectiveID) == id }
+            }
+            self.serviceDefinitions.append(service)
+        }
+        places = [:]
+        for definition in reader.checks {
+            let check = try self.check(definition)
+            let id = ByteKey(check.effectiveID)
+            if let first = places.updateValue(definition.place, forKey: id) {
+                self.warnings.append(
+                    "\(definition.place): check \(check.effectiveID) is also defined at \(first); the definition here is used"
+                )
+                self.checkDefinitions.removeAll { ByteKey($0.effectiveID) == id }
+            }
+            self.checkDefinitions.append(check)
+            let service = ByteKey(check.serviceID)
+            let isKnown = self.serviceDefinitions.contains { ByteKey($0.effectiveID) == service }
+            if !check.serviceID.isEmpty, !isKnown {
+                self.warnings.append(
+                    "\(definition.place): check \(check.effectiveID): no file defines the service \(check.serviceID); "
+                        + "unless it was registered over the API, the agent won't start")
+            }
+        }
+        for definition in reader.watches {
+            if case .text(let datacenter) = definition.value.value(at: "datacenter"),
+                !["", self.datacenter].contains(datacenter.lowercased())
+            {
+                throw .lacking(key: "watches.datacenter", why: ConfigurationKeys.noFederation, place: definition.place)
+            }
+            self.watches.append(try WatchDefinition(definition.value, place: definition.place))
+        }
+    }
+
+    /// Returns the services that a file defines, in the API's form. All keys of the file are checked as at an agent's start.
+    public static func services(in document: HCLValue, file: String) throws(AgentConfigurationError) -> [HCLValue] {
+        var cleaner = ConfigurationCleaner(source: .file(file))
+        _ = try cleaner.clean(document)
+        return cleaner.services.map { $0.value.placed }
+    }
+
+    private func service(
+        _ definition: ConfigurationReader.Definition
+    ) throws(AgentConfigurationError) -> ServiceDefinition {
+        let service = Self.withKnownKind(
+            try Self.decoded(definition, "service") { json throws(JSONError) in
+                try DefinitionDecoder.service(json, weight: 1)
+            })
+        let key = service.name.isEmpty ? "service" : "service \(service.name)"
+        if let why = service.validate() { throw .invalid(key: key, why: why, place: definition.place) }
+        for check in service.checks + service.sidecar.flatMap(\.checks) { try self.vet(check, key, definition.place) }
+        try self.demand(key, definition.place, service.vet)
+        return service
+    }
+
+    /// The API accepts any kind. In files, Consul ignores kinds that it doesn't know.
+    private static func withKnownKind(_ written: ServiceDefinition) -> ServiceDefinition {
+        var service = written
+        if !self.kinds.contains(service.kind) { service.kind = "" }
+        service.sidecar = service.sidecar.map(self.withKnownKind)
+        return service
+    }
+
+    private static let kinds: Set<String> = [
+        "", "connect-proxy", "mesh-gateway", "terminating-gateway", "ingress-gateway", "api-gateway",
+    ]
+
+    private func check(
+        _ definition: ConfigurationReader.Definition
+    ) throws(AgentConfigurationError) -> CheckDefinition {
+        let check = try Self.decoded(definition, "check") { json throws(JSONError) in
+            try DefinitionDecoder.check(json)
+        }
+        if check.effectiveID.isEmpty {
+            throw .invalid(key: "check", why: "Missing check name", place: definition.place)
+        }
+        let key = "check \(check.effectiveID)"
+        if let why = check.validate() {
+            throw .invalid(key: key, why: "Invalid check: \(why)", place: definition.place)
+        }
+        if !check.hasValidStatus {
+            throw .invalid(
+                key: key, why: "status must be passing, warning or critical, not \(check.status)",
+                place: definition.place)
+        }
+        try self.vet(check, key, definition.place)
+        try self.demand(key, definition.place, check.vet)
+        return check
+    }
+
+    /// Reports what the agent's start would refuse, together with the position in the file.
+    private func demand(
+        _ key: String, _ place: String, _ vet: (LocalAgentSettings) throws(LocalAgentError) -> Void
+    ) throws(AgentConfigurationError) {
+        var settings = LocalAgentSettings(
+            nodeName: self.nodeName, nodeUUID: "", datacenter: self.datacenter, address: self.advertiseAddress, seed: 0,
+            wallClock: { 0 })
+        settings.sidecarPorts = self.sidecarPorts
+        do throws(LocalAgentError) {
+            try vet(settings)
+        } catch {
+            throw .invalid(key: key, why: error.reason, place: place)
+        }
+    }
+
+    /// Scripts run as the user of this process, so the configuration must allow them explicitly.
+    private func vet(_ check: CheckDefinition, _ key: String, _ place: String) throws(AgentConfigurationError) {
+        if check.args.isEmpty || self.checks.enableLocalScripts || self.checks.enableScripts { return }
+        throw .invalid(
+            key: key,
+            why: "Scripts are disabled on this agent; to enable, configure 'enable_script_checks' or "
+                + "'enable_local_script_checks' to true", place: place)
+    }
+
+    private static func decoded<Value>(
+        _ definition: ConfigurationReader.Definition, _ key: String,
+        _ read: (JSONValue) throws(JSONError) -> Value
+    ) throws(AgentConfigurationError) -> Value {
+        do throws(JSONError) {
+            return try read(try JSONValue.parse(definition.value.json))
+        } catch {
+            throw .invalid(key: key, why: error.text, place: definition.place)
+        }
+    }
+}
+
+extension LocalAgentError {
+    /// A text that makes sense without an HTTP request.
+    package var reason: String {
+        switch self {
+        case .invalid(let text), .denied(let text), .overloaded(let text), .failed(let text): text
+        case .serviceOfCheckMissing(let id): "a check has the service_id \(id), but there is no such service"
+        case .unknownService(let id), .unknownCheck(let id), .notTTL(let id), .unknownMember(let id): id
+        }
+    }
+}

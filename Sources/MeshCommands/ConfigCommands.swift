@@ -1,0 +1,149 @@
+import APIClient
+import ArgumentParser
+import HCL
+import MeshPolicy
+import Terminal
+import Units
+
+struct ConfigCommand: AsyncParsableCommand {
+    static let configuration = CommandConfiguration(
+        commandName: "config", abstract: "Reads and writes configuration entries, which apply to the whole cluster",
+        subcommands: [ConfigDelete.self, ConfigList.self, ConfigRead.self, ConfigWrite.self])
+}
+
+/// The kind and name that identify a config entry.
+package struct EntryName {
+    var kind: String
+    var name: String
+
+    package var text: String { "\(self.kind)/\(self.name)" }
+    var path: String { "/v1/config/" + PercentEncoding.of(self.kind) + "/" + PercentEncoding.of(self.name) }
+
+    init(kind: String?, name: String?) throws {
+        guard let kind, !kind.isEmpty else { throw CommandFailure("Must specify the -kind parameter") }
+        guard let name, !name.isEmpty else { throw CommandFailure("Must specify the -name parameter") }
+        (self.kind, self.name) = (kind, name)
+    }
+
+    /// Reads kind and name from an entry's definition. Kinds that have only one entry need no name.
+    package init(of entry: HCLValue) throws {
+        guard let kind = entry.text(ofField: "kind") else {
+            throw CommandFailure(
+                "Failed to decode config entry input: Payload does not contain a kind/Kind key at the top level")
+        }
+        self.kind = kind
+        self.name = entry.text(ofField: "name") ?? ""
+    }
+}
+
+enum EntryFile {
+    /// Reads JSON or HCL. `-` is standard input.
+    static func read(_ path: String) throws -> HCLValue {
+        let bytes: [UInt8]
+        do throws(FileFailure) {
+            bytes = path == "-" ? try Files.standardInput() : try Files.read(path)
+        } catch {
+            throw CommandFailure("Failed to load data: Failed to read file: \(error.text)")
+        }
+        let file = path == "-" ? "standard input" : path
+        do throws(HCLError) {
+            return try HCLDocument.parse(try HCLDocument.text(bytes, file: file), syntax: .hcl, file: file)
+        } catch {
+            throw CommandFailure("Failed to decode config entry input: \(error)")
+        }
+    }
+}
+
+struct ConfigWrite: AsyncParsableCommand {
+    static let configuration = CommandConfiguration(
+        commandName: "write", abstract: "Creates or replaces an entry from a file")
+    @OptionGroup(title: "HTTP API") var api: APIOptions
+    @Flag(name: .customLong("cas"), help: "Write only if the entry still has -modify-index (0: does not exist).")
+    var cas = false
+    @Option(name: .customLong("modify-index"), help: "The ModifyIndex that -cas compares with.")
+    var modifyIndex: UInt64 = 0
+    @Argument(help: .init("A file of JSON or HCL; - is standard input.", valueName: "file")) var files: [String] = []
+
+    func run() async throws {
+        guard self.files.count == 1 else {
+            throw CommandFailure("Must provide exactly one positional argument to specify the config entry to write")
+        }
+        let entry = try EntryFile.read(self.files[0])
+        let name = try EntryName(of: entry)
+        let answer = try await self.api.client().demand(
+            .PUT, "/v1/config", query: self.cas ? [("cas", "\(self.modifyIndex)")] : [],
+            body: Array(entry.json.utf8), failing: "Error writing config entry \(name.text)")
+        guard answer.text == "true" else {
+            throw CommandFailure("Config entry not updated: \(name.text)")
+        }
+        Output.line("Config entry written: \(name.text)")
+        for problem in (try? ConfigEntry(reading: entry))?.settingsWithoutEffect ?? [] {
+            Output.error("Warning: \(name.text): \(problem)")
+        }
+    }
+}
+
+struct ConfigRead: AsyncParsableCommand {
+    static let configuration = CommandConfiguration(commandName: "read", abstract: "Shows an entry as JSON")
+    @OptionGroup(title: "HTTP API") var api: APIOptions
+    @Option(name: .customLong("kind"), help: "The entry's kind, such as service-defaults.") var kind: String?
+    @Option(name: .customLong("name"), help: "The entry's name.") var name: String?
+
+    func run() async throws {
+        let entry = try EntryName(kind: self.kind, name: self.name)
+        let answer = try await self.api.client().demand(
+            .GET, entry.path, query: [("pretty", nil)], failing: "Error reading config entry \(entry.text)")
+        Output.line(answer.text)
+    }
+}
+
+struct ConfigList: AsyncParsableCommand {
+    static let configuration = CommandConfiguration(commandName: "list", abstract: "Lists the entries of a kind")
+    @OptionGroup(title: "HTTP API") var api: APIOptions
+    @Option(name: .customLong("kind"), help: "The kind, such as service-defaults.") var kind: String?
+    @Option(name: .customLong("filter"), help: "Only what matches this expression.") var filter: String?
+
+    private struct Row: Decodable {
+        /// Nil for kinds that have only one entry.
+        var name: String?
+        enum CodingKeys: String, CodingKey { case name = "Name" }
+    }
+
+    func run() async throws {
+        guard let kind, !kind.isEmpty else { throw CommandFailure("Must specify the -kind parameter") }
+        let answer = try await self.api.client().demand(
+            .GET, "/v1/config/" + PercentEncoding.of(kind),
+            query: Listing.query(self.api, self.filter.map { [("filter", $0)] } ?? []),
+            failing: "Error listing config entries for kind \"\(kind)\"")
+        if self.api.format == .json { return Output.line(answer.text) }
+        for row in try answer.decoded([Row].self) { Output.line(row.name ?? kind) }
+    }
+}
+
+struct ConfigDelete: AsyncParsableCommand {
+    static let configuration = CommandConfiguration(commandName: "delete", abstract: "Deletes an entry")
+    @OptionGroup(title: "HTTP API") var api: APIOptions
+    @Option(name: .customLong("kind"), help: "The entry's kind.") var kind: String?
+    @Option(name: .customLong("name"), help: "The entry's name.") var name: String?
+    @Option(name: .customLong("filename"), help: "A file with the kind and the name, instead of the two flags.")
+    var filename: String?
+    @Flag(name: .customLong("cas"), help: "Delete only if the entry still has -modify-index.") var cas = false
+    @Option(name: .customLong("modify-index"), help: "The ModifyIndex that -cas compares with.")
+    var modifyIndex: UInt64 = 0
+
+    func run() async throws {
+        if self.filename != nil, self.kind != nil || self.name != nil {
+            throw CommandFailure("filename can't be used with kind or name")
+        }
+        let entry =
+            try self.filename.map { try EntryName(of: EntryFile.read($0)) }
+            ?? EntryName(kind: self.kind, name: self.name)
+        let answer = try await self.api.client().demand(
+            .DELETE, entry.path, query: self.cas ? [("cas", "\(self.modifyIndex)")] : [],
+            failing: "Error deleting config entry \(entry.text)")
+        if self.cas, answer.text != "true" {
+            throw CommandFailure("Config entry not deleted: \(entry.text)")
+        }
+        Output.line("Config entry deleted: \(entry.text)")
+    }
+}

@@ -1,0 +1,389 @@
+import APIClient
+import ArgumentParser
+import MeshPolicy
+import NIOCore
+import SidecarProxy
+import Terminal
+import Units
+
+/// Exits with 0 when every such request gets through, 1 when it fails or some of them do, and 2 when that is unknown.
+struct ConnectExplain: AsyncParsableCommand {
+    static let configuration = CommandConfiguration(
+        commandName: "explain",
+        abstract: "Shows which route, split, instances and intention a request from one service to another meets",
+        discussion: """
+            Without -path, -method and -header, it asks for GET / if the destination has an HTTP protocol, and for a \
+            connection otherwise. Exit code: 0 if the request gets through, 1 if it fails or a part of such requests does, \
+            2 if that could not be determined.
+            """)
+    @OptionGroup(title: "HTTP API") var api: APIOptions
+    @Option(name: .customLong("path"), help: "The request's path, with the query; / by default.") var path: String?
+    @Option(name: .customLong("method"), help: "The request's method; GET by default.") var method: String?
+    @Option(name: .customLong("header"), help: "A header of the request as name:value; repeatable.") var headers:
+        [String] = []
+    @Argument(help: .init("Source and destination.", valueName: "source and destination")) var arguments: [String] = []
+
+    func run() async throws {
+        do {
+            let report = try await self.report()
+            Output.line(self.api.format == .json ? try JSONText.of(report) : report.text)
+            if !report.Works { throw CommandFailure("", code: report.Doubts == nil ? 1 : 2) }
+        } catch let failure as CommandFailure {
+            throw failure.text.isEmpty ? failure : CommandFailure(failure.text, code: 2)
+        } catch let failure as APIClientError {
+            throw CommandFailure("\(failure)", code: 2)
+        }
+    }
+
+    private func report() async throws -> WayReport {
+        guard self.arguments.count == 2 else {
+            throw CommandFailure("Error: command requires exactly two arguments: source and destination")
+        }
+        let (source, destination) = (self.arguments[0], self.arguments[1])
+        let written = try self.request()
+        let agent = ExplainingAgent(client: try self.api.client())
+        var chain = try await agent.chain(of: destination)
+        let home = chain.Datacenter
+        let caller = try await agent.caller(source, of: destination, in: home)
+        if let other = caller.datacenter { chain = try await agent.chain(of: destination, in: other) }
+        let isHTTP = ServiceProtocol(rawValue: chain.Protocol)?.isHTTP ?? false
+        let request = written ?? (isHTTP ? RequestFacts(method: "GET", path: "/") : nil)
+        let walk = ChainWalk(chain, request)
+        var ways: [WayReport.Way] = []
+        for way in walk.ways {
+            var explained = try await agent.explain(way, from: source, in: home)
+            if way.request?.path != request?.path { explained.Path = way.request?.path }
+            ways.append(explained)
+        }
+        let used = ways.filter { $0.Share > 0 }
+        let fails = used.isEmpty || used.contains { !$0.works }
+        var doubts = Set(used.flatMap(\.Targets).flatMap { $0.Doubts ?? [] }).sorted() + caller.doubts
+        var notes = caller.notes
+        if fails {
+            // These doubts can't turn a failure into a success.
+            notes += doubts
+            doubts = try await agent.waysAround(used, from: caller)
+        }
+        if doubts.isEmpty, !fails { notes += Self.notes(on: ways) }
+        return WayReport(
+            Source: source, Destination: destination, Protocol: chain.Protocol,
+            Request: request.map { .init(Method: $0.method, Path: $0.path) },
+            Route: walk.route.map { .init(Place: $0.place, Count: $0.count, Match: $0.match.text) }, Ways: ways,
+            Notes: notes, Doubts: doubts.isEmpty ? nil : doubts, Works: !fails && doubts.isEmpty)
+    }
+
+    private static func notes(on ways: [WayReport.Way]) -> [String] {
+        let gateway = ways.flatMap(\.Targets).compactMap { $0.Gateways?.first }.first
+        return gateway.map {
+            ["`serai connect status` on \($0.Node) shows whether the gateway \($0.Service) has a problem"]
+        } ?? []
+    }
+
+    /// Nil if no flag describes a request.
+    private func request() throws -> RequestFacts? {
+        if self.path == nil, self.method == nil, self.headers.isEmpty { return nil }
+        let path = self.path ?? "/"
+        guard path.hasPrefix("/") else {
+            throw CommandFailure("invalid value \"\(path)\" for flag -path: must begin with /")
+        }
+        let headers = try self.headers.map { text in
+            guard let mark = text.firstIndex(of: ":"), mark != text.startIndex else {
+                throw CommandFailure("invalid value \"\(text)\" for flag -header: must be name:value")
+            }
+            return (name: String(text[..<mark]), value: String(text[text.index(after: mark)...]))
+        }
+        return RequestFacts(method: (self.method ?? "GET").uppercased(), path: path, headers: headers)
+    }
+}
+
+/// Asks the agent for everything that the report needs.
+private struct ExplainingAgent {
+    let client: APIClient
+
+    private struct Row: Decodable {
+        struct Node: Decodable {
+            var Node: String
+            var Address: String
+        }
+        struct Upstream: Decodable {
+            var DestinationName: String?
+            var Datacenter: String?
+        }
+        struct Proxy: Decodable {
+            var Mode: String?
+            var Upstreams: [Upstream]?
+        }
+        struct Service: Decodable {
+            var ID: String
+            var Service: String
+            var Kind: String?
+            var Address: String
+            var Port: Int
+            var Proxy: Proxy?
+        }
+        struct Check: Decodable { var Status: String }
+        var Node: Node
+        var Service: Service
+        var Checks: [Check]
+
+        var isGateway: Bool { self.Service.Kind == "terminating-gateway" }
+
+        func isHealthy(_ onlyPassing: Bool) -> Bool {
+            !self.Checks.contains { $0.Status == "critical" || (onlyPassing && $0.Status == "warning") }
+        }
+
+        var instance: WayReport.Instance {
+            let host = self.Service.Address.isEmpty ? self.Node.Address : self.Service.Address
+            return .init(
+                Node: self.Node.Node, Address: "\(ProxyDefinition.Address.port(host: host, self.Service.Port))")
+        }
+    }
+
+    /// - Parameter datacenter: that of an upstream. Nil for the agent's own.
+    func chain(of service: String, in datacenter: String? = nil) async throws -> AgentChain {
+        try await self.client.demand(
+            .GET, "/v1/discovery-chain/\(PercentEncoding.of(service))",
+            query: datacenter == nil ? [] : [("compile-dc", datacenter)],
+            failing: "Error reading the discovery chain of \(service)"
+        ).decoded(AgentChain.Reply.self).Chain
+    }
+
+    func explain(_ way: ChainWalk.Way, from source: String, in datacenter: String) async throws -> WayReport.Way {
+        var found = WayReport.Way(Share: way.share, Targets: [], Reason: "")
+        for target in way.targets {
+            let explained = try await self.explain(target, in: datacenter)
+            found.Targets.append(explained)
+            if explained.Instances.isEmpty { continue }
+            let verdict = try await self.verdict(from: source, to: target.Service, way.request)
+            found.Allowed = verdict.Allowed
+            found.Reason = verdict.Reason ?? ""
+            break
+        }
+        return found
+    }
+
+    private func explain(_ target: AgentChain.Target, in datacenter: String) async throws -> WayReport.Target {
+        let filter = target.Subset?.Filter ?? ""
+        var found = WayReport.Target(
+            Service: target.Service, Subset: target.ServiceSubset ?? "", Datacenter: target.Datacenter, Filter: filter,
+            Instances: [], Problem: "")
+        guard target.Datacenter.asciiLowercased == datacenter.asciiLowercased else {
+            found.Problem = "datacenter \(target.Datacenter) can't be reached"
+            return found
+        }
+        let all = try await self.rows(of: target.Service, "")
+        let inMesh = all.filter { !$0.isGateway }
+        let fitting = filter.isEmpty ? inMesh : try await self.rows(of: target.Service, filter).filter { !$0.isGateway }
+        found.Instances = fitting.filter { $0.isHealthy(target.Subset?.OnlyPassing ?? false) }.map(\.instance)
+        var problems: [String] = []
+        if !fitting.isEmpty {
+            problems.append("none of \(fitting.count) instances is healthy")
+        } else if !inMesh.isEmpty {
+            problems.append(
+                "none of \(inMesh.count) instances fits the filter, which sees the tags and metadata of sidecars")
+        }
+        if all.isEmpty {
+            let isOutside = try await self.outside(target).count > 0
+            problems.append(
+                "no instance in the mesh"
+                    + (isOutside
+                        ? ": it has no sidecar, and no terminating gateway that leads to it is registered" : ""))
+        } else if let problem = try await self.add(all.filter(\.isGateway), to: &found, target) {
+            problems.append(problem)
+        }
+        if found.Instances.isEmpty { found.Problem = problems.joined(separator: "; ") }
+        return found
+    }
+
+    /// Adds the instances behind terminating gateways. Returns why none is reached.
+    private func add(
+        _ gateways: [Row], to found: inout WayReport.Target, _ target: AgentChain.Target
+    ) async throws -> String? {
+        guard let name = gateways.first?.Service.Service else { return nil }
+        let outside = try await self.outside(target)
+        let healthy = gateways.filter { $0.isHealthy(false) }
+        if outside.count == 0 { return "no instance behind the terminating gateway \(name)" }
+        if outside.healthy.isEmpty {
+            return "none of \(outside.count) instances behind the terminating gateway \(name) is healthy"
+        }
+        if healthy.isEmpty { return "the terminating gateway \(name) has no healthy instance" }
+        let states = try await self.states(of: healthy, among: gateways)
+        // Ignored settings stop no call. A name that does not resolve may be one of several, and causes no failover.
+        let texts: [[String]] = states.map { state in
+            (state?.Problems ?? []).filter { $0.Service == target.Service.asciiLowercased }.map(\.Text)
+                .filter { !$0.hasPrefix("a proxy can't obey a setting") }
+        }
+        let obstacles: [String] = texts.compactMap { $0.first { !$0.hasPrefix("a terminating gateway can't resolve") } }
+        if obstacles.count == healthy.count { return obstacles.first }
+        var doubts = texts.flatMap { $0 } + Self.doubts(onHostsOf: outside.healthy)
+        let unknown = zip(healthy, states).filter { $0.1 == nil }.map { $0.0.Node.Node }
+        if !unknown.isEmpty, try await self.hasAccessControl() {
+            doubts.append(
+                "only its own agent knows whether the gateway \(name) may represent \(target.Service). "
+                    + "Run `serai connect status` on \(unknown.prefix(3).joined(separator: ", "))")
+        }
+        if !doubts.isEmpty { found.Doubts = doubts }
+        found.Instances += outside.healthy
+        found.Gateways = healthy.map {
+            .init(Service: $0.Service.Service, Node: $0.Node.Node, Address: $0.instance.Address)
+        }
+        return nil
+    }
+
+    /// The instances that a terminating gateway would connect to.
+    private func outside(_ target: AgentChain.Target) async throws -> (count: Int, healthy: [WayReport.Instance]) {
+        struct Defaults: Decodable {
+            struct Destination: Decodable {
+                var Addresses: [String]
+                var Port: Int
+            }
+            var Destination: Destination?
+        }
+        let path = "/v1/config/service-defaults/\(PercentEncoding.of(target.Service))"
+        // Most services have no entry. Without the right to read it, the instances are hidden, too.
+        let entry = try await self.client.send(.GET, path)
+        if entry.status == 200, let destination = try entry.decoded(Defaults.self).Destination {
+            let addresses = destination.Addresses.map { "\(ProxyDefinition.Address.port(host: $0, destination.Port))" }
+            return (addresses.count, addresses.map { .init(Node: "", Address: $0) })
+        }
+        let rows = try await self.rows(of: target.Service, target.Subset?.Filter ?? "", in: "service")
+        return (rows.count, rows.filter { $0.isHealthy(target.Subset?.OnlyPassing ?? false) }.map(\.instance))
+    }
+
+    /// What this agent says of each gateway. Nil for one whose Envoy is not connected to it.
+    private func states(of gateways: [Row], among all: [Row]) async throws -> [ConnectStatus.Proxy?] {
+        let proxies = try await self.client.demand(.GET, "/v1/agent/connect/proxies", failing: "Error querying proxies")
+            .decoded([ConnectStatus.Proxy].self)
+        return gateways.map { gateway -> ConnectStatus.Proxy? in
+            let id = gateway.Service.ID
+            // Gateways on other nodes may have the same id.
+            guard all.filter({ $0.Service.ID == id }).count == 1 else { return nil }
+            return proxies.first { $0.ProxyID == id && $0.Connected != false }
+        }
+    }
+
+    private func hasAccessControl() async throws -> Bool {
+        try await self.client.send(.GET, "/v1/acl/token/self").status != 401
+    }
+
+    /// Only the gateway's own agent learns of failed lookups, and some seconds later. This machine's answer is a hint.
+    private static func doubts(onHostsOf instances: [WayReport.Instance]) -> [String] {
+        let hosts = instances.compactMap { EnvoyBootstrap.Address(hostAndPort: $0.Address)?.host }
+        for host in Set(hosts).filter({ IPAddress($0) == nil }).sorted().prefix(8) {
+            do {
+                _ = try SocketAddress.makeAddressResolvingHost(host, port: 0)
+            } catch {
+                return [
+                    "the host name \(host) does not resolve on this machine. "
+                        + "If it does not on the gateway's either, calls to it fail, and no failover takes place"
+                ]
+            }
+        }
+        return []
+    }
+
+    /// - Parameter list: `connect` for the endpoints in the mesh, or `service` for the service's own instances.
+    private func rows(of service: String, _ filter: String, in list: String = "connect") async throws -> [Row] {
+        try await self.client.demand(
+            .GET, "/v1/health/\(list)/\(PercentEncoding.of(service))",
+            query: filter.isEmpty ? [] : [("filter", filter)],
+            failing: "Error reading the instances of \(service)"
+        ).decoded([Row].self)
+    }
+
+    private func verdict(
+        from source: String, to destination: String, _ request: RequestFacts?
+    ) async throws -> IntentionVerdict {
+        var query: [(String, String?)] = [("source", source), ("destination", destination), ("explain", nil)]
+        if let request {
+            query += [("method", request.method), ("path", request.path)]
+            for (name, values) in request.headers.sorted(by: { $0.key < $1.key }) {
+                query += values.map { ("header", "\(name == ":authority" ? "host" : name):\($0)") }
+            }
+        }
+        return try await self.client.demand(
+            .GET, "/v1/connect/intentions/check", query: query, failing: "Error checking the intentions"
+        ).decoded(IntentionVerdict.self)
+    }
+}
+
+// MARK: - The source
+
+extension ExplainingAgent {
+    /// What the catalog says of the sidecars of the source. The source may also reach the mesh in ways that it does not show.
+    struct Caller {
+        var name: String
+        var isTransparent = false
+        /// The other datacenter that all of their upstreams to the destination name.
+        var datacenter: String?
+        var notes: [String] = []
+        var doubts: [String] = []
+    }
+
+    func caller(_ source: String, of destination: String, in home: String) async throws -> Caller {
+        var caller = Caller(name: source)
+        let rows = try await self.rows(of: source, "")
+        if rows.isEmpty {
+            let isGateway = try await self.rows(of: source, "", in: "service")
+                .contains { $0.Service.Kind?.hasSuffix("-gateway") == true }
+            caller.notes = [
+                isGateway
+                    ? "\(source) is a gateway. Whether its own routes lead to \(destination) was not checked"
+                    : "the catalog has no sidecar of \(source)"
+            ]
+            return caller
+        }
+        let sidecars = rows.filter { $0.Service.Kind == "connect-proxy" }.compactMap(\.Service.Proxy)
+        let shared = try await self.sharedMode(of: source)
+        caller.isTransparent = sidecars.contains { (($0.Mode ?? "").isEmpty ? shared : $0.Mode) == "transparent" }
+        let upstreams = sidecars.flatMap { $0.Upstreams ?? [] }
+            .filter { $0.DestinationName?.asciiLowercased == destination.asciiLowercased }
+        let needsUpstream = !caller.isTransparent && sidecars.count == rows.count
+        if upstreams.isEmpty, needsUpstream {
+            caller.notes = ["no sidecar of \(source) has the upstream \(destination)"]
+        }
+        let others = upstreams.compactMap(\.Datacenter)
+            .filter { !$0.isEmpty && $0.asciiLowercased != home.asciiLowercased }
+        guard let other = others.first else { return caller }
+        if needsUpstream, others.count == upstreams.count, Set(others).count == 1 {
+            caller.datacenter = other
+            caller.notes = ["the upstream \(destination) of \(source) has the Datacenter \(other)"]
+        } else {
+            caller.doubts = [
+                "an upstream \(destination) of \(source) has the Datacenter \(other), which can't be reached"
+            ]
+        }
+        return caller
+    }
+
+    /// A transparent proxy does not know the services that it may not call, and treats their addresses like any other.
+    func waysAround(_ ways: [WayReport.Way], from caller: Caller) async throws -> [String] {
+        let denied = ways.filter { $0.Allowed == false }.compactMap(\.Targets.last).first { $0.Gateways != nil }
+        guard caller.isTransparent, let denied else { return [] }
+        if try await self.entry("mesh/mesh")?.TransparentProxy?.MeshDestinationsOnly == true { return [] }
+        return [
+            "the gateway denies it, but the transparent proxy of \(caller.name) may pass a call to the own address of "
+                + "\(denied.Service) around the gateway. Set TransparentProxy.MeshDestinationsOnly in the mesh entry"
+        ]
+    }
+
+    private struct Entry: Decodable {
+        struct Transparency: Decodable { var MeshDestinationsOnly: Bool? }
+        var Mode: String?
+        var TransparentProxy: Transparency?
+    }
+
+    /// The `Mode` of a sidecar whose registration has none.
+    private func sharedMode(of service: String) async throws -> String? {
+        let own = try await self.entry("service-defaults/\(PercentEncoding.of(service))")?.Mode
+        if let own, !own.isEmpty { return own }
+        return try await self.entry("proxy-defaults/global")?.Mode
+    }
+
+    /// Nil if there is none that the token may read.
+    private func entry(_ path: String) async throws -> Entry? {
+        let answer = try await self.client.send(.GET, "/v1/config/\(path)")
+        guard answer.status == 200 else { return nil }
+        return try answer.decoded(Entry.self)
+    }
+}

@@ -1,0 +1,118 @@
+import APIClient
+import ArgumentParser
+import Logging
+import NIOPosix
+import SidecarProxy
+import Terminal
+import Units
+
+struct ConnectProxy: AsyncParsableCommand {
+    static let configuration = CommandConfiguration(
+        commandName: "proxy", abstract: "Runs the built-in proxy: mutual TLS for a service, without Envoy")
+    @OptionGroup(title: "HTTP API") var api: APIOptions
+    @Option(
+        name: .customLong("sidecar-for"),
+        help: .init("Run the sidecar of the service with this id.", valueName: "id"))
+    var sidecarFor: String?
+    @Option(
+        name: .customLong("proxy-id"), help: .init("Run the proxy with this id.", valueName: "id"))
+    var proxyID: String?
+    @Option(
+        name: .customLong("service"),
+        help: .init("Run a proxy for this service without a registration of the proxy.", valueName: "name"))
+    var service: String?
+    @Option(
+        name: .customLong("upstream"),
+        help: .init(
+            "With -service: a service and the local port that leads to it, such as db:8181; repeatable.",
+            valueName: "name:port"))
+    var upstreams: [String] = []
+    @Option(
+        name: .customLong("listen"),
+        help: .init("With -service: address for connections from the mesh.", valueName: "host:port"))
+    var listen: String?
+    @Option(
+        name: .customLong("service-addr"),
+        help: .init("With -service: address of the service itself.", valueName: "host:port"))
+    var application: String?
+    @Option(
+        name: .customLong("log-level"), help: .init("trace, debug, info, warn or error.", valueName: "level"))
+    var logLevel: String = "info"
+
+    func run() async throws {
+        var agent = try self.api.client()
+        // The proxy waits for its agent, and each entry of its log is one line.
+        agent.adviceWithoutAgent = ""
+        var logger = Logger(label: "proxy") { StreamLogHandler.standardError(label: $0) }
+        guard let level = Logger.Level(rawValue: self.logLevel == "warn" ? "warning" : self.logLevel) else {
+            throw CommandFailure("invalid value \"\(self.logLevel)\" for flag -log-level")
+        }
+        logger.logLevel = level
+        let proxy = SidecarProxy(api: agent, group: MultiThreadedEventLoopGroup.singleton, logger: logger)
+        if let definition = try self.definition() {
+            await proxy.take(definition)
+            // Runs until a signal ends the process.
+            while !Task.isCancelled { try await Task.sleep(for: .seconds(86_400)) }
+            await proxy.stop()
+        } else {
+            await proxy.serve(proxyID: try await self.registered(agent))
+        }
+    }
+
+    private func registered(_ agent: APIClient) async throws -> String {
+        if let proxyID { return proxyID }
+        guard let sidecarFor else {
+            throw CommandFailure("One of -sidecar-for, -proxy-id and -service must be given")
+        }
+        do {
+            return try await SidecarSearch.proxy(for: sidecarFor, agent)
+        } catch {
+            throw CommandFailure("\(error)")
+        }
+    }
+
+    /// Nil when the proxy is registered at the agent. Package access is for the tests.
+    package func definition() throws -> ProxyDefinition? {
+        guard let service else {
+            guard self.upstreams.isEmpty, self.listen == nil, self.application == nil else {
+                throw CommandFailure(
+                    "-upstream, -listen and -service-addr need -service; a registered proxy has its own")
+            }
+            return nil
+        }
+        guard self.sidecarFor == nil, self.proxyID == nil else {
+            throw CommandFailure("-service can't be given with -sidecar-for or -proxy-id")
+        }
+        guard (self.listen == nil) == (self.application == nil) else {
+            throw CommandFailure("-listen and -service-addr must be given together")
+        }
+        guard self.listen != nil || !self.upstreams.isEmpty else {
+            throw CommandFailure("With -service, -upstream or -listen must be given")
+        }
+        return ProxyDefinition(
+            service: service, listen: try self.listen.map { try Self.address($0, "listen") },
+            application: try self.application.map { try Self.address($0, "service-addr") },
+            upstreams: try self.upstreams.map(Self.upstream))
+    }
+
+    private static func upstream(_ text: String) throws -> ProxyDefinition.Upstream {
+        guard let mark = text.firstIndex(of: ":"), mark != text.startIndex else {
+            throw CommandFailure(
+                "invalid value \"\(text)\" for flag -upstream: must be a service and a port, such as db:8181")
+        }
+        let address = String(text[text.index(after: mark)...])
+        return ProxyDefinition.Upstream(
+            service: String(text[..<mark]), listen: try self.address(address, "upstream"))
+    }
+
+    /// Parses `host:port`, `[v6]:port`, or only a port, which means this machine.
+    private static func address(_ text: String, _ flag: String) throws -> ProxyDefinition.Address {
+        let mark = text.lastIndex(of: ":")
+        let host = mark.map { text[..<$0].filter { $0 != "[" && $0 != "]" } } ?? ""
+        let port = mark.map { String(text[text.index(after: $0)...]) } ?? text
+        guard let port = Int(port), (1...65_535).contains(port) else {
+            throw CommandFailure("invalid value \"\(text)\" for flag -\(flag): its port must be from 1 to 65535")
+        }
+        return .port(host: host.isEmpty ? "127.0.0.1" : String(host), port)
+    }
+}

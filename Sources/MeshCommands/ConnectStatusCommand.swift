@@ -1,0 +1,105 @@
+import APIClient
+import ArgumentParser
+import FoundationEssentials
+import Terminal
+
+struct ConnectStatus: AsyncParsableCommand {
+    static let configuration = CommandConfiguration(
+        commandName: "status",
+        abstract: "Shows the proxies that the agent configures, and what keeps them from working")
+    @OptionGroup(title: "HTTP API") var api: APIOptions
+
+    struct Proxy: Decodable {
+        struct Problem: Decodable {
+            var Service: String
+            var Text: String
+        }
+
+        struct Resources: Decodable {
+            struct Refusal: Decodable {
+                var Name: String
+                var Reason: String
+            }
+
+            var `Type`: String
+            var Wanted: Int
+            var Accepted: Int
+            var Waiting: Bool
+            var Refusals: [Refusal]
+        }
+
+        var ProxyID: String
+        var Envoy: String
+        var Since: String
+        var LastAnswer: String
+        var Unreachable: [String]
+        /// Both are nil from older agents.
+        var Connected: Bool?
+        var Problems: [Problem]?
+        var Resources: [Resources]
+
+        /// True if the proxy is registered, and no Envoy asks for its configuration.
+        var isAbsent: Bool { self.Connected == false && self.Since.isEmpty }
+    }
+
+    func run() async throws {
+        let client = try self.api.client()
+        let answer = try await client.demand(
+            .GET, "/v1/agent/connect/proxies", query: Listing.query(self.api, [("refused", nil)]),
+            failing: "Error querying proxies")
+        if self.api.format == .json { return Output.line(answer.text) }
+        let proxies = try JSONDecoder().decode([Proxy].self, from: Data(answer.body))
+        if proxies.isEmpty { return Output.line("No Envoy is connected to this agent.") }
+        let types = ["clusters", "endpoints", "listeners", "routes", "secrets"]
+        var rows = [
+            ["Proxy", "Envoy", "Since", "Last answer"] + types.map { $0.prefix(1).uppercased() + $0.dropFirst() }
+        ]
+        for proxy in proxies {
+            let answer = proxy.Connected == false ? "refused" : proxy.LastAnswer
+            let stream: [String] = proxy.isAbsent ? ["-", "-", "not connected"] : [proxy.Envoy, proxy.Since, answer]
+            let start: [String] = [proxy.ProxyID] + stream
+            rows.append(
+                start
+                    + types.map { type in
+                        guard let resources = proxy.Resources.first(where: { $0.Type == type }) else { return "-" }
+                        return "\(resources.Accepted)/\(resources.Wanted)" + (resources.Waiting ? " …" : "")
+                    })
+        }
+        Output.line(Output.table(rows))
+        for proxy in proxies {
+            for problem in proxy.Problems ?? [] {
+                Output.line("\(proxy.ProxyID.isEmpty ? "A proxy without an id" : proxy.ProxyID): \(problem.Text)")
+            }
+            if EnvoyVersion.joinsHeaders(proxy.Envoy) {
+                Output.line(
+                    "\(proxy.ProxyID) runs Envoy \(proxy.Envoy). A client that sends a header twice can bypass a rule that denies "
+                        + "one of its values. Later versions of Envoy check each value.")
+            }
+            for upstream in Set(proxy.Unreachable.map(Self.upstream)).sorted() {
+                Output.line(
+                    "\(proxy.ProxyID) has the upstream \(upstream), which has no healthy instance in the mesh"
+                )
+            }
+            for resources in proxy.Resources {
+                for refusal in resources.Refusals {
+                    Output.line("\(proxy.ProxyID) refused \(refusal.Name) (\(resources.Type)): \(refusal.Reason)")
+                }
+            }
+        }
+        let absent = proxies.filter(\.isAbsent).map(\.ProxyID).joined(separator: ", ")
+        if !absent.isEmpty {
+            Output.line(
+                "No Envoy is connected for \(absent). That is normal for the built-in proxy. Otherwise start Envoy, or "
+                    + "read its log: it may have the wrong address or CA for the agent's gRPC port.")
+        }
+    }
+
+    /// For example `api`, or `api (subset v1)` for the cluster `v1.api.default.dc1.internal.…`.
+    private static func upstream(_ cluster: String) -> String {
+        let name = cluster.split(separator: "~").last ?? ""
+        let labels = name.split(separator: ".")
+        // Without a subset, there are six labels.
+        guard labels.count > 6 else { return String(labels.first ?? "") }
+        return "\(labels[1]) (subset \(labels[0]))"
+    }
+}

@@ -1,0 +1,202 @@
+import APIClient
+import FoundationEssentials
+import Terminal
+import Units
+
+/// The requests that `connect envoy` sends to the agent.
+struct EnvoyAgent: Sendable {
+    let client: APIClient
+
+    /// The raw value is the kind of the registration, and the usual name.
+    enum GatewayKind: String, Sendable {
+        case api = "api-gateway"
+        case ingress = "ingress-gateway"
+        case terminating = "terminating-gateway"
+
+        /// For messages.
+        var name: String { self.rawValue.replacing("-", with: " ") }
+
+        /// True if the gateway listens for clients outside of the mesh, at ports of its own.
+        var isEntrance: Bool { self != .terminating }
+    }
+
+    struct Proxy: Decodable, Sendable {
+        struct Block: Decodable, Sendable {
+            var DestinationServiceName: String?
+            var DestinationServiceID: String?
+            var Config: [String: EnvoySetting]?
+            var Mode: String?
+            var MeshGateway: MeshGateway?
+            var Upstreams: [Upstream]?
+        }
+
+        struct MeshGateway: Decodable, Sendable {
+            var Mode: String?
+            var isWanted: Bool { !["", "none"].contains(self.Mode ?? "") }
+        }
+
+        struct Upstream: Decodable, Sendable {
+            var DestinationType: String?
+            var DestinationName: String?
+            var MeshGateway: MeshGateway?
+        }
+
+        var ID: String
+        var Service: String
+        var Kind: String?
+        var Port: Int?
+        var Proxy: Block?
+
+        /// Nil for a sidecar.
+        var gateway: GatewayKind? { self.Kind.flatMap { GatewayKind(rawValue: $0) } }
+
+        /// The service that this proxy represents.
+        var source: String {
+            let destination = self.Proxy?.DestinationServiceName ?? ""
+            return destination.isEmpty ? self.Service : destination
+        }
+    }
+
+    struct About: Sendable {
+        var datacenter: String
+        /// Nil if the token may not read the agent's node.
+        var node: String?
+        /// Where the agent serves xDS. Nil if it does not tell.
+        var addresses: [XdsAddress]?
+        /// False for an older agent, which has no `ConnectionChecks`.
+        var reportsConnections = false
+    }
+
+    func proxy(_ id: String) async throws -> Proxy {
+        let answer = try await self.client.send(.GET, "/v1/agent/service/" + PercentEncoding.of(id))
+        guard answer.status != 404 else {
+            throw CommandFailure("Error! No proxy with the id \"\(id)\" is registered at the agent")
+        }
+        let proxy: Proxy = try Self.read(answer, "the proxy")
+        guard let kind = proxy.Kind, !kind.isEmpty else {
+            throw CommandFailure("Error! \"\(id)\" is a service, not a proxy")
+        }
+        return proxy
+    }
+
+    func sidecar(of service: String) async throws -> Proxy {
+        let all = try await self.services()
+        let alike = all.values.filter {
+            $0.Kind == "connect-proxy" && $0.Proxy?.DestinationServiceID?.asciiLowercased == service.asciiLowercased
+        }
+        let same = alike.filter { $0.Proxy?.DestinationServiceID == service }
+        let found = same.isEmpty ? alike : same
+        guard let proxy = found.first else {
+            let why =
+                all[service] == nil
+                ? "the agent has no service with that id, or the token may not read it" : "it has no sidecar_service"
+            throw CommandFailure("No sidecar proxy registered for \(service): \(why)")
+        }
+        guard found.count == 1 else {
+            let ids = found.map(\.ID).sorted().joined(separator: ", ")
+            throw CommandFailure(
+                "More than one sidecar proxy registered for \(service): \(ids); use -proxy-id to choose one")
+        }
+        return proxy
+    }
+
+    func gateway(_ kind: GatewayKind, named name: String?) async throws -> Proxy {
+        let found = try await self.services().values.filter {
+            $0.gateway == kind && (name == nil || $0.Service == name)
+        }
+        guard let gateway = found.first else {
+            throw CommandFailure("No \(kind.name) is registered at the agent: register one with -register")
+        }
+        guard found.count == 1 else {
+            let ids = found.map(\.ID).sorted().joined(separator: ", ")
+            throw CommandFailure("More than one \(kind.name) is registered: \(ids); use -proxy-id to choose one")
+        }
+        return gateway
+    }
+
+    private func services() async throws -> [String: Proxy] {
+        try Self.read(try await self.client.send(.GET, "/v1/agent/services"), "the agent's services")
+    }
+
+    func about() async throws -> About {
+        struct Answer: Decodable {
+            struct Listener: Decodable {
+                var Address: String
+                var TLS: Bool
+            }
+            var Datacenter: String
+            var Node: String?
+            var Listeners: [Listener]
+        }
+        let found = try await self.client.send(.GET, "/v1/agent/connect/xds")
+        if found.status == 404 { return try await self.aboutOlderAgent() }
+        let answer: Answer = try Self.read(found, "the agent")
+        return About(
+            datacenter: answer.Datacenter, node: answer.Node,
+            addresses: try answer.Listeners.map { try XdsAddress($0.Address, usesTLS: $0.TLS) },
+            reportsConnections: true)
+    }
+
+    /// During an upgrade, the agent may be older than this program.
+    private func aboutOlderAgent() async throws -> About {
+        let found = try await self.client.send(.GET, "/v1/agent/self")
+        if found.status == 403 {
+            // The token of a service may not read the agent's settings.
+            let datacenters: [String] = try Self.read(
+                try await self.client.send(.GET, "/v1/catalog/datacenters"), "the datacenter")
+            return About(datacenter: datacenters.first ?? "")
+        }
+        let answer: AgentSelf = try Self.read(found, "the agent")
+        let ports = [(answer.xDS?.Ports?.Plaintext ?? 0, false), (answer.xDS?.Ports?.TLS ?? 0, true)]
+        return About(
+            datacenter: answer.Config.Datacenter, node: answer.Config.NodeName,
+            addresses: try ports.filter { $0.0 > 0 }.map { try XdsAddress("127.0.0.1:\($0.0)", usesTLS: $0.1) })
+    }
+
+    /// The `Config` of `proxy-defaults`. It is empty when there are no proxy-defaults, and also when the agent can't get
+    /// them: the mesh works without its servers, so a proxy must also be able to start without them.
+    func sharedSettings() async throws -> [String: EnvoySetting] {
+        struct Entry: Decodable { var Config: [String: EnvoySetting]? }
+        let answer = try await self.entry("proxy-defaults/global")
+        if answer.status == 404 { return [:] }
+        // 429 means that the server is still starting.
+        if answer.status == 429 || answer.status >= 500 {
+            let reason = answer.text
+            Output.error("The proxy-defaults can't be read, so Envoy starts without them: \(reason)")
+            return [:]
+        }
+        let entry: Entry = try Self.read(answer, "the proxy-defaults")
+        return entry.Config ?? [:]
+    }
+
+    /// The ports on which a gateway accepts connections. Nil when they can't be read.
+    func listenerPorts(of kind: GatewayKind, _ name: String) async throws -> Set<Int>? {
+        struct Entry: Decodable {
+            struct Listener: Decodable { var Port: Int? }
+            var Listeners: [Listener]?
+        }
+        let answer = try await self.entry("\(kind.rawValue)/" + PercentEncoding.of(name))
+        if answer.status == 404 { return [] }
+        guard answer.status == 200 else { return nil }
+        let entry: Entry = try Self.read(answer, "the gateway's listeners")
+        return Set((entry.Listeners ?? []).compactMap(\.Port))
+    }
+
+    /// The newest version of a config entry. Without a leader, the one that the agent knows.
+    private func entry(_ path: String) async throws -> AgentReply {
+        let known: AgentReply = try await self.client.send(.GET, "/v1/config/" + path, query: [("stale", nil)])
+        guard [200, 404].contains(known.status), known.headers["x-consul-knownleader"] == "true" else { return known }
+        // The agent may not have noticed yet that its servers are gone.
+        let newest: AgentReply? = try? await self.client.send(.GET, "/v1/config/" + path, timeout: .seconds(2))
+        return newest.flatMap { [200, 404].contains($0.status) ? $0 : nil } ?? known
+    }
+
+    static func read<Answer: Decodable>(_ answer: AgentReply, _ what: String) throws -> Answer {
+        try answer.demandSuccess(failing: "Error reading \(what)")
+        do {
+            return try JSONDecoder().decode(Answer.self, from: Data(answer.body))
+        } catch {
+            throw CommandFailure("Error reading \(what): its answer is not what was expected")
+        }
+    }
+}

@@ -1,0 +1,198 @@
+import AgentConfig
+import ArgumentParser
+import LocalAgent
+import Terminal
+import Units
+
+/// The flags of `connect envoy` that describe a gateway.
+package struct GatewayOptions: ParsableArguments {
+    @Option(
+        name: .customLong("gateway"),
+        help: .init("Run a gateway of this kind: api, ingress or terminating.", valueName: "kind"))
+    var kindName = ""
+    @Flag(name: .customLong("register"), help: "With -gateway: register the gateway first.") var register = false
+    @Option(
+        name: .customLong("service"),
+        help: .init("With -register: the gateway's name; such as ingress-gateway by default.", valueName: "name"))
+    var service = ""
+    @Option(
+        name: .customLong("address"),
+        help: .init(
+            """
+            Address for /ready of a gateway. With -register, also its address in the catalog. The port is 8443 by default. \
+            Templates work: '{{ GetInterfaceIP "eth0" }}:8443'.
+            """, valueName: "host:port"))
+    var lanText = ""
+    @Option(
+        name: .customLong("wan-address"),
+        help: .init("With -register: the gateway's tagged address wan.", valueName: "host:port"))
+    var wanText = ""
+    @Option(
+        name: .customLong("bind-address"),
+        help: .init("With -register: listen here instead of at -address; repeatable.", valueName: "name=ip:port"))
+    var bindTexts: [String] = []
+    @Option(
+        name: .customLong("deregister-after-critical"),
+        help: .init(
+            "With -register: remove the gateway when its check has failed so long; 6h by default.", valueName: "time"))
+    var criticalTime: String?
+    @Flag(name: .customLong("mesh-gateway"), help: "Refused: there are no mesh gateways.") var isMesh = false
+    @Flag(name: .customLong("expose-servers"), help: "Refused: there are no mesh gateways.") var exposesServers = false
+
+    package init() {}
+
+    /// Nil without `-gateway`.
+    func kind() throws -> EnvoyAgent.GatewayKind? {
+        for (flag, isGiven) in [
+            ("-gateway mesh", self.kindName == "mesh"), ("-mesh-gateway", self.isMesh),
+            ("-expose-servers", self.exposesServers),
+        ] where isGiven {
+            throw CommandFailure(
+                "Error! \(flag) is not offered yet: there are no mesh gateways, only api, ingress and terminating")
+        }
+        if self.kindName.isEmpty { return nil }
+        guard let kind = EnvoyAgent.GatewayKind(rawValue: self.kindName + "-gateway") else {
+            throw CommandFailure("Gateway must be one of: terminating, mesh, ingress, or api")
+        }
+        return kind
+    }
+
+    /// The flags that were given, and that only `-register` reads.
+    var unused: [String] {
+        if self.register { return [] }
+        return [
+            ("-wan-address", !self.wanText.isEmpty), ("-bind-address", !self.bindTexts.isEmpty),
+            ("-deregister-after-critical", self.criticalTime != nil),
+        ].filter(\.1).map(\.0)
+    }
+
+    package func addresses() throws -> GatewayAddresses {
+        var addresses = GatewayAddresses()
+        if !self.lanText.isEmpty { addresses.lan = try GatewayAddresses.parse(self.lanText, flag: "address") }
+        if !self.wanText.isEmpty { addresses.wan = try GatewayAddresses.parse(self.wanText, flag: "wan-address") }
+        for text in self.bindTexts {
+            let (name, place) = try Listing.pair(text, flag: "bind-address")
+            let address = try GatewayAddresses.parse(place, flag: "bind-address")
+            guard IPAddress(address.host) != nil else {
+                throw CommandFailure(
+                    "invalid value \"\(text)\" for flag -bind-address: write a name and an IP address, such as main=10.0.0.5:8443"
+                )
+            }
+            addresses.bound[name] = address
+        }
+        return addresses
+    }
+
+    /// The body of the request that registers the gateway.
+    /// - Parameter id: nil to use the gateway's name.
+    package func registration(id: String?, _ addresses: GatewayAddresses) throws -> GatewayRegistration {
+        guard let kind = try self.kind() else {
+            throw CommandFailure("Auto-Registration can only be used for gateways")
+        }
+        let time = self.criticalTime ?? "6h"
+        guard time.isEmpty || GoDuration.parse(time) != nil else {
+            throw CommandFailure(
+                "invalid value \"\(time)\" for flag -deregister-after-critical: write a duration such as 30m or 6h")
+        }
+        let name = self.service.isEmpty ? kind.rawValue : self.service
+        return GatewayRegistration(kind: kind, name: name, id: id ?? name, addresses: addresses, criticalTime: time)
+    }
+}
+
+/// Where others reach a gateway, and where it listens.
+package struct GatewayAddresses: Sendable {
+    package typealias Address = EnvoyBootstrap.Address
+
+    package var lan: Address?
+    package var wan: Address?
+    /// By name. If there are any, the gateway listens only there.
+    package var bound: [String: Address] = [:]
+
+    static let standardPort = 8443
+
+    var firstBound: Address? { self.bound.min { $0.key < $1.key }?.value }
+
+    /// Parses `host:port`, `:port` or an IP address, after its templates are evaluated. No host means all addresses.
+    package static func parse(_ written: String, flag: String) throws -> Address {
+        func invalid(_ reason: String) -> CommandFailure {
+            CommandFailure("invalid value \"\(written)\" for flag -\(flag): \(reason)")
+        }
+        var text = written
+        if SocketTemplates.isTemplate(written) {
+            do throws(SocketTemplates.Failure) {
+                text = try SocketTemplates(interfaces: AgentConfiguration.Machine.current.interfaces).expanded(written)
+            } catch {
+                throw invalid(error.text)
+            }
+            if text.isEmpty || text.hasPrefix(":") && IPAddress(text) == nil {
+                Output.error("-\(flag): the template \(written) finds no address on this machine")
+            }
+        }
+        let bare = text.filter { $0 != "[" && $0 != "]" }
+        if !text.contains("]:"), IPAddress(bare) != nil { return Address(host: bare, port: self.standardPort) }
+        let full = text.hasSuffix(":") ? "\(text)\(self.standardPort)" : text
+        guard let address = Address(hostAndPort: full) else {
+            throw invalid("write an address with or without a port, such as 10.0.0.5:8443")
+        }
+        return address
+    }
+}
+
+/// A gateway as `connect envoy -register` registers it.
+package struct GatewayRegistration {
+    var kind: EnvoyAgent.GatewayKind
+    var name: String
+    var id: String
+    var addresses: GatewayAddresses
+    /// "" for never.
+    var criticalTime: String
+    /// False for an older agent. Nobody would report for a TTL check there.
+    package var agentReportsConnections = true
+
+    private typealias Fields = [String: Any]
+
+    private var lan: EnvoyBootstrap.Address {
+        self.addresses.lan ?? .init(host: "0.0.0.0", port: GatewayAddresses.standardPort)
+    }
+
+    /// - Parameter isLocal: whether a program here can listen at a host.
+    package func json(isLocal: (String) -> Bool) throws -> [UInt8] {
+        var fields: Fields = [
+            "Kind": self.kind.rawValue, "ID": self.id, "Name": self.name, "Port": self.lan.port,
+            "Address": self.lan.isEverywhere ? "" : self.lan.host, "Check": self.check,
+        ]
+        let tagged = ["lan": self.addresses.lan, "wan": self.addresses.wan].compactMapValues { $0 }
+            .filter { !$0.value.isEverywhere }
+        if !tagged.isEmpty { fields["TaggedAddresses"] = tagged.mapValues(Self.fields) }
+        var config: Fields = ["envoy_gateway_no_default_bind": true]
+        if !self.addresses.bound.isEmpty {
+            config["envoy_gateway_bind_addresses"] = self.addresses.bound.mapValues(Self.fields)
+            fields["Proxy"] = ["Config": config]
+        } else if tagged.count == 2, tagged.values.allSatisfy({ isLocal($0.host) }) {
+            config["envoy_gateway_bind_tagged_addresses"] = true
+            fields["Proxy"] = ["Config": config]
+        }
+        return try JSONText.body(JSONValue(tree: fields))
+    }
+
+    private static func fields(_ address: EnvoyBootstrap.Address) -> Fields {
+        ["Address": address.host, "Port": address.port]
+    }
+
+    /// A terminating gateway always listens, so the agent connects to it. The others open their ports only when their entries
+    /// say so, and often in a network namespace that the agent can't reach. An older agent connects to their `/ready`.
+    private var check: Fields {
+        var check: Fields = self.criticalTime.isEmpty ? [:] : ["DeregisterCriticalServiceAfter": self.criticalTime]
+        if self.kind.isEntrance, self.agentReportsConnections {
+            check["Name"] = ConnectionChecks.name
+            check["TTL"] = GoDuration.format(ConnectionChecks.lifetime)
+        } else {
+            check["Name"] = "\(self.kind.rawValue) listening"
+            var place = self.addresses.firstBound ?? self.lan
+            if self.kind.isEntrance { place.port = self.lan.port }
+            check["TCP"] = place.reachable.text
+            check["Interval"] = "10s"
+        }
+        return check
+    }
+}

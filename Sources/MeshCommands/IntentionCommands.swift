@@ -1,0 +1,285 @@
+import APIClient
+import ArgumentParser
+import FoundationEssentials
+import Terminal
+import Units
+
+struct IntentionCommand: AsyncParsableCommand {
+    static let configuration = CommandConfiguration(
+        commandName: "intention", abstract: "Manages which services may connect to which",
+        subcommands: [
+            IntentionCheck.self, IntentionCreate.self, IntentionDelete.self, IntentionGet.self, IntentionList.self,
+            IntentionMatch.self, IntentionPlan.self,
+        ])
+}
+
+/// An intention as the API returns it.
+package struct IntentionRow: Decodable {
+    package struct Permission: Decodable {}
+
+    var id: String?
+    var description: String?
+    var source: String
+    var destination: String
+    var action: String?
+    var permissions: [Permission]?
+    var meta: [String: String]?
+    var precedence: Int?
+    var createdAt: String?
+
+    enum CodingKeys: String, CodingKey {
+        case id = "ID"
+        case description = "Description"
+        case source = "SourceName"
+        case destination = "DestinationName"
+        case action = "Action"
+        case permissions = "Permissions"
+        case meta = "Meta"
+        case precedence = "Precedence"
+        case createdAt = "CreatedAt"
+    }
+
+    var rule: String {
+        if let action, !action.isEmpty { return action }
+        let count = self.permissions?.count ?? 0
+        return count == 1 ? "1 permission" : "\(count) permissions"
+    }
+
+    package var text: String { "\(self.source) => \(self.destination) (\(self.rule))" }
+
+    /// The output of `intention get`.
+    package var details: String {
+        var rows = [["Source:", self.source], ["Destination:", self.destination], ["Action:", self.rule]]
+        for (name, text) in [("ID:", self.id), ("Description:", self.description)] {
+            if let text, !text.isEmpty { rows.append([name, text]) }
+        }
+        rows += (self.meta ?? [:]).sorted { $0.key < $1.key }.map { ["Meta[\($0.key)]:", $0.value] }
+        if let time = self.createdAt.flatMap(Self.longTime) { rows.append(["Created At:", time]) }
+        return Output.table(rows)
+    }
+
+    /// Converts a time in UTC to the format of RFC 850: `Thursday, 17-Dec-26 22:18:15 UTC`. Nil for Go's zero time,
+    /// which means unknown.
+    package static func longTime(_ text: String) -> String? {
+        // The time may have a fraction of a second.
+        let seconds = text.prefix { $0 != "." && $0 != "Z" }
+        if seconds.hasPrefix("0001-") { return nil }
+        return TimeText.of(seconds + "Z", format: "%A, %d-%b-%y %H:%M:%S UTC", isLocal: false)
+    }
+}
+
+private enum IntentionPath {
+    static let all = "/v1/connect/intentions"
+    static let exact = "/v1/connect/intentions/exact"
+
+    static func query(_ pair: [String]) -> [(String, String?)] { [("source", pair[0]), ("destination", pair[1])] }
+
+    static func missing(_ names: [String]) -> CommandFailure {
+        CommandFailure(
+            names.count == 1
+                ? "Error: Intention with ID \"\(names[0])\" not found."
+                : "Error: Intention with source \"\(names[0])\" and destination \"\(names[1])\" not found.")
+    }
+
+    /// Finds an intention by source and destination, or by id.
+    static func find(_ names: [String], _ client: APIClient) async throws -> AgentReply {
+        guard (1...2).contains(names.count) else {
+            throw CommandFailure("Error: command requires exactly 1 or 2 arguments")
+        }
+        let answer =
+            names.count == 1
+            ? try await client.send(.GET, "\(self.all)/\(PercentEncoding.of(names[0]))")
+            : try await client.send(.GET, self.exact, query: self.query(names))
+        switch answer.status {
+        case 200: return answer
+        case 404: throw self.missing(names)
+        default:
+            throw CommandFailure(
+                "Error reading the intention: Unexpected response \(answer.status): \(answer.text)")
+        }
+    }
+}
+
+struct IntentionCreate: AsyncParsableCommand {
+    static let configuration = CommandConfiguration(
+        commandName: "create", abstract: "Allows or denies connections from one service to another")
+    @OptionGroup(title: "HTTP API") var api: APIOptions
+    @Flag(name: .customLong("allow"), help: "Allow connections (the default).") var allow = false
+    @Flag(name: .customLong("deny"), help: "Deny connections.") var deny = false
+    @Flag(
+        name: .customLong("file"), help: "The arguments are JSON files with one intention each; - is standard input.")
+    var file = false
+    @Option(name: .customLong("meta"), help: "Metadata as key=value; repeatable.") var meta: [String] = []
+    @Flag(name: .customLong("replace"), help: "Replace an existing intention.") var replace = false
+    @Argument(help: .init("Source and destination: services' names, or *.", valueName: "source and destination"))
+    var arguments: [String] = []
+
+    func run() async throws {
+        if self.allow, self.deny { throw CommandFailure("Only one of -allow or -deny may be specified.") }
+        let bodies = self.file ? try self.arguments.map(self.read) : [try self.fromFlags()]
+        let client = try self.api.client()
+        for body in bodies {
+            guard let intention = try? JSONDecoder().decode(IntentionRow.self, from: body) else {
+                throw CommandFailure("Error: an intention needs a SourceName and a DestinationName")
+            }
+            let failing = "Error creating intention \"\(intention.text)\""
+            let pair = IntentionPath.query([intention.source, intention.destination])
+            if self.replace {
+                let existing = try await client.send(.GET, IntentionPath.exact, query: pair)
+                if existing.status == 200 {
+                    _ = try await client.demand(
+                        .PUT, IntentionPath.exact, query: pair, body: Array(body), failing: failing)
+                    // Like Consul, this prints nothing, because the intention was replaced and not created.
+                    continue
+                }
+            }
+            do {
+                _ = try await client.demand(.POST, IntentionPath.all, body: Array(body), failing: failing)
+            } catch let failure as APIClientError where failure.refusal?.cause == .duplicateIntention {
+                throw CommandFailure("\(failure)\nAdd -replace to replace this intention.")
+            }
+            Output.line("Created: \(intention.text)")
+        }
+    }
+
+    private func read(_ path: String) throws -> Data {
+        do throws(FileFailure) {
+            return Data(path == "-" ? try Files.standardInput() : try Files.read(path))
+        } catch {
+            throw CommandFailure("Error: \(error.text)")
+        }
+    }
+
+    private func fromFlags() throws -> Data {
+        guard self.arguments.count == 2 else {
+            throw CommandFailure("Error: Must specify two arguments: source and destination")
+        }
+        var fields: [String: Any] = [
+            "SourceName": self.arguments[0], "DestinationName": self.arguments[1], "SourceType": "consul",
+            "Action": self.deny ? "deny" : "allow",
+        ]
+        if !self.meta.isEmpty {
+            let pairs = try self.meta.map { try Listing.pair($0, flag: "meta") }
+            fields["Meta"] = Dictionary(pairs) { $1 }
+        }
+        return Data(try JSONText.body(JSONValue(tree: fields)))
+    }
+}
+
+struct IntentionGet: AsyncParsableCommand {
+    static let configuration = CommandConfiguration(commandName: "get", abstract: "Shows an intention")
+    @OptionGroup(title: "HTTP API") var api: APIOptions
+    @Argument(help: .init("Source and destination, or an id.", valueName: "source and destination"))
+    var arguments: [String] = []
+
+    func run() async throws {
+        let answer = try await IntentionPath.find(self.arguments, try self.api.client())
+        if self.api.format == .json { return Output.line(answer.text) }
+        Output.line(try answer.decoded(IntentionRow.self).details)
+    }
+}
+
+struct IntentionDelete: AsyncParsableCommand {
+    static let configuration = CommandConfiguration(commandName: "delete", abstract: "Deletes an intention")
+    @OptionGroup(title: "HTTP API") var api: APIOptions
+    @Argument(help: .init("Source and destination, or an id.", valueName: "source and destination"))
+    var arguments: [String] = []
+
+    func run() async throws {
+        let client = try self.api.client()
+        _ = try await IntentionPath.find(self.arguments, client)
+        let failing = "Error deleting the intention"
+        if self.arguments.count == 1 {
+            _ = try await client.demand(
+                .DELETE, "\(IntentionPath.all)/\(PercentEncoding.of(self.arguments[0]))", failing: failing)
+        } else {
+            _ = try await client.demand(
+                .DELETE, IntentionPath.exact, query: IntentionPath.query(self.arguments), failing: failing)
+        }
+        Output.line("Intention deleted.")
+    }
+}
+
+struct IntentionList: AsyncParsableCommand {
+    static let configuration = CommandConfiguration(
+        commandName: "list", abstract: "Lists all intentions, the most specific first")
+    @OptionGroup(title: "HTTP API") var api: APIOptions
+
+    func run() async throws {
+        let answer = try await self.api.client().demand(
+            .GET, IntentionPath.all, query: Listing.query(self.api, []),
+            failing: "Failed to retrieve the intentions list")
+        if self.api.format == .json { return Output.line(answer.text) }
+        let rows = try answer.decoded([IntentionRow].self).map { row in
+            [row.id ?? "", row.source, row.rule, row.destination, row.precedence.map { "\($0)" } ?? ""]
+        }
+        if rows.isEmpty { return Output.error("There are no intentions.") }
+        Output.print(table: [["ID", "Source", "Action", "Destination", "Precedence"]] + rows)
+    }
+}
+
+struct IntentionMatch: AsyncParsableCommand {
+    static let configuration = CommandConfiguration(
+        commandName: "match", abstract: "Lists the intentions of a service in the order in which they are checked")
+    @OptionGroup(title: "HTTP API") var api: APIOptions
+    @Flag(name: .customLong("source"), help: "Intentions with the service as source.") var source = false
+    @Flag(name: .customLong("destination"), help: "Intentions with the service as destination (the default).")
+    var destination = false
+    @Argument(help: .init("The service.", valueName: "service")) var arguments: [String] = []
+
+    func run() async throws {
+        guard self.arguments.count == 1 else {
+            throw CommandFailure("Error: command requires exactly one argument: src or dst")
+        }
+        if self.source, self.destination {
+            throw CommandFailure("Error: only one of -source or -destination may be specified")
+        }
+        let answer = try await self.api.client().demand(
+            .GET, IntentionPath.all + "/match",
+            query: Listing.query(
+                self.api, [("by", self.source ? "source" : "destination"), ("name", self.arguments[0])]),
+            failing: "Error matching the connection")
+        if self.api.format == .json { return Output.line(answer.text) }
+        for row in try answer.decoded([String: [IntentionRow]].self)[self.arguments[0]] ?? [] { Output.line(row.text) }
+    }
+}
+
+/// Exits with 0 when the connection is allowed, 1 when it is denied, and 2 when the check failed.
+struct IntentionCheck: AsyncParsableCommand {
+    static let configuration = CommandConfiguration(
+        commandName: "check", abstract: "Checks whether a service may connect to another",
+        discussion: """
+            With -path, -method or -header, it checks an HTTP request, otherwise a connection. Exit code: 0 if it is \
+            allowed, 1 if it is denied, 2 if the check failed.
+            """)
+    @OptionGroup(title: "HTTP API") var api: APIOptions
+    @Option(name: .customLong("path"), help: "The request's path.") var path: String?
+    @Option(name: .customLong("method"), help: "The request's method; GET by default.") var method: String?
+    @Option(name: .customLong("header"), help: "A header of the request as name:value; repeatable.") var headers:
+        [String] = []
+    @Flag(name: .customLong("explain"), help: "Also say which rule decides.") var isExplained = false
+    @Argument(help: .init("Source and destination.", valueName: "source and destination")) var arguments: [String] = []
+
+    func run() async throws {
+        guard self.arguments.count == 2 else {
+            throw CommandFailure("Error: command requires exactly two arguments: src and dst", code: 2)
+        }
+        let answer: IntentionVerdict
+        do {
+            answer = try await self.api.client().demand(
+                .GET, IntentionPath.all + "/check", query: IntentionPath.query(self.arguments) + self.request,
+                failing: "Error checking the connection"
+            ).decoded(IntentionVerdict.self)
+        } catch {
+            throw CommandFailure("\(error)", code: 2)
+        }
+        Output.line(answer.Allowed ? "Allowed" : "Denied")
+        if let reason = answer.Reason { Output.line(reason) }
+        if !answer.Allowed { throw CommandFailure("", code: 1) }
+    }
+
+    private var request: [(String, String?)] {
+        let parts = [("path", self.path), ("method", self.method)].filter { $0.1 != nil }
+        return parts + self.headers.map { ("header", $0) } + (self.isExplained ? [("explain", nil)] : [])
+    }
+}

@@ -1,0 +1,125 @@
+import FoundationEssentials
+import Glibc
+import JSON
+import Terminal
+import Units
+
+/// The CNI plugin `consul-cni`. Nomad runs it for each allocation with a transparent proxy, after the plugins that make
+/// the network. It sets the rules of `connect redirect-traffic` in the allocation's network namespace. It asks no agent.
+///
+/// The protocol is the Container Network Interface Specification 1.1.0: parameters are environment variables, the
+/// configuration comes on standard input, and the result or the error goes to standard output.
+package enum NetworkPlugin {
+    package static let name = "consul-cni"
+    /// Nomad takes the first word that looks like a version, and demands 1.4.2 or more. So Serai's own comes second.
+    private static let version = "1.4.2"
+    private static let versions = ["0.3.0", "0.3.1", "0.4.0", "1.0.0", "1.1.0"]
+
+    package struct Failure: Error, Equatable {
+        /// The codes of the specification. Those from 100 on are the plugin's own.
+        package enum Code: Int, Sendable {
+            case unknownVersion = 1
+            case badVariable = 4
+            case notJSON = 6
+            case badConfiguration = 7
+            case rulesNotSet = 100
+        }
+
+        package var code: Code
+        package var text: String
+
+        init(_ code: Code, _ text: String) {
+            self.code = code
+            self.text = text
+        }
+    }
+
+    /// Returns the exit code.
+    package static func run(seraiVersion: String) async -> Int32 {
+        let variables = ProcessInfo.processInfo.environment
+        guard let command = variables["CNI_COMMAND"], !command.isEmpty else {
+            Output.line("\(self.name) \(self.version) (Serai v\(seraiVersion))")
+            return 0
+        }
+        var version = "0.4.0"
+        do throws(Failure) {
+            let input = (try? Files.standardInput()) ?? []
+            // Runtimes older than 0.4.0 ask for the version without input.
+            let configuration = command == "VERSION" && input.isEmpty ? [:] : try self.object(input, "standard input")
+            version = configuration["cniVersion"]?.text ?? version
+            if let result = try await self.perform(command, version, configuration, variables) {
+                return self.print(result) ? 0 : 1
+            }
+            return 0
+        } catch {
+            let code = JSONValue.number("\(error.code.rawValue)")
+            _ = self.print(JSONValue(["cniVersion": .string(version), "code": code, "msg": .string(error.text)]))
+            return 1
+        }
+    }
+
+    private static func perform(
+        _ command: String, _ version: String, _ configuration: [String: JSONValue], _ variables: [String: String]
+    ) async throws(Failure) -> JSONValue? {
+        switch command {
+        case "VERSION":
+            return JSONValue([
+                "cniVersion": .string(version), "supportedVersions": .array(self.versions.map { .string($0) }),
+            ])
+        case "ADD":
+            guard self.versions.contains(version) else {
+                let known = self.versions.joined(separator: ", ")
+                throw Failure(.unknownVersion, "cniVersion \"\(version)\" is not supported; use one of \(known)")
+            }
+            return try await self.add(configuration, variables)
+        // The rules end with their namespace, and the plugin keeps nothing else.
+        case "DEL", "CHECK", "GC", "STATUS": return nil
+        default:
+            throw Failure(
+                .badVariable, "CNI_COMMAND must be ADD, DEL, CHECK, GC, STATUS or VERSION, not \"\(command)\"")
+        }
+    }
+
+    private static func add(_ configuration: [String: JSONValue], _ variables: [String: String])
+        async throws(Failure) -> JSONValue
+    {
+        guard let result = configuration["prevResult"], case .object = result else {
+            throw Failure(
+                .badConfiguration, "prevResult is missing: list \(self.name) after the plugin that makes the network")
+        }
+        guard let namespace = variables["CNI_NETNS"], !namespace.isEmpty else {
+            throw Failure(.badVariable, "CNI_NETNS must name the file of the allocation's network namespace")
+        }
+        let rules = try self.rules(arguments: variables["CNI_ARGS"] ?? "")
+        do {
+            try await Redirection.apply(rules.text, in: namespace)
+        } catch {
+            throw Failure(.rulesNotSet, (error as? RedirectionFailure)?.text ?? "\(error)")
+        }
+        return result
+    }
+
+    static func object(_ bytes: [UInt8], _ name: String) throws(Failure) -> [String: JSONValue] {
+        let value: JSONValue
+        do {
+            value = try JSONValue.parseWhole(bytes)
+        } catch {
+            throw Failure(.notJSON, "\(name) is not JSON: \(error.text)")
+        }
+        guard case .object = value else { throw Failure(.notJSON, "\(name) must be a JSON object") }
+        return value.fields
+    }
+
+    /// False if the value can't be written as JSON.
+    private static func print(_ value: JSONValue) -> Bool {
+        let encoder = JSONEncoder()
+        encoder.outputFormatting = [.sortedKeys, .withoutEscapingSlashes]
+        do {
+            Output.line(String(decoding: try encoder.encode(value), as: UTF8.self))
+            return true
+        } catch {
+            Output.error("\(self.name): the result can't be written as JSON: \(error)")
+            return false
+        }
+    }
+}

@@ -1,0 +1,129 @@
+import APIClient
+import ArgumentParser
+import Glibc
+
+package enum OutputFormat: String, ExpressibleByArgument, Sendable {
+    case pretty
+    case json
+}
+
+/// The options of every command that connects to an agent. For each variable `CONSUL_…` there is also a `SERAI_…` with
+/// the same suffix, which takes precedence.
+package struct APIOptions: ParsableArguments, Sendable {
+    package init() {}
+
+    @Option(
+        name: .customLong("http-addr"),
+        help: .init(
+            "The agent's HTTP API: host:port, http://…, https://… or unix://… (CONSUL_HTTP_ADDR).", valueName: "address"
+        ))
+    package var address: String?
+
+    @Option(name: .customLong("token"), help: .init("The request's token (CONSUL_HTTP_TOKEN).", valueName: "token"))
+    package var token: String?
+
+    @Option(
+        name: .customLong("token-file"),
+        help: .init("File that holds the token (CONSUL_HTTP_TOKEN_FILE).", valueName: "file"))
+    var tokenFile: String?
+
+    @Option(
+        name: .customLong("ca-file"),
+        help: .init(
+            """
+            PEM file with the CA of the agent's certificate, for https (CONSUL_CACERT). The default is the cluster's own CA, if \
+            an agent runs on this machine, and the system's CAs.
+            """, valueName: "file"))
+    package var caFile: String?
+
+    @Option(
+        name: .customLong("ca-path"),
+        help: .init("Folder with such files (CONSUL_CAPATH).", valueName: "folder"))
+    package var caPath: String?
+
+    @Option(
+        name: .customLong("client-cert"),
+        help: .init("PEM file with the client certificate (CONSUL_CLIENT_CERT).", valueName: "file"))
+    var clientCertificate: String?
+
+    @Option(
+        name: .customLong("client-key"),
+        help: .init("PEM file with the key of the client certificate (CONSUL_CLIENT_KEY).", valueName: "file"))
+    var clientKey: String?
+
+    @Option(
+        name: .customLong("tls-server-name"),
+        help: .init("Expected name in the agent's certificate (CONSUL_TLS_SERVER_NAME).", valueName: "name"))
+    var serverName: String?
+
+    @Option(
+        name: .customLong("datacenter"),
+        help: .init("Datacenter to ask; the agent's own by default.", valueName: "name"))
+    package var datacenter: String?
+
+    @Option(
+        name: .customLong("namespace"), help: .init("Only default exists (CONSUL_NAMESPACE).", valueName: "name"))
+    package var namespace: String?
+
+    @Option(
+        name: .customLong("partition"), help: .init("Only default exists (CONSUL_PARTITION).", valueName: "name"))
+    package var partition: String?
+
+    @Flag(name: .customLong("stale"), help: "Let any server answer, possibly with old data.")
+    package var stale = false
+
+    @Option(name: .customLong("format"), help: .init("pretty or json.", valueName: "form"))
+    package var format: OutputFormat = .pretty
+
+    /// A client for the agent that these options and the environment specify.
+    package func client(sendsToken: Bool = true) throws -> APIClient {
+        let environment = CommandEnvironment.process
+        try Self.demandDefault(environment.value(self.namespace, or: "NAMESPACE"), "namespace")
+        try Self.demandDefault(environment.value(self.partition, or: "PARTITION"), "partition")
+        let secure = try environment.truth("HTTP_SSL") ?? false
+        let address = environment.value(self.address, or: "HTTP_ADDR") ?? "127.0.0.1:8500"
+        let base = try Endpoint.base(of: address, secure: secure)
+        let token = sendsToken ? try self.requestToken(environment) : nil
+        let tls = try self.tls()
+        var client = APIClient(base: base, serverName: tls.serverName, tls: { try tls.configuration() })
+        client.token = token
+        client.credentials = environment["HTTP_AUTH"]
+        client.datacenter = self.datacenter
+        client.stale = self.stale
+        client.adviceWithoutAgent =
+            "\nIs an agent running there? \(Invocation.programName) agent -dev starts one; "
+            + "use -http-addr or CONSUL_HTTP_ADDR for another address."
+        client.observe = { LeaderWarning.show(for: $0) }
+        return client
+    }
+
+    package func tls() throws -> TLSFiles {
+        let environment = CommandEnvironment.process
+        return TLSFiles(
+                caFile: environment.value(self.caFile, or: "CACERT"),
+                caPath: environment.value(self.caPath, or: "CAPATH"),
+                certificate: environment.value(self.clientCertificate, or: "CLIENT_CERT"),
+                key: environment.value(self.clientKey, or: "CLIENT_KEY"),
+                serverName: environment.value(self.serverName, or: "TLS_SERVER_NAME"),
+                verify: try environment.truth("HTTP_SSL_VERIFY") ?? true)
+    }
+
+    private func requestToken(_ environment: CommandEnvironment) throws -> String? {
+        if let token, !token.isEmpty { return token }
+        guard let path = environment.value(self.tokenFile, or: "HTTP_TOKEN_FILE") else {
+            return environment["HTTP_TOKEN"]
+        }
+        do throws(FileFailure) {
+            return String(decoding: try Files.read(path), as: UTF8.self).trimmed
+        } catch {
+            throw CommandFailure("Error connecting to agent: Error loading token file: \(error.text)")
+        }
+    }
+
+    private static func demandDefault(_ name: String?, _ kind: String) throws {
+        if let name, name != "default" {
+            throw CommandFailure(
+                "Error! -\(kind) \(name): \(kind)s belong to Consul's enterprise edition; only default exists here")
+        }
+    }
+}

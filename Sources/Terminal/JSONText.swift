@@ -1,0 +1,41 @@
+import FoundationEssentials
+import Units
+
+/// Writes JSON with sorted keys.
+package enum JSONText {
+    package static func list(_ items: [String]) -> String { (try? self.of(items)) ?? "[]" }
+
+    /// Indented, with `[]` for an empty list.
+    package static func of(_ value: some Encodable) throws -> String {
+        try self.indented(value).replacing("[\n\n]", with: "[]")
+    }
+
+    package static func indented(_ value: some Encodable) throws -> String {
+        let encoder = JSONEncoder()
+        encoder.outputFormatting = [.prettyPrinted, .sortedKeys, .withoutEscapingSlashes]
+        return String(decoding: try encoder.encode(value), as: UTF8.self)
+    }
+
+    /// In one line, for a request.
+    package static func body(_ value: some Encodable) throws -> [UInt8] {
+        let encoder = JSONEncoder()
+        encoder.outputFormatting = .sortedKeys
+        return Array(try encoder.encode(value))
+    }
+}
+
+extension JSONValue {
+    /// Converts nested dictionaries and lists of texts, numbers, truth values and `JSONValue`s.
+    package init(tree: Any) throws {
+        switch tree {
+        case let value as JSONValue: self = value
+        case let text as String: self = .string(text)
+        case let truth as Bool: self = .bool(truth)
+        case let number as any BinaryInteger: self = .number("\(number)")
+        case let number as Double: self = .number(String(number))
+        case let list as [Any]: self = .array(try list.map(JSONValue.init(tree:)))
+        case let fields as [String: Any]: self.init(try fields.mapValues(JSONValue.init(tree:)))
+        default: throw CommandFailure("Error! A value of the type \(type(of: tree)) can't be written as JSON")
+        }
+    }
+}

@@ -1,0 +1,31 @@
+import Glibc
+
+/// Shows the progress of long operations, but only if standard error is a terminal. Programs that read standard error
+/// get none of it.
+package enum Progress {
+    static var isWatched: Bool { isatty(2) == 1 }
+
+    package static func note(_ text: String) {
+        if self.isWatched { Output.error(text) }
+    }
+}
+
+/// Shows the transferred bytes on one line, which is overwritten.
+package struct TransferProgress {
+    private let what: String
+    private var bytes = 0
+    private var last = ContinuousClock.now
+
+    package init(_ what: String) { self.what = what }
+
+    package mutating func add(_ count: Int) {
+        self.bytes += count
+        guard Progress.isWatched, self.last.duration(to: .now) > .milliseconds(200) else { return }
+        self.last = .now
+        Output.errorBytes("\r\(self.what): \(self.bytes / 1024) KiB")
+    }
+
+    package func finish() {
+        if Progress.isWatched, self.bytes > 0 { Output.errorBytes("\r\u{1B}[K") }
+    }
+}

@@ -1,0 +1,62 @@
+import Dispatch
+import FoundationEssentials
+import Glibc
+import Processes
+
+/// A command of the user. If the command reads standard input, it controls the terminal while it runs.
+package struct TerminalChild: Sendable {
+    private let process: ChildProcess
+    private let tookTerminal: Bool
+
+    /// Returns the words of `$SHELL -c LINE`. Consul runs commands in this way.
+    package static func shell(_ words: [String]) -> [String] {
+        let shell = ProcessInfo.processInfo.environment["SHELL"] ?? ""
+        return [shell.isEmpty ? "/bin/sh" : shell, "-c", words.joined(separator: " ")]
+    }
+
+    /// - Parameters:
+    ///   - more: variables that are added to the environment of this process.
+    ///   - takesInput: whether the command gets the standard input of this process. Otherwise it gets `/dev/null`.
+    package init(_ words: [String], more: [String: String], takesInput: Bool) throws {
+        // The user's shell may have opened files for the command, for example with `3>log`.
+        let program = Program(
+            words, environment: more, input: takesInput ? .inherited : .nothing, output: .inherited, inheritsFiles: true
+        )
+        do {
+            self.process = try program.start()
+        } catch {
+            throw CommandFailure("Error starting handler: \(error)")
+        }
+        self.tookTerminal = takesInput && Self.giveTerminal(to: self.process)
+    }
+
+    private static func giveTerminal(to child: ChildProcess) -> Bool {
+        guard isatty(0) == 1, tcgetpgrp(0) == getpgrp() else { return false }
+        _ = Glibc.signal(SIGTTOU, SIG_IGN)
+        guard tcsetpgrp(0, child.id) == 0 else { return false }
+        // The command may have tried to read before it controlled the terminal, which stops it.
+        child.send(SIGCONT)
+        return true
+    }
+
+    package var id: pid_t { self.process.id }
+
+    /// Sends a signal to the command and its child processes.
+    package func send(_ signal: Int32) { self.process.send(signal) }
+
+    /// Calls `body` when the command has ended. `collect` is still necessary.
+    package func whenEnded(_ body: @escaping @Sendable () -> Void) {
+        let process = self.process
+        DispatchQueue(label: "serai-child").async {
+            process.waitForEnd()
+            body()
+        }
+    }
+
+    /// Returns how the command ended. Afterwards the system may reuse the process id.
+    package func collect() -> ChildProcess.Ending {
+        let ending = self.process.collect()
+        if self.tookTerminal { _ = tcsetpgrp(0, getpgrp()) }
+        return ending
+    }
+}

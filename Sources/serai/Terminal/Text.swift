@@ -1,6 +1,0 @@
-extension StringProtocol {
-    /// The text filled with spaces, or cut, to `width` characters.
-    func padded(to width: Int) -> String {
-        self.prefix(width) + String(repeating: " ", count: Swift.max(0, width - self.count))
-    }
-}
