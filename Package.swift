@@ -171,8 +171,8 @@ let rooms: [Room] = [
         testRooms: ["Certificates"]),
     // whole
     Room(name: "AgentConfig", rooms: [
-            "Units", "Pattern", "HCL", "Registry", "MeshPolicy", "AccessPolicy", "Storage", "Certificates", "WebClient",
-            "HealthChecks", "ClusterAPI", "Audit", "LocalAgent", "HTTPAPI", "DNSServer",
+            "Units", "JSON", "Pattern", "HCL", "Registry", "MeshPolicy", "AccessPolicy", "Storage", "Certificates",
+            "WebClient", "HealthChecks", "ClusterAPI", "Audit", "LocalAgent", "HTTPAPI", "DNSServer",
         ], products: [nioCore, nioSSL], tested: false, optimized: .no),
     Room(
         name: "Agent",
@@ -184,7 +184,7 @@ let rooms: [Room] = [
         ],
         products: [nioCore, nioPosix, nioHTTP1, nioSSL, logging],
         testRooms: ["Compatibility"], optimized: .no),
-    Room(name: "Terminal", rooms: ["Units", "HCL", "Processes", "Storage", "WebClient", "APIClient"], products: [arguments, nioSSL], tested: false, optimized: .no),
+    Room(name: "Terminal", rooms: ["Units", "JSON", "HCL", "Processes", "Storage", "WebClient", "APIClient"], products: [arguments, nioSSL], tested: false, optimized: .no),
     Room(name: "MeshCommands", rooms: [
             "Units", "JSON", "HCL", "MeshPolicy", "Processes", "APIClient", "LocalAgent", "SidecarProxy", "AgentConfig",
             "Terminal",

@@ -1,4 +1,3 @@
-import FoundationEssentials
 import Glibc
 import NIOCore
 import NIOPosix
@@ -98,8 +97,7 @@ public struct APIClient: AgentAPI {
         var request = WebRequest(method.rawValue, try WebURL(self.base + path + separator + text))
         if let token { request.headers.add(name: "X-Consul-Token", value: token) }
         if let credentials {
-            request.headers.add(
-                name: "Authorization", value: "Basic " + Data(credentials.utf8).base64EncodedString())
+            request.headers.add(name: "Authorization", value: "Basic " + Base64.encode(credentials.utf8))
         }
         return request
     }

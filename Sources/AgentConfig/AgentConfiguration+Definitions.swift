@@ -1,5 +1,6 @@
 import HCL
 import HTTPAPI
+import JSON
 import LocalAgent
 import Units
 

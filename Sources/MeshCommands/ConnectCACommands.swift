@@ -1,6 +1,7 @@
 import APIClient
 import ArgumentParser
 import FoundationEssentials
+import JSON
 import Terminal
 import Units
 

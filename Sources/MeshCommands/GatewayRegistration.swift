@@ -1,5 +1,6 @@
 import AgentConfig
 import ArgumentParser
+import JSON
 import LocalAgent
 import Terminal
 import Units

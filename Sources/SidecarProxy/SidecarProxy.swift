@@ -24,7 +24,8 @@ public actor SidecarProxy {
     /// Follows the registration of a proxy and applies its changes. Returns when the task is cancelled.
     public func serve(proxyID: String) async {
         let logger = self.logger
-        let follower = BlockingQuery(api: self.api, path: "/v1/agent/service/\(PercentEncoding.of(proxyID))", isHashed: true)
+        let follower = BlockingQuery(
+            api: self.api, path: "/v1/agent/service/\(PercentEncoding.of(proxyID))", isHashed: true)
         await follower.run(RegisteredProxy.self) { proxy in
             if let definition = proxy.definition {
                 await self.report(unusable: proxy.unusableUpstreams)

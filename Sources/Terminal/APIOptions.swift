@@ -100,12 +100,12 @@ package struct APIOptions: ParsableArguments, Sendable {
     package func tls() throws -> TLSFiles {
         let environment = CommandEnvironment.process
         return TLSFiles(
-                caFile: environment.value(self.caFile, or: "CACERT"),
-                caPath: environment.value(self.caPath, or: "CAPATH"),
-                certificate: environment.value(self.clientCertificate, or: "CLIENT_CERT"),
-                key: environment.value(self.clientKey, or: "CLIENT_KEY"),
-                serverName: environment.value(self.serverName, or: "TLS_SERVER_NAME"),
-                verify: try environment.truth("HTTP_SSL_VERIFY") ?? true)
+            caFile: environment.value(self.caFile, or: "CACERT"),
+            caPath: environment.value(self.caPath, or: "CAPATH"),
+            certificate: environment.value(self.clientCertificate, or: "CLIENT_CERT"),
+            key: environment.value(self.clientKey, or: "CLIENT_KEY"),
+            serverName: environment.value(self.serverName, or: "TLS_SERVER_NAME"),
+            verify: try environment.truth("HTTP_SSL_VERIFY") ?? true)
     }
 
     private func requestToken(_ environment: CommandEnvironment) throws -> String? {

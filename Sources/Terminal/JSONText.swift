@@ -1,4 +1,5 @@
 import FoundationEssentials
+import JSON
 import Units
 
 /// Writes JSON with sorted keys.

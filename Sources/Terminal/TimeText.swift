@@ -1,5 +1,5 @@
-import FoundationEssentials
 import Glibc
+import JSON
 
 /// Shows the API's times to people.
 package enum TimeText {
@@ -8,8 +8,8 @@ package enum TimeText {
     ///   - format: as for `strftime`. Names are English.
     ///   - isLocal: true for this machine's time zone, false for UTC.
     package static func of(_ time: String, format: String, isLocal: Bool) -> String? {
-        guard let date = try? Date.ISO8601FormatStyle().parse(time) else { return nil }
-        var seconds = time_t(date.timeIntervalSince1970)
+        guard let nanoseconds = RFC3339.parse(time) else { return nil }
+        var seconds = time_t(nanoseconds / 1_000_000_000)
         var parts = tm()
         guard (isLocal ? localtime_r(&seconds, &parts) : gmtime_r(&seconds, &parts)) != nil else { return nil }
         var text = [CChar](repeating: 0, count: 64)

@@ -12,7 +12,8 @@ package struct Serai: AsyncParsableCommand {
 
     package static var configuration: CommandConfiguration {
         CommandConfiguration(
-            commandName: Invocation.programName, abstract: "Service catalog, keys, health and names, with Consul's API.",
+            commandName: Invocation.programName,
+            abstract: "Service catalog, keys, health and names, with Consul's API.",
             version: Version.text, subcommands: commands)
     }
 
@@ -32,7 +33,9 @@ package struct Serai: AsyncParsableCommand {
     ]
 
     static func main() async {
-        if Invocation.fileName == NetworkPlugin.name { leave(Output.ending(await NetworkPlugin.run(seraiVersion: Version.number))) }
+        if Invocation.fileName == NetworkPlugin.name {
+            leave(Output.ending(await NetworkPlugin.run(seraiVersion: Version.number)))
+        }
         let arguments = Array(CommandLine.arguments.dropFirst())
         leave(Output.ending(await invoke(arguments)))
     }

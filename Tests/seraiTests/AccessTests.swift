@@ -296,13 +296,16 @@ struct AccessExplanationTests {
         let off = AccessClient.advice(AgentRefusal(status: 401, text: "ACL support disabled"), hasToken: true)
         #expect(off?.contains("acl { enabled = true }") == true)
         let again = AccessClient.advice(
-            AgentRefusal(status: 403, text: "Permission denied: ACL bootstrap no longer allowed (reset index: 14)"), hasToken: false)
+            AgentRefusal(status: 403, text: "Permission denied: ACL bootstrap no longer allowed (reset index: 14)"),
+            hasToken: false)
         #expect(again?.contains("write 14 to the file acl-bootstrap-reset") == true)
-        #expect(AccessClient.advice(AgentRefusal(status: 403, text: "x"), hasToken: false)?.contains("-token-file") == true)
+        #expect(
+            AccessClient.advice(AgentRefusal(status: 403, text: "x"), hasToken: false)?.contains("-token-file") == true)
         #expect(AccessClient.advice(AgentRefusal(status: 403, text: "x"), hasToken: true) == nil)
         #expect(AccessClient.advice(AgentRefusal(status: 500, text: "x"), hasToken: false) == nil)
         // A login never sends a token.
-        let login = AccessClient.advice(AgentRefusal(status: 403, text: "Permission denied"), hasToken: false, isLogin: true)
+        let login = AccessClient.advice(
+            AgentRefusal(status: 403, text: "Permission denied"), hasToken: false, isLogin: true)
         #expect(login?.contains("binding rule") == true)
         #expect(AccessClient.advice(AgentRefusal(status: 403, text: "x"), hasToken: false, isLogin: true) == nil)
     }

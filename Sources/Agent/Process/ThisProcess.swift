@@ -1,6 +1,7 @@
 import ClusterAPI
 import Glibc
 import HTTPAPI
+import JSON
 import Logging
 import NIOPosix
 import Units

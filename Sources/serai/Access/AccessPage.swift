@@ -120,7 +120,8 @@ extension AccessPage {
         page.row("Input variables", hasName ? "name" : "none")
         page.row("Example usage", "")
         page.text +=
-            "   \(Invocation.programName) acl token create -templated-policy \(name)" + (hasName ? " -var name:api" : "")
+            "   \(Invocation.programName) acl token create -templated-policy \(name)"
+            + (hasName ? " -var name:api" : "")
         if !meta { return page.text }
         return page.text + "\nSchema:\n" + template["Schema"] + "\nRaw Template:\n" + template["Template"]
     }

@@ -90,7 +90,8 @@ struct DebugCapture: AsyncParsableCommand {
             guard wanted.contains("logs") else { return [] }
             var bytes: [UInt8] = []
             let answer = try? await client.stream(
-                "/v1/agent/monitor", query: [("loglevel", "debug")], timeout: .hours(24), failing: "Error reading the log")
+                "/v1/agent/monitor", query: [("loglevel", "debug")], timeout: .hours(24),
+                failing: "Error reading the log")
             guard let answer else { return [] }
             do {
                 for try await piece in answer.body where bytes.count < 64 << 20 {

@@ -4,6 +4,7 @@ import AgentConfig
 import ArgumentParser
 import Glibc
 import HTTPAPI
+import JSON
 import NIOCore
 import Terminal
 import Units

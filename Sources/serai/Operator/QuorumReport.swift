@@ -1,4 +1,5 @@
 import FoundationEssentials
+import JSON
 import Units
 
 /// The report for an operator when there is no leader: which servers can't be reached, since when, and what to do.
@@ -40,7 +41,7 @@ package struct QuorumReport {
         }
         let rows = lost.map { server -> String in
             let seconds = (server.silence ?? .zero).rawValue / 1_000_000_000
-            let since = Date.ISO8601FormatStyle().format(self.now.addingTimeInterval(-Double(seconds)))
+            let since = RFC3339.format(second: Int(self.now.timeIntervalSince1970) - Int(seconds))
             return "  \(server.name)  \(server.address)  since \(since) (\(GoDuration.format(.seconds(seconds))))"
         }
         return """
