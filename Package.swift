@@ -170,7 +170,9 @@ let rooms: [Room] = [
         products: [nioCore, nioPosix, nioSSL, nioTLS, logging],
         testRooms: ["Certificates"]),
     // whole
-    Room(name: "AgentConfig", rooms: [
+    Room(
+        name: "AgentConfig",
+        rooms: [
             "Units", "JSON", "Pattern", "HCL", "Registry", "MeshPolicy", "AccessPolicy", "Storage", "Certificates",
             "WebClient", "HealthChecks", "ClusterAPI", "Audit", "LocalAgent", "HTTPAPI", "DNSServer",
         ], products: [nioCore, nioSSL], tested: false, optimized: .no),
@@ -184,8 +186,12 @@ let rooms: [Room] = [
         ],
         products: [nioCore, nioPosix, nioHTTP1, nioSSL, logging],
         testRooms: ["Compatibility"], optimized: .no),
-    Room(name: "Terminal", rooms: ["Units", "JSON", "HCL", "Processes", "Storage", "WebClient", "APIClient"], products: [arguments, nioSSL], tested: false, optimized: .no),
-    Room(name: "MeshCommands", rooms: [
+    Room(
+        name: "Terminal", rooms: ["Units", "JSON", "HCL", "Processes", "Storage", "WebClient", "APIClient"],
+        products: [arguments, nioSSL], tested: false, optimized: .no),
+    Room(
+        name: "MeshCommands",
+        rooms: [
             "Units", "JSON", "HCL", "MeshPolicy", "Processes", "APIClient", "LocalAgent", "SidecarProxy", "AgentConfig",
             "Terminal",
         ], products: [arguments, nioCore, nioPosix, logging], optimized: .no),
