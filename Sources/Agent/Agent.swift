@@ -37,8 +37,8 @@ public func runAgent(
 
     // This must come before the first use of the shared group, because the group keeps its number of threads.
     NIOSingletons.groupLoopCountSuggestion = configuration.performance.eventLoops
-    let endings = Endings()
-    let signals = Signals(configuration, to: endings)
+    let requests = LifecycleRequests()
+    let signals = Signals(configuration, to: requests)
     defer { signals.stop() }
     let pidFile = Mutex<PIDFile?>(nil)
     defer { pidFile.withLock({ $0 })?.remove() }
@@ -51,7 +51,7 @@ public func runAgent(
             _exit(1)
         },
         reload: reload ?? { throw AgentFailure("this agent can't reload its configuration") },
-        end: { endings.yield($0) })
+        end: { requests.yield($0) })
     do {
         // The PID file is written only after the start. Before, it may still belong to an agent that runs on the same
         // data directory.
@@ -61,7 +61,7 @@ public func runAgent(
         await agent.stop(leaving: false)
         throw error
     }
-    while let ending = await endings.next() {
+    while let ending = await requests.next() {
         switch ending {
         case .reload: await agent.reload()
         case .stop(let leaving):
@@ -93,7 +93,7 @@ package enum Ending: Sendable {
 
 /// The requests to stop or reload that are not handled yet. Several reloads count as one, and a stop is never delayed
 /// by queued reloads.
-package final class Endings: Sendable {
+package final class LifecycleRequests: Sendable {
     private struct State {
         var reloads = false
         var stop: Ending?

@@ -39,10 +39,10 @@ final class Facilities: AgentFacilities {
     /// A reload may change it.
     private let nodeMeta: Mutex<[String: String]>
     private let startedAt = SystemClock.now()
-    private let doors = Mutex(Doors())
+    private let hooks = Mutex(Hooks())
 
     /// Functions that are set when the whole agent is assembled.
-    struct Doors {
+    struct Hooks {
         var leave: (@Sendable () -> Void)?
         var reload: (@Sendable () async throws(LocalAgentError) -> Void)?
         var metrics: (@Sendable () async -> [Metric])?
@@ -50,7 +50,7 @@ final class Facilities: AgentFacilities {
         var callers: (any CallerDirectory)?
     }
 
-    private var hasAccessControl: Bool { self.doors.withLock { $0.callers }?.isEnabled ?? false }
+    private var hasAccessControl: Bool { self.hooks.withLock { $0.callers }?.isEnabled ?? false }
 
     init(_ role: Role, _ configuration: AgentConfiguration) {
         self.role = role
@@ -60,7 +60,7 @@ final class Facilities: AgentFacilities {
 
     func take(nodeMeta: [String: String]) { self.nodeMeta.withLock { $0 = nodeMeta } }
 
-    func open(_ doors: Doors) { self.doors.withLock { $0 = doors } }
+    func set(_ hooks: Hooks) { self.hooks.withLock { $0 = hooks } }
 
     // MARK: - Members
 
@@ -130,7 +130,7 @@ final class Facilities: AgentFacilities {
     // MARK: - The agent itself
 
     func description() async -> AgentDescription {
-        let outOfSync = self.doors.withLock { $0.outOfSync }
+        let outOfSync = self.hooks.withLock { $0.outOfSync }
         let behind = await outOfSync?() ?? 0
         var agent: [(name: String, value: String)] = [("out_of_sync", "\(behind)")]
         agent.append(("uptime_s", "\(SystemClock.now().since(self.startedAt).rawValue / 1_000_000_000)"))
@@ -216,7 +216,7 @@ final class Facilities: AgentFacilities {
     }
 
     func metrics() async -> [Metric] {
-        let metrics = self.doors.withLock { $0.metrics }
+        let metrics = self.hooks.withLock { $0.metrics }
         return await metrics?() ?? []
     }
 
@@ -237,12 +237,12 @@ final class Facilities: AgentFacilities {
     }
 
     func leave() async throws(LocalAgentError) {
-        guard let leave = self.doors.withLock({ $0.leave }) else { throw .failed("the agent is still starting") }
+        guard let leave = self.hooks.withLock({ $0.leave }) else { throw .failed("the agent is still starting") }
         leave()
     }
 
     func reload() async throws(LocalAgentError) {
-        guard let reload = self.doors.withLock({ $0.reload }) else { throw .failed("the agent is still starting") }
+        guard let reload = self.hooks.withLock({ $0.reload }) else { throw .failed("the agent is still starting") }
         try await reload()
     }
 

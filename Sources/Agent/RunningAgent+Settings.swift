@@ -181,7 +181,7 @@ extension RunningAgent {
         settings.maximumConnectionsPerClient = configuration.limits.httpMaxConnectionsPerClient
         settings.responseHeaders = configuration.http.responseHeaders.sorted { $0.key < $1.key }
             .map { (name: $0.key, value: $0.value) }
-        let writers = configuration.http.allowWriteFrom.compactMap { Network($0) }
+        let writers = configuration.http.allowWriteFrom.compactMap { AddressRange($0) }
         if !writers.isEmpty { settings.mayWrite = { address in writers.contains { $0.contains(address) } } }
         return settings
     }

@@ -28,7 +28,7 @@ package final class RunningAgent: Sendable {
     private let http: HTTPAPI
     private let mesh: AgentMesh
     private let proxies: AgentProxies
-    private let traffic: TrafficKeeper
+    private let traffic: TrafficReporter
     private let access: AgentAccess
     /// Nil without an audit file.
     private let audit: AuditTrail?
@@ -145,7 +145,7 @@ package final class RunningAgent: Sendable {
             callers: access.callers, identities: identities, audit: audit, logger: logger)
         let mesh = AgentMesh(role, local, http, configuration, logger: logger)
         self.mesh = mesh
-        let traffic = TrafficKeeper(role, configuration, logger)
+        let traffic = TrafficReporter(role, configuration, logger)
         http.take(traffic: traffic.tally, traffic.book)
         self.traffic = traffic
         self.proxies = AgentProxies(
@@ -167,8 +167,8 @@ package final class RunningAgent: Sendable {
         self.reloads = Reloads()
         self.readAgain = reload
         self.logger = logger
-        facilities.open(
-            Facilities.Doors(
+        facilities.set(
+            Facilities.Hooks(
                 leave: { [weak self] in
                     self?.isAskedToLeave.store(true, ordering: .relaxed)
                     end(.stop(leaving: true))

@@ -168,7 +168,7 @@ extension AgentConfiguration {
     /// several candidates, the user must choose one.
     private static func choose(_ all: [String], sixes: Bool) throws(AgentConfigurationError) -> String {
         let reachable = all.filter { $0.contains(":") == sixes }
-        let inner = reachable.filter(Network.isPrivate)
+        let inner = reachable.filter(AddressRange.isPrivate)
         let candidates = inner.isEmpty ? reachable : inner
         switch candidates.count {
         case 0:

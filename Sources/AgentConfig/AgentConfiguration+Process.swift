@@ -26,7 +26,7 @@ extension AgentConfiguration {
         }
         self.http.responseHeaders = headers
         self.http.allowWriteFrom = reader.texts("http_config.allow_write_http_from")
-        for range in self.http.allowWriteFrom where Network(range) == nil {
+        for range in self.http.allowWriteFrom where AddressRange(range) == nil {
             throw .invalid(
                 key: "http_config.allow_write_http_from", why: "must be ranges such as 10.0.0.0/8, not \(range)",
                 place: nil)

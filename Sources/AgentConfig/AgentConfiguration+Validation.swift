@@ -209,7 +209,7 @@ extension AgentConfiguration {
     }
 
     /// True for `0.0.0.0` and `::` in any spelling.
-    static func isUnspecified(_ text: String) -> Bool { Network.unspecified.contains { $0.contains(text) } }
+    static func isUnspecified(_ text: String) -> Bool { AddressRange.unspecified.contains { $0.contains(text) } }
 
     static func isLoopback(_ text: String) -> Bool { text == "::1" || (text.hasPrefix("127.") && isAddress(text)) }
 

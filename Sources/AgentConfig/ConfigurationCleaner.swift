@@ -51,7 +51,7 @@ struct ConfigurationCleaner {
     private mutating func isTaken(
         _ key: ConfigurationKey, _ field: HCLField, path: String
     ) throws(AgentConfigurationError) -> Bool {
-        switch key.standing {
+        switch key.support {
         case .used, .live, .spokenFor:
             return true
         case .ignored:

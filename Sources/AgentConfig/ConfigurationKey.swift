@@ -41,7 +41,7 @@ indirect enum ConfigurationShape: Sendable, Equatable {
 
 /// One key of configuration files. It is Consul's or one of our own.
 struct ConfigurationKey: Sendable {
-    enum Standing: Sendable, Equatable {
+    enum Support: Sendable, Equatable {
         /// Takes effect at the next start.
         case used
         /// Takes effect at the next start and also after a reload.
@@ -58,7 +58,7 @@ struct ConfigurationKey: Sendable {
     /// The full path, with dots between the names of blocks.
     var path: String
     var shape: ConfigurationShape
-    var standing: Standing
+    var support: Support
     /// The key's effect, or the reason why it is ignored or refused.
     var about: String
     /// The names within a block that is ignored or refused as a whole.
@@ -71,21 +71,21 @@ struct ConfigurationKey: Sendable {
     static func used(
         _ path: String, _ shape: ConfigurationShape, default standard: String = "", _ about: String
     ) -> Self {
-        Self(path: path, shape: shape, standing: .used, about: about, standard: standard)
+        Self(path: path, shape: shape, support: .used, about: about, standard: standard)
     }
 
     static func live(
         _ path: String, _ shape: ConfigurationShape, default standard: String = "", _ about: String
     ) -> Self {
-        Self(path: path, shape: shape, standing: .live, about: about, standard: standard)
+        Self(path: path, shape: shape, support: .live, about: about, standard: standard)
     }
 
     static func ignored(_ path: String, _ why: String) -> Self {
-        Self(path: path, shape: .any, standing: .ignored, about: why)
+        Self(path: path, shape: .any, support: .ignored, about: why)
     }
 
     static func refused(_ path: String, _ why: String) -> Self {
-        Self(path: path, shape: .any, standing: .refused, about: why)
+        Self(path: path, shape: .any, support: .refused, about: why)
     }
 
     /// A block that is ignored as a whole. Its names are known, so that misspelt ones are still reported.
@@ -116,7 +116,7 @@ struct ConfigurationVocabulary: Sendable {
     mutating func add(_ key: ConfigurationKey) {
         // If a block has a row of its own, that row stays when rows for its keys are added.
         let folded = self.folded(key.name)
-        if self.keys[folded] == nil || key.standing != .spokenFor { self.keys[folded] = key }
+        if self.keys[folded] == nil || key.support != .spokenFor { self.keys[folded] = key }
     }
 
     /// Ignores the case, as Consul does.
@@ -142,7 +142,7 @@ extension ConfigurationKeys {
             if !key.names.isEmpty {
                 found[key.path] = ConfigurationVocabulary(
                     key.names.map {
-                        ConfigurationKey(path: "\(key.path).\($0)", shape: .any, standing: .spokenFor, about: key.about)
+                        ConfigurationKey(path: "\(key.path).\($0)", shape: .any, support: .spokenFor, about: key.about)
                     })
                 key.shape = .block(key.path)
             }
@@ -150,7 +150,7 @@ extension ConfigurationKeys {
             // Adds the enclosing blocks, if they have no row of their own.
             while let block = names.popLast() {
                 let blockPath = (names + [block]).joined(separator: ".")
-                let row = ConfigurationKey(path: blockPath, shape: .block(blockPath), standing: .spokenFor, about: "")
+                let row = ConfigurationKey(path: blockPath, shape: .block(blockPath), support: .spokenFor, about: "")
                 found[names.joined(separator: "."), default: .init()].add(row)
             }
         }
@@ -176,7 +176,7 @@ extension AgentConfiguration {
     /// Returns the keys whose values differ in `new` and that only take effect at the next start.
     package func keysThatNeedRestart(for new: AgentConfiguration) -> [String] {
         ConfigurationKeys.all.filter { key in
-            key.standing == .used && self.written.value(at: key.path) != new.written.value(at: key.path)
+            key.support == .used && self.written.value(at: key.path) != new.written.value(at: key.path)
         }.map(\.path)
     }
 }

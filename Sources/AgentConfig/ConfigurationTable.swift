@@ -17,8 +17,8 @@ package enum ConfigurationTable {
             showsReload ? ["key", "type", "default", "reload", "meaning"] : ["key", "type", "default", "meaning"]
         ]
         rows.append(rows[0].map { _ in "---" })
-        for key in keys where key.standing == .used || key.standing == .live {
-            let reload = key.standing == .live ? "yes" : ""
+        for key in keys where key.support == .used || key.support == .live {
+            let reload = key.support == .live ? "yes" : ""
             rows.append(
                 ["`\(key.path)`", self.words(key.shape), key.standard] + (showsReload ? [reload] : []) + [key.about])
         }
@@ -42,10 +42,10 @@ package enum ConfigurationTable {
     }
 
     /// Puts all keys with the same reason into one row, in the order of their first key.
-    private static func reasons(_ standing: ConfigurationKey.Standing) -> String {
+    private static func reasons(_ support: ConfigurationKey.Support) -> String {
         var order: [String] = []
         var keys: [String: [String]] = [:]
-        for key in ConfigurationKeys.all where key.standing == standing {
+        for key in ConfigurationKeys.all where key.support == support {
             if keys[key.about] == nil { order.append(key.about) }
             let names = key.names.isEmpty ? "" : " { " + key.names.map { "`\($0)`" }.joined(separator: ", ") + " }"
             keys[key.about, default: []].append("`\(key.path)`\(names)")

@@ -49,9 +49,9 @@ extension AgentConfiguration.Machine.Interface {
     /// True when routers forward packets from this address (RFC 6890).
     var isForwardable: Bool { !Self.local.contains { $0.contains(self.address) } }
     /// True for addresses that are not part of the public internet (RFC 1918, 4193, 6598, 6890).
-    var isPrivate: Bool { Network.isPrivate(self.address) }
+    var isPrivate: Bool { AddressRange.isPrivate(self.address) }
 
-    private static let local = ["127.0.0.0/8", "169.254.0.0/16", "::1/128", "fe80::/10"].compactMap(Network.init)
+    private static let local = ["127.0.0.0/8", "169.254.0.0/16", "::1/128", "fe80::/10"].compactMap(AddressRange.init)
 }
 
 extension AgentConfiguration.Machine {
@@ -121,77 +121,6 @@ extension AgentConfiguration.Machine {
             let columns = line.split(whereSeparator: \.isWhitespace)
             if columns.count > 7, columns[1] == "00000000", columns[7] == "00000000" { return String(columns[0]) }
         }
-        return nil
-    }
-}
-
-/// An address range such as `10.0.0.0/8` or `fd00::/8`.
-package struct Network: Sendable {
-    private let bytes: [UInt8]
-    private let prefix: Int
-
-    package init?(_ text: String) {
-        let parts = text.split(separator: "/", omittingEmptySubsequences: false)
-        guard parts.count == 2, let bytes = Self.bytes(String(parts[0])), let prefix = Int(parts[1]),
-            (0...bytes.count * 8).contains(prefix)
-        else { return nil }
-        self.bytes = bytes
-        self.prefix = prefix
-    }
-
-    private static let ofTheHouse = ["10.0.0.0/8", "172.16.0.0/12", "192.168.0.0/16"].compactMap(Network.init)
-    private static let ofTheSite = ["fc00::/7"].compactMap(Network.init)
-    private static let ofTheCarrier = ["100.64.0.0/10"].compactMap(Network.init)
-    private static let inner = ofTheHouse + ofTheSite + ofTheCarrier + ["198.18.0.0/15"].compactMap(Network.init)
-
-    /// The addresses that mean "all addresses of this machine". Other nodes can't connect to them.
-    static let unspecified = ["0.0.0.0/32", "::/128"].compactMap(Network.init)
-
-    /// The ranges that templates can filter by, with RFC numbers as names. For RFC 6890, these are only the ranges that
-    /// an interface may have and that routers forward.
-    static let ofRFC: [String: [Network]] = {
-        var found = ["1918": ofTheHouse, "4193": ofTheSite, "6598": ofTheCarrier, "6890": inner]
-        for (number, ranges) in special {
-            found[number] = ranges.split(separator: " ").compactMap { Network(String($0)) }
-        }
-        return found
-    }()
-
-    /// Ranges by the RFC that reserves them, the same as in go-sockaddr.
-    private static let special: [String: String] = [
-        "919": "255.255.255.255/32", "1112": "224.0.0.0/4", "1122": "0.0.0.0/8 127.0.0.0/8", "2544": "198.18.0.0/15",
-        "2765": "::ffff:0:0/96", "2928": "2001::/16", "3056": "2002::/16",
-        "3068": "192.88.99.0/24 2002:c058:6301::/120", "3171": "224.0.0.0/4",
-        "3330": """
-        0.0.0.0/8 10.0.0.0/8 127.0.0.0/8 169.254.0.0/16 172.16.0.0/12 192.0.2.0/24 192.88.99.0/24 192.168.0.0/16 \
-        198.18.0.0/15 224.0.0.0/4 240.0.0.0/4
-        """,
-        "3849": "2001:db8::/32", "3927": "169.254.0.0/16", "4038": "::ffff:0:0/96",
-        "4291": "::/96 ::ffff:0:0/96 fe80::/10 fec0::/10 ff00::/8", "4380": "2001::/32", "4773": "2001::/23",
-        "4843": "2001:10::/28", "5180": "2001:200::/48",
-        "5735": "192.0.2.0/24 198.51.100.0/24 203.0.113.0/24 198.18.0.0/15",
-        "5737": "192.0.2.0/24 198.51.100.0/24 203.0.113.0/24", "6052": "64:ff9b::/96", "6333": "192.0.0.0/29",
-        "6666": "100::/64", "7335": "192.0.0.0/29",
-    ]
-
-    /// True for addresses that are not part of the public internet.
-    static func isPrivate(_ address: String) -> Bool { self.inner.contains { $0.contains(address) } }
-
-    package func contains(_ address: String) -> Bool {
-        guard let other = Self.bytes(address), other.count == self.bytes.count else { return false }
-        let whole = self.prefix / 8
-        guard other.prefix(whole).elementsEqual(self.bytes.prefix(whole)) else { return false }
-        let rest = self.prefix % 8
-        if rest == 0 { return true }
-        let difference: UInt8 = other[whole] ^ self.bytes[whole]
-        return difference >> UInt8(8 - rest) == 0
-    }
-
-    private static func bytes(_ text: String) -> [UInt8]? {
-        var four = in_addr()
-        var six = in6_addr()
-        if inet_pton(AF_INET, text, &four) == 1 { return withUnsafeBytes(of: four) { Array($0) } }
-        if inet_pton(AF_INET6, text, &six) == 1 { return withUnsafeBytes(of: six) { Array($0) } }
         return nil
     }
 }

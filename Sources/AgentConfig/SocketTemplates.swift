@@ -194,12 +194,14 @@ package struct SocketTemplates {
                 }
             }
         case "network":
-            guard let network = Network(wanted) else {
+            guard let network = AddressRange(wanted) else {
                 throw Failure(text: "\(wanted) is not a network such as 10.0.0.0/8")
             }
             return { network.contains($0.address) }
         case "rfc":
-            guard let networks = Network.ofRFC[wanted] else { throw Failure(text: "RFC \(wanted) is not supported") }
+            guard let networks = AddressRange.ofRFC[wanted] else {
+                throw Failure(text: "RFC \(wanted) is not supported")
+            }
             return { interface in networks.contains { $0.contains(interface.address) } }
         default:
             throw Failure(

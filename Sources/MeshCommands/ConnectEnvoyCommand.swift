@@ -208,7 +208,7 @@ struct ConnectEnvoy: AsyncParsableCommand {
         _ proxy: EnvoyAgent.Proxy, _ addresses: GatewayAddresses, _ agent: EnvoyAgent
     ) async throws -> EnvoyBootstrap.Address? {
         guard let place = try self.wantedReady(proxy, addresses) else { return nil }
-        guard let gateway = proxy.gateway, gateway.isEntrance else { return place }
+        guard let gateway = proxy.gateway, gateway.acceptsOutsideClients else { return place }
         let visitors = try await agent.listenerPorts(of: gateway, proxy.Service)
         let isSaid = (self.readyPort ?? 0) > 0 || addresses.lan != nil
         if visitors.map({ !$0.contains(place.port) }) ?? isSaid { return place }
@@ -226,7 +226,7 @@ struct ConnectEnvoy: AsyncParsableCommand {
     {
         var place = EnvoyBootstrap.Address(host: "0.0.0.0", port: Int(self.readyPort ?? 0))
         if place.port == 0 {
-            guard proxy.gateway?.isEntrance == true else { return nil }
+            guard proxy.gateway?.acceptsOutsideClients == true else { return nil }
             place = addresses.lan ?? .init(host: place.host, port: proxy.Port ?? 0)
             if self.gateway.register, let bound = addresses.firstBound { place.host = bound.host }
         }

@@ -35,7 +35,7 @@ struct ConnectExplain: AsyncParsableCommand {
         }
     }
 
-    private func report() async throws -> WayReport {
+    private func report() async throws -> ConnectionReport {
         guard self.arguments.count == 2 else {
             throw CommandFailure("Error: command requires exactly two arguments: source and destination")
         }
@@ -49,7 +49,7 @@ struct ConnectExplain: AsyncParsableCommand {
         let isHTTP = ServiceProtocol(rawValue: chain.Protocol)?.isHTTP ?? false
         let request = written ?? (isHTTP ? RequestFacts(method: "GET", path: "/") : nil)
         let walk = ChainWalk(chain, request)
-        var ways: [WayReport.Way] = []
+        var ways: [ConnectionReport.Way] = []
         for way in walk.ways {
             var explained = try await agent.explain(way, from: source, in: home)
             if way.request?.path != request?.path { explained.Path = way.request?.path }
@@ -65,14 +65,14 @@ struct ConnectExplain: AsyncParsableCommand {
             doubts = try await agent.waysAround(used, from: caller)
         }
         if doubts.isEmpty, !fails { notes += Self.notes(on: ways) }
-        return WayReport(
+        return ConnectionReport(
             Source: source, Destination: destination, Protocol: chain.Protocol,
             Request: request.map { .init(Method: $0.method, Path: $0.path) },
             Route: walk.route.map { .init(Place: $0.place, Count: $0.count, Match: $0.match.text) }, Ways: ways,
             Notes: notes, Doubts: doubts.isEmpty ? nil : doubts, Works: !fails && doubts.isEmpty)
     }
 
-    private static func notes(on ways: [WayReport.Way]) -> [String] {
+    private static func notes(on ways: [ConnectionReport.Way]) -> [String] {
         let gateway = ways.flatMap(\.Targets).compactMap { $0.Gateways?.first }.first
         return gateway.map {
             ["`serai connect status` on \($0.Node) shows whether the gateway \($0.Service) has a problem"]
@@ -132,7 +132,7 @@ private struct ExplainingAgent {
             !self.Checks.contains { $0.Status == "critical" || (onlyPassing && $0.Status == "warning") }
         }
 
-        var instance: WayReport.Instance {
+        var instance: ConnectionReport.Instance {
             let host = self.Service.Address.isEmpty ? self.Node.Address : self.Service.Address
             return .init(
                 Node: self.Node.Node, Address: "\(ProxyDefinition.Address.port(host: host, self.Service.Port))")
@@ -148,8 +148,9 @@ private struct ExplainingAgent {
         ).decoded(AgentChain.Reply.self).Chain
     }
 
-    func explain(_ way: ChainWalk.Way, from source: String, in datacenter: String) async throws -> WayReport.Way {
-        var found = WayReport.Way(Share: way.share, Targets: [], Reason: "")
+    func explain(_ way: ChainWalk.Way, from source: String, in datacenter: String) async throws -> ConnectionReport.Way
+    {
+        var found = ConnectionReport.Way(Share: way.share, Targets: [], Reason: "")
         for target in way.targets {
             let explained = try await self.explain(target, in: datacenter)
             found.Targets.append(explained)
@@ -162,9 +163,9 @@ private struct ExplainingAgent {
         return found
     }
 
-    private func explain(_ target: AgentChain.Target, in datacenter: String) async throws -> WayReport.Target {
+    private func explain(_ target: AgentChain.Target, in datacenter: String) async throws -> ConnectionReport.Target {
         let filter = target.Subset?.Filter ?? ""
-        var found = WayReport.Target(
+        var found = ConnectionReport.Target(
             Service: target.Service, Subset: target.ServiceSubset ?? "", Datacenter: target.Datacenter, Filter: filter,
             Instances: [], Problem: "")
         guard target.Datacenter.asciiLowercased == datacenter.asciiLowercased else {
@@ -197,7 +198,7 @@ private struct ExplainingAgent {
 
     /// Adds the instances behind terminating gateways. Returns why none is reached.
     private func add(
-        _ gateways: [Row], to found: inout WayReport.Target, _ target: AgentChain.Target
+        _ gateways: [Row], to found: inout ConnectionReport.Target, _ target: AgentChain.Target
     ) async throws -> String? {
         guard let name = gateways.first?.Service.Service else { return nil }
         let outside = try await self.outside(target)
@@ -231,7 +232,8 @@ private struct ExplainingAgent {
     }
 
     /// The instances that a terminating gateway would connect to.
-    private func outside(_ target: AgentChain.Target) async throws -> (count: Int, healthy: [WayReport.Instance]) {
+    private func outside(_ target: AgentChain.Target) async throws -> (count: Int, healthy: [ConnectionReport.Instance])
+    {
         struct Defaults: Decodable {
             struct Destination: Decodable {
                 var Addresses: [String]
@@ -267,7 +269,7 @@ private struct ExplainingAgent {
     }
 
     /// Only the gateway's own agent learns of failed lookups, and some seconds later. This machine's answer is a hint.
-    private static func doubts(onHostsOf instances: [WayReport.Instance]) -> [String] {
+    private static func doubts(onHostsOf instances: [ConnectionReport.Instance]) -> [String] {
         let hosts = instances.compactMap { EnvoyBootstrap.Address(hostAndPort: $0.Address)?.host }
         for host in Set(hosts).filter({ IPAddress($0) == nil }).sorted().prefix(8) {
             do {
@@ -357,7 +359,7 @@ extension ExplainingAgent {
     }
 
     /// A transparent proxy does not know the services that it may not call, and treats their addresses like any other.
-    func waysAround(_ ways: [WayReport.Way], from caller: Caller) async throws -> [String] {
+    func waysAround(_ ways: [ConnectionReport.Way], from caller: Caller) async throws -> [String] {
         let denied = ways.filter { $0.Allowed == false }.compactMap(\.Targets.last).first { $0.Gateways != nil }
         guard caller.isTransparent, let denied else { return [] }
         if try await self.entry("mesh/mesh")?.TransparentProxy?.MeshDestinationsOnly == true { return [] }

@@ -17,7 +17,7 @@ struct EnvoyAgent: Sendable {
         var name: String { self.rawValue.replacing("-", with: " ") }
 
         /// True if the gateway listens for clients outside of the mesh, at ports of its own.
-        var isEntrance: Bool { self != .terminating }
+        var acceptsOutsideClients: Bool { self != .terminating }
     }
 
     struct Proxy: Decodable, Sendable {

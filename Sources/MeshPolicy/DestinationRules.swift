@@ -91,7 +91,7 @@ public struct DestinationRules: Sendable, Equatable {
     }
 
     /// No permission admits these paths, because no rule can see what they mean.
-    static let hidden = Expression(Disguise.hiddenDots).map { RequestTest.path(.expression($0)) } ?? .all([])
+    static let hidden = Expression(EquivalentSpellings.hiddenDots).map { RequestTest.path(.expression($0)) } ?? .all([])
 }
 
 extension Permission {

@@ -3,14 +3,14 @@ import Units
 /// Rewrites an expression so that it matches every spelling of the text that it matches. `Pattern` must have accepted
 /// the expression before.
 struct ExpressionWriter {
-    private let spelling: Disguise
+    private let spelling: EquivalentSpellings
     private let anyByte: String
     private let scalars: [Unicode.Scalar]
     private var position = 0
     private var output = ""
 
     /// - Parameter anyByte: an expression for any single byte.
-    static func write(_ expression: String, _ spelling: Disguise, _ anyByte: String) -> String {
+    static func write(_ expression: String, _ spelling: EquivalentSpellings, _ anyByte: String) -> String {
         var writer = ExpressionWriter(
             spelling: spelling, anyByte: anyByte, scalars: Array(expression.unicodeScalars))
         while writer.position < writer.scalars.count { writer.writeNext() }

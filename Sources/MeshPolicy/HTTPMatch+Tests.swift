@@ -61,10 +61,12 @@ extension PathMatch {
     fileprivate var spelled: Expression? {
         switch self {
         case .any: Expression(".*")
-        case .exact(let text): Expression { Self.spelled(text) + Disguise.path.end($0) }
+        case .exact(let text): Expression { Self.spelled(text) + EquivalentSpellings.path.end($0) }
         // Many servers treat `/admin/` and `/admin` as the same path.
         case .prefix(let text) where text.utf8.last == UInt8(ascii: "/"):
-            Expression { "\(Self.spelled(text))(?:\(Disguise.slash)\($0)*|\(Disguise.path.end($0)))" }
+            Expression {
+                "\(Self.spelled(text))(?:\(EquivalentSpellings.slash)\($0)*|\(EquivalentSpellings.path.end($0)))"
+            }
         case .prefix(let text): Expression { "\(Self.spelled(text))\($0)*" }
         case .regex(let text): Expression { ExpressionWriter.write(text, .path, $0) }
         }
@@ -81,7 +83,8 @@ extension PathMatch {
             }
         }
         return segments.map { segment in
-            Disguise.slash + String(decoding: segment, as: UTF8.self).unicodeScalars.map(Disguise.path.literal).joined()
+            EquivalentSpellings.slash
+                + String(decoding: segment, as: UTF8.self).unicodeScalars.map(EquivalentSpellings.path.literal).joined()
         }.joined()
     }
 }
@@ -167,14 +170,14 @@ extension HeaderMatch {
                 self.expression(part, isStart: place > 0 || isPrefix, isEnd: place < parts.count - 1 || isSuffix)
             }
         case .regex(let text):
-            expressions = [Expression { ExpressionWriter.write(text, Disguise(header: self.knownName), $0) }]
+            expressions = [Expression { ExpressionWriter.write(text, EquivalentSpellings(header: self.knownName), $0) }]
         }
         let found = expressions.compactMap { $0 }
         return found.count == expressions.count ? found.map(TextTest.expression) : nil
     }
 
     private func expression(_ text: String, isStart: Bool, isEnd: Bool) -> Expression? {
-        let spelling = Disguise(header: self.knownName)
+        let spelling = EquivalentSpellings(header: self.knownName)
         return Expression { anyByte in
             let letters = text.unicodeScalars.map(spelling.literal).joined()
             return (isStart ? spelling.start(anyByte) : "\(anyByte)*")

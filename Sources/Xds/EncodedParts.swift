@@ -3,8 +3,8 @@ import MeshPolicy
 /// The resources of a proxy in parts. After a change, only what differs is encoded again. Proxies of the same service share their
 /// equal parts, too.
 package struct EncodedParts: Sendable {
-    /// The way to one upstream.
-    private struct Way {
+    /// The listener and the routes of one upstream.
+    private struct UpstreamPart {
         var upstream: ProxySnapshot.Upstream
         var listener: EncodedResource?
         var routes: EncodedResource?
@@ -19,7 +19,7 @@ package struct EncodedParts: Sendable {
     /// The resources that belong to the service itself, not to an upstream.
     private let frame: ResourceSet
     private var clusters: [String: Cluster] = [:]
-    private var ways: [Way] = []
+    private var upstreams: [UpstreamPart] = []
 
     /// - Parameter known: parts of the same proxy or of others. The first that fits is taken.
     package init(_ snapshot: ProxySnapshot, after known: [EncodedParts]) throws {
@@ -39,23 +39,24 @@ package struct EncodedParts: Sendable {
                 try same ?? Cluster(settings: settings, resource: snapshot.resource(settings))
         }
         for (place, upstream) in snapshot.upstreams.enumerated() {
-            let ways = known.compactMap { $0.ways.indices.contains(place) ? $0.ways[place] : nil }
+            let upstreams = known.compactMap { $0.upstreams.indices.contains(place) ? $0.upstreams[place] : nil }
             let (listening, routed) = (upstream.listening, upstream.routed)
-            self.ways.append(
-                Way(
+            self.upstreams.append(
+                UpstreamPart(
                     upstream: upstream,
-                    listener: try ways.first { $0.upstream.listening == listening }?.listener
+                    listener: try upstreams.first { $0.upstream.listening == listening }?.listener
                         ?? snapshot.listener(to: upstream),
-                    routes: try ways.first { $0.upstream.routed == routed }?.routes ?? snapshot.routes(to: upstream)))
+                    routes: try upstreams.first { $0.upstream.routed == routed }?.routes
+                        ?? snapshot.routes(to: upstream)))
         }
     }
 
     package var all: ResourceSet {
         var set = self.frame
         for cluster in self.clusters.values { set.insert(.cluster, cluster.resource) }
-        for way in self.ways {
-            if let listener = way.listener { set.insert(.listener, listener) }
-            if let routes = way.routes { set.insert(.route, routes) }
+        for part in self.upstreams {
+            if let listener = part.listener { set.insert(.listener, listener) }
+            if let routes = part.routes { set.insert(.route, routes) }
         }
         return set
     }

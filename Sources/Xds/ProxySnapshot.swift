@@ -168,7 +168,7 @@ public struct ProxySnapshot: Sendable, Equatable {
         if let tracing = self.settings.tracing { set.insert(.cluster, try EncodedResource.collector(tracing)) }
         let places = self.gatewayAddresses?.places ?? []
         if case .terminating(let services) = self.role {
-            for place in places { try self.addWayOut(to: services, at: place, &set) }
+            for place in places { try self.addTerminatingGateway(to: services, at: place, &set) }
             return set
         }
         for cluster in self.clusters { set.insert(.cluster, try self.resource(cluster)) }

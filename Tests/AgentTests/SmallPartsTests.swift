@@ -38,14 +38,14 @@ struct SmallPartsTests {
     }
 
     @Test(.timeLimit(.minutes(1))) func manyReloadsAreOneAndKeepNoStopFromBeingHeard() async {
-        let endings = Endings()
-        for _ in 0..<100 { endings.yield(.reload) }
-        #expect(await endings.next().map { "\($0)" } == "reload")
-        for _ in 0..<100 { endings.yield(.reload) }
-        endings.yield(.stop(leaving: true))
-        endings.yield(.stop(leaving: false))
-        #expect(await endings.next().map { "\($0)" } == "stop(leaving: true)")
-        let quiet = Endings()
+        let requests = LifecycleRequests()
+        for _ in 0..<100 { requests.yield(.reload) }
+        #expect(await requests.next().map { "\($0)" } == "reload")
+        for _ in 0..<100 { requests.yield(.reload) }
+        requests.yield(.stop(leaving: true))
+        requests.yield(.stop(leaving: false))
+        #expect(await requests.next().map { "\($0)" } == "stop(leaving: true)")
+        let quiet = LifecycleRequests()
         quiet.yield(.reload)
         _ = await quiet.next()
         let waiting = Task { await quiet.next() }

@@ -59,7 +59,7 @@ private let chain = """
             "Problem":"none of 2 instances is healthy","Instances":[]}]}]}
             """
         #expect(
-            try JSONDecoder().decode(WayReport.self, from: Data(json.utf8)).text == """
+            try JSONDecoder().decode(ConnectionReport.self, from: Data(json.utf8)).text == """
                 GET /v1/cart from web to api, protocol http
                 Route 2 of 3: path begins with /v1/
                 99.5 % to api, subset v1 (a == b): 1 instance, 10.0.0.1:21000 on n1

@@ -14,7 +14,7 @@ final class Signals: Sendable {
     private let sources: Sources
     private let impatient = Atomic(false)
 
-    init(_ configuration: AgentConfiguration, to endings: Endings) {
+    init(_ configuration: AgentConfiguration, to requests: LifecycleRequests) {
         let terminate = Ending.stop(leaving: configuration.leaveOnTerminate)
         let interrupt = Ending.stop(leaving: !configuration.skipLeaveOnInterrupt)
         var sources = Sources()
@@ -31,7 +31,7 @@ final class Signals: Sendable {
         for (source, ending) in zip(sources.all, [terminate, interrupt, .reload]) {
             source.setEventHandler { [weak self] in
                 if case .stop = ending, self?.impatient.load(ordering: .relaxed) == true { _exit(1) }
-                endings.yield(ending)
+                requests.yield(ending)
             }
             source.resume()
         }

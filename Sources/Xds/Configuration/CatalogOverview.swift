@@ -51,7 +51,7 @@ extension ProxyConfigurations {
 
     /// - Parameter overview: nil as long as no server sends the catalog.
     private func take(overview: CatalogOverview?) {
-        let overview = overview ?? self.kept.overview ?? CatalogOverview()
+        let overview = overview ?? self.cachedViews.overview ?? CatalogOverview()
         if Task.isCancelled || self.followers[.overview] == nil || overview == self.overview { return }
         let hasOtherServices = overview.outside != self.overview?.outside
         self.overview = overview

@@ -41,7 +41,7 @@ extension ProxyConfigurations {
     func take(directoryFrom registry: Registry?) {
         let known = registry.map { [$0] } ?? []
         // The catalog may lack services that are registered here, but the saved state contains them.
-        let directory = MeshDirectory(registry == nil || self.isSettling ? known + self.kept.registries : known)
+        let directory = MeshDirectory(registry == nil || self.isSettling ? known + self.cachedViews.registries : known)
         if Task.isCancelled || self.followers[.directory] == nil || directory == self.directory { return }
         let before = self.directory
         self.directory = directory

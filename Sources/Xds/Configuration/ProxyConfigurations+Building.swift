@@ -38,7 +38,9 @@ extension ProxyConfigurations {
         var registration = proxy.registration
         // No resource contains the id.
         registration.id = ""
-        let snapshot = proxy.sight.snapshot(facts) { ProxySnapshot(registration, reader, $0, after: proxy.snapshot) }
+        let snapshot = proxy.visibility.snapshot(facts) {
+            ProxySnapshot(registration, reader, $0, after: proxy.snapshot)
+        }
         if snapshot == proxy.snapshot { return self.clear(.encoding(id)) }
         for problem in snapshot.problems where self.reported.insert(problem).inserted { self.log(problem) }
         do {
@@ -61,7 +63,7 @@ extension ProxyConfigurations {
             self.retain(name, targets)
             if proxy.clusters[name] != nil {
                 self.release(name)
-            } else if proxy.sight.isLimited {
+            } else if proxy.visibility.isLimited {
                 self.refreshReach(name, of: id)
             } else if self.destinations[name]?.reach?.hasOtherSettings(than: nil) == true {
                 // Another proxy has this cluster already. The snapshot was made without what is known of it.
@@ -97,10 +99,10 @@ extension ProxyConfigurations {
         switch registration.kind {
         case .apiGateway: break
         case .sidecar:
-            if isRedirected, !self.addCallable(by: registration, proxy.sight, registry, &facts) { return nil }
+            if isRedirected, !self.addCallable(by: registration, proxy.visibility, registry, &facts) { return nil }
         case .ingressGateway:
             guard let behind = self.services(behindGateway: registration.service, registry) else { return nil }
-            facts.services = behind.filter { proxy.sight.shows(service: $0) }
+            facts.services = behind.filter { proxy.visibility.shows(service: $0) }
         case .terminatingGateway:
             // After a restart of the agent, an Envoy must keep its services until their rights are known.
             if proxy.parts == nil, !proxy.grants.values.allSatisfy(\.isComplete) { return nil }

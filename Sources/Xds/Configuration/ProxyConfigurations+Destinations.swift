@@ -119,7 +119,7 @@ extension ProxyConfigurations {
 
     func refreshEndpoints(_ cluster: String) {
         let before = self.destinations[cluster]?.reach
-        guard let reach = self.reach(of: cluster, Sight(), after: before) else { return }
+        guard let reach = self.reach(of: cluster, CatalogVisibility(), after: before) else { return }
         self.destinations[cluster]?.reach = reach
         let hasOtherSettings = reach.hasOtherSettings(than: before)
         if hasOtherSettings || before == nil {
@@ -132,11 +132,11 @@ extension ProxyConfigurations {
         self.finishBuilding()
         guard reach.hasOtherEndpoints(than: before) else { return }
         self.report(reach.active, of: cluster)
-        self.publish(.endpoint, reach.endpoints) { !$0.sight.isLimited && $0.resources?[.cluster][cluster] != nil }
+        self.publish(.endpoint, reach.endpoints) { !$0.visibility.isLimited && $0.resources?[.cluster][cluster] != nil }
     }
 
-    /// Where the cluster leads with the instances that are in sight. Nil until all instances are known.
-    func reach(of cluster: String, _ sight: Sight, after last: Reach?) -> Reach? {
+    /// Where the cluster leads with the instances that the proxy may see. Nil until all instances are known.
+    func reach(of cluster: String, _ visibility: CatalogVisibility, after last: Reach?) -> Reach? {
         guard let destination = self.destinations[cluster], destination.names.isEmpty || self.directory != nil else {
             return nil
         }
@@ -145,9 +145,9 @@ extension ProxyConfigurations {
             guard let known = self.catalog[name]?.instances else { return nil }
             instances += known
         }
-        let problems = sight.removeHidden(from: &instances, of: destination.targets)
+        let problems = visibility.removeHidden(from: &instances, of: destination.targets)
         var groups = zip(destination.targets, destination.filters).map {
-            self.endpoints(of: $0, $1, among: sight.shows(service: $0.service.service) ? instances : [])
+            self.endpoints(of: $0, $1, among: visibility.shows(service: $0.service.service) ? instances : [])
         }
         // A cluster has one server name, and a gateway takes it for the service that is meant. Sidecars ignore it. So gateways
         // count only for the first target that has some.
@@ -182,8 +182,8 @@ extension ProxyConfigurations {
     ) -> (own: [MeshInstance], gateways: [MeshInstance]) {
         guard sameName(target.service.datacenter, self.cluster.identity.datacenter) else { return ([], []) }
         let service = target.service.service
-        func fitting(_ way: CatalogService.Way) -> [MeshInstance] {
-            instances.filter { $0.way == way }.compactMap { $0.reaching(port: target.port) }
+        func fitting(_ endpointKind: CatalogService.EndpointKind) -> [MeshInstance] {
+            instances.filter { $0.endpointKind == endpointKind }.compactMap { $0.reaching(port: target.port) }
                 .filter { !(target.takesOnlyPassing && $0.health.status != .passing) && filter.admits($0.health) }
                 .map(\.instance)
         }
@@ -195,7 +195,7 @@ extension ProxyConfigurations {
             return (own, [])
         }
         let leading = instances.filter {
-            if case .gateway(let name) = $0.way { gateways.contains(name) } else { false }
+            if case .gateway(let name) = $0.endpointKind { gateways.contains(name) } else { false }
         }
         return (own, leading.map(\.instance))
     }

@@ -29,8 +29,8 @@ extension ProxyConfigurations {
 
     func start() async {
         do {
-            if let bytes = try await self.store.load() { self.kept = try KeptViews(bytes: bytes) }
-            self.tokenKeys = self.kept.tokenKeys
+            if let bytes = try await self.store.load() { self.cachedViews = try CachedViews(bytes: bytes) }
+            self.tokenKeys = self.cachedViews.tokenKeys
         } catch {
             self.logger.warning(
                 "the saved data for the configuration of proxies can't be read: proxies must wait for a server",
@@ -137,7 +137,7 @@ extension ProxyConfigurations {
     }
 
     private func take(policy registry: Registry?) {
-        guard let registry = registry ?? self.kept[.meshPolicy] else {
+        guard let registry = registry ?? self.cachedViews[.meshPolicy] else {
             self.logger.info(
                 "no server has sent the configuration of the mesh: new proxies must wait for their configuration")
             return
@@ -245,7 +245,7 @@ extension ProxyConfigurations {
     func take(_ registry: Registry?, instancesOf name: String) {
         guard !Task.isCancelled, self.catalog[name] != nil else { return }
         // If the instances are unknown, send nothing. The proxies then continue with the instances that they have.
-        guard let registry = registry ?? self.kept[.service(named: name)] else { return }
+        guard let registry = registry ?? self.cachedViews[.service(named: name)] else { return }
         let all = self.instances(name, in: registry)
         self.catalog[name]?.instances = all.compactMap { CatalogService.Instance($0) }
         let before = self.catalog[name]?.all ?? []

@@ -10,15 +10,15 @@ extension ProxyConfigurations.CatalogService.Instance {
         let service = health.service
         let name = service.name.asciiLowercased
         if service.kind == ProxyRegistration.Kind.terminatingGateway.rawValue {
-            self.way = .gateway(name)
+            self.endpointKind = .gateway(name)
         } else if let destination = service.destination {
-            self.way = .mesh(destination.asciiLowercased)
+            self.endpointKind = .mesh(destination.asciiLowercased)
         } else if service.kind.isEmpty {
-            self.way = .plain(name)
+            self.endpointKind = .plain(name)
         } else {
             return nil
         }
-        let isPlain = self.way == .plain(name)
+        let isPlain = self.endpointKind == .plain(name)
         guard let instance = isPlain ? MeshInstance(outside: health) : MeshInstance(health) else { return nil }
         self.instance = instance
         self.health = health

@@ -10,7 +10,9 @@ extension ProxyConfigurations {
     private static let mostCallable = 2_000
 
     /// Returns false as long as the services are unknown. So a proxy never gets only some of them.
-    func addCallable(by proxy: ProxyRegistration, _ sight: Sight, _ registry: Registry, _ facts: inout MeshFacts)
+    func addCallable(
+        by proxy: ProxyRegistration, _ visibility: CatalogVisibility, _ registry: Registry, _ facts: inout MeshFacts
+    )
         -> Bool
     {
         guard let directory, let overview else { return false }
@@ -20,7 +22,7 @@ extension ProxyConfigurations {
         let services = registry.services(
             callableBy: proxy.service, among: directory.services + outside, callable,
             ChainView(datacenter: facts.datacenter, trustDomain: facts.trustDomain)
-        ).filter { sight.shows(service: $0) }
+        ).filter { visibility.shows(service: $0) }
         if services.count > Self.mostCallable {
             self.raise(
                 .callable(proxy.service),
@@ -33,15 +35,16 @@ extension ProxyConfigurations {
         }
         facts.callable = Array(services.prefix(Self.mostCallable))
         facts.sharedPlaces = overview.shared
-        for service in facts.callable { facts.places[service] = self.places(of: service, sight) }
+        for service in facts.callable { facts.places[service] = self.places(of: service, visibility) }
         return true
     }
 
-    private func places(of service: String, _ sight: Sight) -> RedirectedConnections.Places {
+    private func places(of service: String, _ visibility: CatalogVisibility) -> RedirectedConnections.Places {
         var places = RedirectedConnections.Places()
         for name in MeshDirectory.names(of: service, in: self.directory) {
             guard let found = self.catalog[name] else { continue }
-            let known = sight.isLimited ? RedirectedConnections.Places(found.all.filter(sight.shows)) : found.places
+            let known =
+                visibility.isLimited ? RedirectedConnections.Places(found.all.filter(visibility.shows)) : found.places
             // Under the other names, the service has only its sidecars.
             if name == service {
                 (places.instances, places.hosts, places.ports) = (known.instances, known.hosts, known.ports)
@@ -58,7 +61,8 @@ extension ProxyConfigurations {
         let hasSameRows = { all.elementsEqual(before) { $0.node == $1.node && $0.service == $1.service } }
         if isSame, self.limited.isEmpty || hasSameRows() { return }
         self.catalog[name]?.places = places
-        for (id, proxy) in self.proxies where proxy.snapshot?.redirected != nil && (!isSame || proxy.sight.isLimited) {
+        for (id, proxy) in self.proxies
+        where proxy.snapshot?.redirected != nil && (!isSame || proxy.visibility.isLimited) {
             self.rebuild(id)
         }
     }

@@ -54,7 +54,7 @@ extension ProxyConfigurations {
     /// This node's saved instances that are still registered here, but are missing or critical in the catalog. None after
     /// settling.
     private func awaited(_ name: String, in registry: Registry) -> [ServiceHealth] {
-        guard self.isSettling, let before = self.kept[.service(named: name)] else { return [] }
+        guard self.isSettling, let before = self.cachedViews[.service(named: name)] else { return [] }
         let node = self.cluster.identity.nodeName
         let there = registry.health(ofService: name).value.filter { $0.node.name == node && $0.status != .critical }
         let ids = Set(there.map(\.service.id))
@@ -89,7 +89,7 @@ extension ProxyConfigurations {
         self.isUnsaved = false
         // `stop` cancels a save that is under way, and must then save by itself.
         defer { if Task.isCancelled { self.isUnsaved = true } }
-        var views = KeptViews()
+        var views = CachedViews()
         views.keep(policy, of: .meshPolicy)
         for name in self.catalog.keys {
             let topic = ViewTopic.service(named: name)
@@ -98,21 +98,21 @@ extension ProxyConfigurations {
             {
                 views.keep(registry, of: topic)
             } else {
-                views.keep(topic, from: self.kept)
+                views.keep(topic, from: self.cachedViews)
             }
         }
         views.tokenKeys = self.tokenKeys
-        views.overview = self.overview ?? (self.isSettling ? self.kept.overview : nil)
-        for topic in views.omitted ?? [] where self.kept.omitted?.contains(topic) != true {
+        views.overview = self.overview ?? (self.isSettling ? self.cachedViews.overview : nil)
+        for topic in views.omitted ?? [] where self.cachedViews.omitted?.contains(topic) != true {
             self.logger.warning(
                 "some data for the configuration of proxies is too large to save: it would be missing after a restart without servers",
                 metadata: ["data": "\(topic)"])
         }
         // Some proxies may not have connected again since the start.
-        if self.isSettling { views.keepOthers(from: self.kept) }
+        if self.isSettling { views.keepOthers(from: self.cachedViews) }
         do {
             try await self.store.save(try views.bytes)
-            self.kept = views
+            self.cachedViews = views
         } catch {
             if Task.isCancelled { return }
             self.logger.warning(

@@ -65,7 +65,7 @@ actor ProxyConfigurations {
     /// Nil until it is known. Only transparent proxies and gateways with `*` need it.
     var overview: CatalogOverview?
     /// The saved state, from before the start or from the last save.
-    var kept = KeptViews()
+    var cachedViews = CachedViews()
     var followers: [Followed: Follower] = [:]
     var tasks: [Task<Void, Never>] = []
     var saving: Task<Void, Never>?
@@ -99,8 +99,8 @@ actor ProxyConfigurations {
         /// The targets of the snapshot's clusters, by cluster.
         var clusters: [String: [MeshCluster.Target]] = [:]
         var followsOverview = false
-        var sight = Sight()
-        /// By cluster: what replaces the shared one, if `sight` is limited.
+        var visibility = CatalogVisibility()
+        /// By cluster: what replaces the shared one, if `visibility` is limited.
         var reaches: [String: Reach] = [:]
         /// For a terminating gateway: what each stream may represent, by stream.
         var grants: [UInt64: Grant] = [:]
@@ -149,14 +149,14 @@ actor ProxyConfigurations {
 
     struct CatalogService {
         struct Instance {
-            var way: Way
+            var endpointKind: EndpointKind
             var instance: MeshInstance
             /// For the filters of subsets.
             var health: ServiceHealth
         }
 
         /// Says what an address belongs to. All names are in lower case.
-        enum Way: Hashable {
+        enum EndpointKind: Hashable {
             /// An endpoint of the mesh for this service.
             case mesh(String)
             /// The service itself, which knows nothing of the mesh.

@@ -2,7 +2,7 @@ import Pattern
 import Units
 
 /// The different spellings that some server treats as the same text. A rule that denies a text must match all of them.
-enum Disguise {
+enum EquivalentSpellings {
     /// For a path: letters in either case, escapes that are decoded again, both kinds of slashes, parameters in any
     /// segment (RFC 3986 §3.3), and empty segments.
     case path

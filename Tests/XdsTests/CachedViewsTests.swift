@@ -3,10 +3,10 @@ import Registry
 import Testing
 import Xds
 
-struct KeptViewsTests {
+struct CachedViewsTests {
     /// Otherwise proxies would wait for a server after an upgrade of their agent.
     @Test func thePolicyThatAnOlderVersionSavedIsUsed() {
-        var views = KeptViews()
+        var views = CachedViews()
         views.keep(Registry(), of: .service(named: "mesh"))
         #expect(views[.meshPolicy] == nil)
         views.keep(Registry(), of: .documents("mesh", "proxy-defaults", "service-intentions"))

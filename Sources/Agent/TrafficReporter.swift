@@ -11,7 +11,7 @@ import Units
 
 /// Passes the calls that this node's proxies count to the servers. A server keeps those of its agents for a day, also in a
 /// file.
-final class TrafficKeeper: Sendable {
+final class TrafficReporter: Sendable {
     let tally = TrafficTally()
     /// Nil on a client agent.
     let book: TrafficBook?

@@ -8,7 +8,9 @@ import Units
 // filter chain of its own, with its own certificate and rules.
 
 extension ProxySnapshot {
-    func addWayOut(to services: [OutsideService], at place: MeshInstance.Place, _ set: inout ResourceSet) throws {
+    func addTerminatingGateway(to services: [OutsideService], at place: MeshInstance.Place, _ set: inout ResourceSet)
+        throws
+    {
         var listener = EnvoyListener()
         listener.name = MeshName.listener("default", place.address, place.port)
         listener.address = EnvoyAddress(place.address, place.port)

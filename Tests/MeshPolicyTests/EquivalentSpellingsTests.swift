@@ -3,7 +3,7 @@ import Testing
 import Units
 
 /// A denial must apply to every spelling of a request. An allowance applies only to the written spelling.
-struct DisguiseTests {
+struct EquivalentSpellingsTests {
     private func decide(
         _ action: Intention.Action, _ match: HTTPMatch, _ path: String, _ headers: [(name: String, value: String)] = [],
         _ change: (inout RequestNormalization) -> Void = { _ in }

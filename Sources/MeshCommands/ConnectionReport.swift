@@ -2,7 +2,7 @@ import MeshPolicy
 import SidecarProxy
 
 /// What `connect explain` has found out. Its names are those of the output with `-format=json`.
-package struct WayReport: Codable, Sendable {
+package struct ConnectionReport: Codable, Sendable {
     package struct Request: Codable, Sendable {
         package var Method: String
         package var Path: String
@@ -71,7 +71,7 @@ package struct WayReport: Codable, Sendable {
     package var Works: Bool
 }
 
-extension WayReport {
+extension ConnectionReport {
     /// The share of requests that fail, in percent.
     private var failing: Double { self.Ways.filter { !$0.works }.map(\.Share).reduce(0, +) }
 
@@ -100,12 +100,12 @@ extension WayReport {
     }
 }
 
-extension WayReport.Way {
+extension ConnectionReport.Way {
     fileprivate func lines(isOnly: Bool) -> [String] {
         var lines: [String] = []
         for (place, target) in self.Targets.enumerated() {
             let beginning =
-                place > 0 ? "  Failover to " : isOnly ? "To " : "\(WayReport.percent(self.Share)) to "
+                place > 0 ? "  Failover to " : isOnly ? "To " : "\(ConnectionReport.percent(self.Share)) to "
             lines.append("\(beginning)\(target.name): \(target.state)")
             for gateway in (target.Gateways ?? []).prefix(3) {
                 lines.append(
@@ -120,7 +120,7 @@ extension WayReport.Way {
     }
 }
 
-extension WayReport.Target {
+extension ConnectionReport.Target {
     fileprivate var name: String {
         var text = self.Service
         if !self.Subset.isEmpty { text += ", subset \(self.Subset)" }

@@ -8,7 +8,7 @@ import Units
 // share the endpoints. The others get their own.
 
 /// What a proxy may see. All its streams get the same resources, so it sees what all their tokens do.
-struct Sight: Sendable {
+struct CatalogVisibility: Sendable {
     /// By stream. Those that see the whole catalog are left out.
     var callers: [UInt64: Caller] = [:]
 
@@ -72,14 +72,14 @@ extension ProxyConfigurations {
     func take(_ caller: Caller?, of stream: UInt64, at id: String) -> Bool {
         // A terminating gateway has only the services that it may represent. It gets their keys, and so their instances, too.
         guard let proxy = self.proxies[id], proxy.registration.kind != .terminatingGateway else { return false }
-        let (before, limited) = (proxy.sight.callers[stream], caller.flatMap { $0.seesCatalog ? nil : $0 })
+        let (before, limited) = (proxy.visibility.callers[stream], caller.flatMap { $0.seesCatalog ? nil : $0 })
         if before === limited { return false }
-        self.proxies[id]?.sight.callers[stream] = limited
+        self.proxies[id]?.visibility.callers[stream] = limited
         if before?.wire == limited?.wire { return false }
         // No stream may get what was made for other rights.
         self.proxies[id]?.resources = nil
         self.undelivered.insert(id)
-        if self.proxies[id]?.sight.isLimited == true {
+        if self.proxies[id]?.visibility.isLimited == true {
             self.limited.insert(id)
             for cluster in proxy.clusters.keys { self.refreshReach(cluster, of: id) }
         } else {
@@ -90,14 +90,14 @@ extension ProxyConfigurations {
     }
 
     func reach(of cluster: String, for proxy: Proxy) -> Reach? {
-        proxy.sight.isLimited ? proxy.reaches[cluster] : self.destinations[cluster]?.reach
+        proxy.visibility.isLimited ? proxy.reaches[cluster] : self.destinations[cluster]?.reach
     }
 
-    /// For a proxy with a limited sight. `finishBuilding` passes the result on.
+    /// For a proxy with a limited visibility. `finishBuilding` passes the result on.
     func refreshReach(_ cluster: String, of id: String) {
-        guard let sight = self.proxies[id]?.sight else { return }
+        guard let visibility = self.proxies[id]?.visibility else { return }
         let before = self.proxies[id]?.reaches[cluster]
-        let reach = self.reach(of: cluster, sight, after: before)
+        let reach = self.reach(of: cluster, visibility, after: before)
         self.proxies[id]?.reaches[cluster] = reach
         guard let reach else { return }
         for problem in reach.problems.subtracting(before?.problems ?? []) { self.log(problem, ["proxy": "\(id)"]) }

@@ -17,7 +17,7 @@ public protocol ProxyStore: Sendable {
 }
 
 /// The last state of each topic, as encoded rows. They need little memory, and don't hold on to replaced data.
-package struct KeptViews: Codable, Sendable {
+package struct CachedViews: Codable, Sendable {
     private struct View: Codable {
         var kind: UInt32
         var key: Data
@@ -80,12 +80,12 @@ package struct KeptViews: Codable, Sendable {
     }
 
     /// Copies the topic's encoded rows from another value.
-    mutating func keep(_ topic: ViewTopic, from other: KeptViews) {
+    mutating func keep(_ topic: ViewTopic, from other: CachedViews) {
         self.views += other.views.filter { $0.isOf(topic) }
     }
 
     /// Copies all topics from another value that this one does not have.
-    mutating func keepOthers(from other: KeptViews) {
+    mutating func keepOthers(from other: CachedViews) {
         self.views += other.views.filter { view in
             !self.views.contains { $0.kind == view.kind && $0.key == view.key }
         }
