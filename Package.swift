@@ -48,6 +48,7 @@ let rooms: [Room] = [
     // pure: no I/O, no clock, no random number
     Room(name: "Units"),
     Room(name: "JSON", rooms: ["Units"]),
+    Room(name: "APIModel", rooms: ["Units", "JSON"]),
     Room(name: "PersistentMap", rooms: ["Units"], testsCompute: true),
     Room(name: "Pattern"),
     Room(name: "Filter", rooms: ["Pattern"]),
@@ -57,7 +58,7 @@ let rooms: [Room] = [
     Room(name: "DNSCodec", rooms: ["Units"]),
     Room(name: "Raft", rooms: ["Units"], products: [deque], testsCompute: true),
     Room(name: "Registry", rooms: ["Units", "JSON", "PersistentMap", "Protocol"]),
-    Room(name: "CatalogFilters", rooms: ["Units", "JSON", "Filter", "Registry"], tested: false),
+    Room(name: "CatalogFilters", rooms: ["Units", "JSON", "APIModel", "Filter", "Registry"], tested: false),
     Room(
         name: "MeshPolicy", rooms: ["Units", "JSON", "Pattern", "Filter", "HCL", "Registry", "CatalogFilters"],
         testRooms: ["Protocol"]),
@@ -130,7 +131,8 @@ let rooms: [Room] = [
     Room(
         name: "LocalAgent",
         rooms: [
-            "Units", "JSON", "PersistentMap", "Protocol", "Registry", "Storage", "Certificates", "HealthChecks",
+            "Units", "JSON", "APIModel", "PersistentMap", "Protocol", "Registry", "Storage", "Certificates",
+            "HealthChecks",
             "AccessPolicy",
             "Threads", "ClusterAPI",
         ],
@@ -139,7 +141,7 @@ let rooms: [Room] = [
     Room(
         name: "Xds",
         rooms: [
-            "Cryptography", "Units", "JSON", "Pattern", "Filter", "Protocol", "EnvoyProtocol", "Registry",
+            "Cryptography", "Units", "JSON", "APIModel", "Pattern", "Filter", "Protocol", "EnvoyProtocol", "Registry",
             "CatalogFilters",
             "MeshPolicy", "AccessPolicy", "Certificates", "GRPC", "ClusterAPI", "MeshCA", "LocalAgent",
         ],
@@ -150,7 +152,8 @@ let rooms: [Room] = [
     Room(
         name: "HTTPAPI",
         rooms: [
-            "Cryptography", "Units", "JSON", "Pattern", "Filter", "HCL", "Protocol", "Registry", "CatalogFilters",
+            "Cryptography", "Units", "JSON", "APIModel", "Pattern", "Filter", "HCL", "Protocol", "Registry",
+            "CatalogFilters",
             "PreparedQueries", "MeshPolicy", "AccessPolicy", "CZlib", "Certificates", "LocalAgent", "WebUI",
             "Gzip", "WebClient",
             "Threads", "ClusterAPI", "Audit", "Authentication", "MeshCA",
@@ -173,7 +176,8 @@ let rooms: [Room] = [
     Room(
         name: "AgentConfig",
         rooms: [
-            "Units", "JSON", "Pattern", "HCL", "Registry", "MeshPolicy", "AccessPolicy", "Storage", "Certificates",
+            "Units", "JSON", "APIModel", "Pattern", "HCL", "Registry", "MeshPolicy", "AccessPolicy", "Storage",
+            "Certificates",
             "WebClient", "HealthChecks", "ClusterAPI", "Audit", "LocalAgent", "HTTPAPI", "DNSServer",
         ], products: [nioCore, nioSSL], tested: false, optimized: .no),
     Room(
@@ -314,6 +318,7 @@ if Context.environment["SERAI_FUZZ"] != nil {
     let parts: [(room: String, files: [String]?, needs: [Target.Dependency])] = [
         ("Units", nil, []),
         ("JSON", nil, ["Units"]),
+        ("APIModel", nil, ["Units", "JSON"]),
         ("Protocol", nil, ["Units", protobuf]),
         ("Raft", nil, ["Units", deque]),
         ("DNSCodec", nil, ["Units"]),
@@ -338,11 +343,11 @@ if Context.environment["SERAI_FUZZ"] != nil {
             ["Definitions.swift", "Maintenance.swift", "MeshRules.swift", "MetadataLimits.swift"].map {
                 "Definitions/\($0)"
             },
-            ["Units", "JSON", "Protocol", "Registry"]
+            ["Units", "JSON", "APIModel", "Protocol", "Registry"]
         ),
         (
             "HTTPAPI", ["JSON", "Routes/RequestTarget.swift", "Handlers/DefinitionDecoder.swift"],
-            ["Units", "JSON", "Registry", "LocalAgent", nioCore]
+            ["Units", "JSON", "APIModel", "Registry", "LocalAgent", nioCore]
         ),
     ]
     // Built for debugging, so that packages come fast; ours are optimized all the same.

@@ -1,13 +1,14 @@
+import APIModel
+
 // The keys of service, check and watch definitions. They may be in snake_case or in the API's spelling, and their case
 // does not matter.
 extension ConfigurationKeys {
-    static let definitions: [String: ConfigurationVocabulary] = [
+    static let definitions = ownDefinitions.merging(definitions(of: ProxyBlock.shape)) { own, _ in own }
+
+    private static let ownDefinitions: [String: ConfigurationVocabulary] = [
         "<service>": .init(service, takesCamelCase: true), "<check>": .init(check, takesCamelCase: true),
         "<weights>": .init(weights, takesCamelCase: true), "<address>": .init(address, takesCamelCase: true),
-        "<connect>": .init(connect, takesCamelCase: true), "<proxy>": .init(proxy, takesCamelCase: true),
-        "<upstream>": .init(upstream, takesCamelCase: true), "<gateway>": .init(gateway, takesCamelCase: true),
-        "<expose>": .init(expose, takesCamelCase: true), "<path>": .init(path, takesCamelCase: true),
-        "<transparent>": .init(transparent, takesCamelCase: true), "<locality>": .init(locality, takesCamelCase: true),
+        "<connect>": .init(connect, takesCamelCase: true), "<locality>": .init(locality, takesCamelCase: true),
         "<port>": .init(port, takesCamelCase: true),
         "<watch>": .init(watch), "<handler>": .init(handler), "<sink>": .init(auditSink),
         // This block's keys are in the list of all keys, but they may be written in the API's spelling too.
@@ -36,7 +37,7 @@ extension ConfigurationKeys {
         .live("check", .blocks("<check>"), "checks of the service"),
         .live("checks", .blocks("<check>"), "the same"),
         .live("token", .text, "token for this service's writes to the catalog"),
-        .live("proxy", .block("<proxy>"), "configuration of a proxy, with its upstreams"),
+        .live("proxy", .block("<\(ProxyBlock.goType)>"), "configuration of a proxy, with its upstreams"),
         .live(
             "connect", .block("<connect>"),
             "`sidecar_service`: a sidecar for this service; `native`: the service speaks mutual TLS itself"),
@@ -98,44 +99,40 @@ extension ConfigurationKeys {
         .live("name", .text, ""), .live("port", .count, ""), .live("default", .flag, ""),
     ]
     private static let locality: [ConfigurationKey] = [.live("region", .text, ""), .live("zone", .text, "")]
-    private static let gateway: [ConfigurationKey] = [.live("mode", .text, "")]
 
     private static let connect: [ConfigurationKey] = [
         .live("native", .flag, ""), .live("sidecar_service", .block("<service>"), ""),
     ]
 
-    private static let proxy: [ConfigurationKey] = [
-        .live("destination_service_name", .text, ""), .live("destination_service_id", .text, ""),
-        .live("local_service_address", .text, ""), .live("local_service_port", .count, ""),
-        .live("local_service_ports", .blocks("<port>"), ""),
-        .live("local_service_socket_path", .text, ""), .live("mode", .text, ""),
-        .live("transparent_proxy", .block("<transparent>"), ""), .live("config", .any, ""),
-        .live("upstreams", .blocks("<upstream>"), ""), .live("mesh_gateway", .block("<gateway>"), ""),
-        .live("expose", .block("<expose>"), ""), .live("envoy_extensions", .any, ""), .live("access_logs", .any, ""),
+    /// Keys that files may have besides the fields of an object of the API, by the object's type.
+    private static let furtherKeys: [String: [ConfigurationKey]] = [
+        ProxyBlock.goType: [.live("envoy_extensions", .any, ""), .live("access_logs", .any, "")],
+        ProxyBlock.NamedPort.goType: [.live("default", .flag, "")],
+        ProxyBlock.Expose.goType: [.live("port", .count, "")],
     ]
 
-    private static let transparent: [ConfigurationKey] = [
-        .live("outbound_listener_port", .count, ""), .live("dialed_directly", .flag, ""),
-    ]
-
-    private static let upstream: [ConfigurationKey] = [
-        .live("destination_type", .text, ""), .live("destination_name", .text, ""),
-        .live("destination_port", .text, ""),
-        .live("destination_namespace", .text, ""), .live("destination_partition", .text, ""),
-        .live("destination_peer", .text, ""), .live("datacenter", .text, ""),
-        .live("local_bind_address", .text, ""), .live("local_bind_port", .count, ""),
-        .live("local_bind_socket_path", .text, ""), .live("local_bind_socket_mode", .text, ""),
-        .live("config", .any, ""), .live("mesh_gateway", .block("<gateway>"), ""),
-    ]
-
-    private static let expose: [ConfigurationKey] = [
-        .live("checks", .flag, ""), .live("paths", .blocks("<path>"), ""), .live("port", .count, ""),
-    ]
-
-    private static let path: [ConfigurationKey] = [
-        .live("listener_port", .count, ""), .live("path", .text, ""), .live("local_path_port", .count, ""),
-        .live("protocol", .text, ""),
-    ]
+    /// The vocabularies of an object of the API, and of all objects within it.
+    private static func definitions(of object: ObjectShape) -> [String: ConfigurationVocabulary] {
+        var found: [String: ConfigurationVocabulary] = [:]
+        func add(_ part: ObjectShape) -> String {
+            found.merge(self.definitions(of: part)) { known, _ in known }
+            return "<\(part.goType)>"
+        }
+        let keys = object.fields.filter { !$0.traits.contains(.notInFiles) }.map { field in
+            let shape: ConfigurationShape =
+                switch field.kind {
+                case .text: .text
+                case .integer: .count
+                case .flag: .flag
+                case .settings: .any
+                case .object(let part): .block(add(part))
+                case .objects(let part): .blocks(add(part))
+                }
+            return ConfigurationKey.live(field.snakeCaseName, shape, "")
+        }
+        found["<\(object.goType)>"] = .init(keys + (self.furtherKeys[object.goType] ?? []), takesCamelCase: true)
+        return found
+    }
 
     static let watch: [ConfigurationKey] = [
         .live(

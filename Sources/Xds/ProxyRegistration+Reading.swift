@@ -1,3 +1,4 @@
+import APIModel
 import JSON
 import LocalAgent
 import MeshPolicy
@@ -5,6 +6,9 @@ import Protocol
 import Units
 
 extension ProxyRegistration {
+    private typealias Block = FieldReader<ProxyBlock>
+    private typealias UpstreamBlock = FieldReader<ProxyBlock.Upstream>
+
     /// Reads the catalog's row. Throws if Envoy can't be configured for the service. The error text is for whoever started the
     /// proxy.
     public init(_ row: LogService) throws(XdsError) {
@@ -26,14 +30,14 @@ extension ProxyRegistration {
         } catch {
             throw .notAProxy("the Proxy block of \"\(row.id)\" can't be read: \(error.text)")
         }
-        let config = ProxyConfig(block.take("Config").fields, of: kind == .sidecar ? .sidecar : .gateway, at: "Config.")
+        let config = ProxyConfig(block.take(\.config), of: kind == .sidecar ? .sidecar : .gateway, at: "Config.")
         self.config = config.values
         self.problems = config.withoutEffect
-        self.takeMeshGateway(&block)
+        self.take(gateway: block.take(\.meshGateway), at: block.path)
         if kind == .sidecar {
             self.takeService(&block)
             self.takeRedirection(&block)
-            for upstream in try block.list("Upstreams") { try self.take(upstream: upstream) }
+            for upstream in try block.list(\.upstreams) { try self.take(upstream: upstream) }
             try self.takeExposedPaths(&block)
         }
         if let address = self.config["bind_address"]?.text, listeningAddress(address) == nil {
@@ -46,57 +50,56 @@ extension ProxyRegistration {
     }
 
     private mutating func takeService(_ block: inout Block) {
-        if let service = block.take("DestinationServiceName").text { self.service = service }
+        let (service, address) = (block.take(\.destinationServiceName), block.take(\.localServiceAddress))
+        if !service.isEmpty { self.service = service }
+        if !address.isEmpty { self.localAddress = address }
         // This tells `connect envoy -sidecar-for` and the checks which instance is meant.
-        _ = block.take("DestinationServiceID")
-        if let address = block.take("LocalServiceAddress").text, !address.isEmpty { self.localAddress = address }
-        self.localPort = block.take("LocalServicePort").count ?? 0
-        self.localSocketPath = block.take("LocalServiceSocketPath").text ?? ""
-        for (place, port) in block.take("LocalServicePorts").elements.map(\.fields).enumerated() {
-            guard let name = port["Name"]?.text, !name.isEmpty, let number = port["Port"]?.count,
-                (1...65_535).contains(number)
-            else {
+        _ = block.take(\.destinationServiceID)
+        self.localPort = block.port(\.localServicePort)
+        self.localSocketPath = block.take(\.localServiceSocketPath)
+        for (place, port) in block.take(\.localServicePorts).enumerated() {
+            guard !port.name.isEmpty, (1...65_535).contains(port.port) else {
                 self.problems.append("Proxy.LocalServicePorts[\(place)] has no effect: it needs a Name and a Port")
                 continue
             }
-            self.localPorts.append(LocalPort(name: name.asciiLowercased, port: number))
+            self.localPorts.append(LocalPort(name: port.name.asciiLowercased, port: port.port))
         }
     }
 
     private mutating func takeRedirection(_ block: inout Block) {
-        let mode = (block.take("Mode").text ?? "").asciiLowercased
+        let mode = block.take(\.mode).asciiLowercased
         if ["direct", "transparent"].contains(mode) {
             self.isRedirected = mode == "transparent"
         } else if !mode.isEmpty {
             self.problems.append("Proxy.Mode has no effect: \"\(mode)\" is none of direct, transparent")
         }
-        var details = block.object("TransparentProxy")
-        if let port = details.take("OutboundListenerPort").count, port > 0 { self.outboundPort = port }
+        var details = block.object(\.transparentProxy)
+        if case let port = details.take(\.outboundListenerPort), port > 0 { self.outboundPort = port }
         // The proxies of the callers read this from the catalog.
-        _ = details.take("DialedDirectly")
+        _ = details.take(\.dialedDirectly)
         self.problems += details.unread
     }
 
-    private mutating func takeMeshGateway(_ block: inout Block) {
-        var gateway = block.object("MeshGateway")
-        if ["", "none"].contains(gateway.take("Mode").text ?? "") { return }
-        self.problems.append("\(gateway.path)Mode has no effect: \(ConfigEntry.noMeshGateways)")
+    private mutating func take(gateway: ProxyBlock.MeshGateway, at path: String) {
+        if gateway.isWanted {
+            self.problems.append("\(path)MeshGateway.Mode has no effect: \(ConfigEntry.noMeshGateways)")
+        }
     }
 
     private mutating func takeExposedPaths(_ block: inout Block) throws(XdsError) {
-        var expose = block.object("Expose")
-        if expose.take("Checks") == .bool(true) {
+        var expose = block.object(\.expose)
+        if expose.take(\.checks) {
             self.problems.append("Proxy.Expose.Checks has no effect: agents check services directly")
         }
-        for var path in try expose.list("Paths") {
-            let spoken = (path.take("Protocol").text ?? "").asciiLowercased
+        for var path in try expose.list(\.paths) {
+            let spoken = path.take(\.protocol).asciiLowercased
             self.exposedPaths.append(
                 ExposedPath(
-                    path: path.take("Path").text ?? "", localPort: path.take("LocalPathPort").count ?? 0,
-                    listenerPort: path.take("ListenerPort").count ?? 0,
+                    path: path.take(\.path), localPort: path.port(\.localPathPort),
+                    listenerPort: path.port(\.listenerPort),
                     protocol: ServiceProtocol(rawValue: spoken) ?? .http))
             // This only says who wrote the path.
-            _ = path.take("ParsedFromCheck")
+            _ = path.take(\.parsedFromCheck)
             self.problems += path.unread
         }
         self.problems += expose.unread
@@ -104,12 +107,12 @@ extension ProxyRegistration {
 
     // MARK: - Upstreams
 
-    private mutating func take(upstream block: Block) throws(XdsError) {
+    private mutating func take(upstream block: UpstreamBlock) throws(XdsError) {
         var (block, upstream) = (block, Upstream())
-        upstream.service = block.take("DestinationName").text ?? ""
-        upstream.port = (block.take("DestinationPort").text ?? "").asciiLowercased
-        upstream.datacenter = block.take("Datacenter").text ?? ""
-        let config = ProxyConfig(block.take("Config").fields, of: .upstream, at: block.path + "Config.")
+        upstream.service = block.take(\.destinationName)
+        upstream.port = block.take(\.destinationPort).asciiLowercased
+        upstream.datacenter = block.take(\.datacenter)
+        let config = ProxyConfig(block.take(\.config), of: .upstream, at: block.path + "Config.")
         upstream.config = config.values
         upstream.bind = try self.takeBind(&block, of: upstream.service)
         if let why = Self.whyUnreachable(&block, upstream) {
@@ -118,22 +121,22 @@ extension ProxyRegistration {
         if !upstream.port.isEmpty, config.values["protocol"].map({ $0 != .string("tcp") }) == true {
             self.problems.append("\(block.path)Config.protocol has no effect: a DestinationPort gets plain connections")
         }
-        self.takeMeshGateway(&block)
+        self.take(gateway: block.take(\.meshGateway), at: block.path)
         self.problems += config.withoutEffect + block.unread
         self.upstreams.append(upstream)
     }
 
     /// Such an upstream must not lead to the service that has the same name here.
-    private static func whyUnreachable(_ block: inout Block, _ upstream: Upstream) -> String? {
-        if block.take("DestinationType").text == "prepared_query" {
+    private static func whyUnreachable(_ block: inout UpstreamBlock, _ upstream: Upstream) -> String? {
+        if block.take(\.destinationType) == "prepared_query" {
             return "prepared queries are not supported as DestinationType. Use a service-resolver instead"
         }
-        if block.take("DestinationPeer").text?.isEmpty == false {
+        if !block.take(\.destinationPeer).isEmpty {
             return "it has a DestinationPeer, but clusters can't be peered"
         }
-        for name in ["DestinationNamespace", "DestinationPartition"]
-        where !["", "default"].contains(block.take(name).text ?? "") {
-            return "its \(name) is not \"default\", and there is no other"
+        for property in [\ProxyBlock.Upstream.destinationNamespace, \.destinationPartition]
+        where !["", "default"].contains(block.take(property)) {
+            return "its \(ProxyBlock.Upstream.name(of: property)) is not \"default\", and there is no other"
         }
         if case .port(_, let port) = upstream.bind, !(1...65_535).contains(port) {
             return "its LocalBindPort must be a port from 1 to 65535"
@@ -141,9 +144,11 @@ extension ProxyRegistration {
         return upstream.service.isEmpty ? "it has no DestinationName" : nil
     }
 
-    private mutating func takeBind(_ block: inout Block, of service: String) throws(XdsError) -> ProxySnapshot.Bind {
-        if let path = block.take("LocalBindSocketPath").text, !path.isEmpty {
-            let text = block.take("LocalBindSocketMode").text ?? ""
+    private mutating func takeBind(_ block: inout UpstreamBlock, of service: String) throws(XdsError)
+        -> ProxySnapshot.Bind
+    {
+        if case let path = block.take(\.localBindSocketPath), !path.isEmpty {
+            let text = block.take(\.localBindSocketMode)
             // Envoy refuses a listener with other bits.
             let mode = UInt32(text, radix: 8).flatMap { $0 <= 0o777 ? $0 : nil }
             if mode == nil, !text.isEmpty {
@@ -151,47 +156,28 @@ extension ProxyRegistration {
             }
             return .socket(path: path, mode: mode ?? 0)
         }
-        let text = block.take("LocalBindAddress").text ?? ""
+        let text = block.take(\.localBindAddress)
         guard let address = listeningAddress(text.isEmpty ? "127.0.0.1" : text) else {
             throw .notAProxy("LocalBindAddress of \"\(service)\" must be an IP address, not \"\(text)\"")
         }
-        return .port(address: address, port: block.take("LocalBindPort").count ?? 0)
+        return .port(address: address, port: block.port(\.localBindPort))
     }
 }
 
-/// An object in the `Proxy` block, with Consul's field names. It knows which fields nobody has taken, so none is dropped in
-/// silence.
-private struct Block {
-    /// It ends with a dot.
-    let path: String
-    private var fields: [String: JSONValue]
-
-    init(_ value: JSONValue, at path: String) { (self.fields, self.path) = (value.fields, path) }
-
-    /// Null if the field is missing. Older versions stored some names as they were written, such as `outbound_listener_port`.
-    mutating func take(_ name: String) -> JSONValue {
-        let key =
-            self.fields[name] != nil
-            ? name : self.fields.keys.sorted().first { sameName($0.replacing("_", with: ""), name) }
-        return key.flatMap { self.fields.removeValue(forKey: $0) } ?? .null
+extension FieldReader {
+    fileprivate mutating func list<Part: APIObject>(
+        _ property: KeyPath<Object, [Part]>
+    ) throws(XdsError) -> [FieldReader<Part>] {
+        guard let list = self.objects(property) else { throw .notAProxy("\(self.path(of: property)) must be a list") }
+        return list
     }
 
-    mutating func skip(_ name: String, if text: String) {
-        let value = self.take(name)
-        if value != .string(text) { self.fields[name] = value }
-    }
-
-    mutating func object(_ name: String) -> Block { Block(self.take(name), at: "\(self.path)\(name).") }
-
-    mutating func list(_ name: String) throws(XdsError) -> [Block] {
-        let (value, path) = (self.take(name), self.path + name)
-        guard value.isNull || value.kind == "array" else { throw .notAProxy("\(path) must be a list") }
-        return value.elements.enumerated().map { Block($1, at: "\(path)[\($0)].") }
-    }
+    /// 0 in place of a negative number.
+    fileprivate mutating func port(_ property: KeyPath<Object, Int>) -> Int { max(0, self.take(property)) }
 
     /// A sentence for each field that says something and was not taken.
-    var unread: [String] {
-        self.fields.filter { !$0.value.isBlank }.keys.sorted().map {
+    fileprivate var unread: [String] {
+        self.rest.filter { !$0.value.isBlank }.keys.sorted().map {
             "\(self.path)\($0) has no effect: Serai does not use it in this registration"
         }
     }

@@ -1,3 +1,4 @@
+import APIModel
 import LocalAgent
 import Protocol
 import Registry
@@ -35,7 +36,7 @@ extension JSONWriter {
             } else if !row.kind.isEmpty {
                 // Without this field, Consul's command treats the service as an ordinary one.
                 writer.key("Proxy")
-                writer.raw(json: Array(#"{"MeshGateway":{},"Expose":{}}"#.utf8))
+                writer.value(ProxyBlock.shape.inAgentAPI(ProxyBlock().json))
             }
             if !row.connectJSON.isEmpty {
                 writer.key("Connect")
@@ -52,24 +53,8 @@ extension JSONWriter {
 
     /// The agent's API omits the fields that an upstream does not set, while the catalog shows their defaults.
     private mutating func agentProxy(_ json: [UInt8]) {
-        guard case .object(var fields)? = try? JSONValue.parse(json) else { return self.raw(json: json) }
-        fields.removeAll { $0 == .init(name: "Mode", value: .string("")) }
-        for position in fields.indices where fields[position].name == "Upstreams" {
-            guard case .array(let upstreams) = fields[position].value else { continue }
-            fields[position].value = .array(
-                upstreams.map { upstream in
-                    guard case .object(let fields) = upstream else { return upstream }
-                    return .object(
-                        fields.filter { field in
-                            switch field.name {
-                            case "Datacenter": field.value != .string("")
-                            case "Config": field.value != .null
-                            default: true
-                            }
-                        })
-                })
-        }
-        self.value(.object(fields))
+        guard let block = try? JSONValue.parse(json) else { return self.raw(json: json) }
+        self.value(ProxyBlock.shape.inAgentAPI(block))
     }
 
     mutating func agentCheck(_ check: LogCheck, in state: LocalState) { self.check(check.row(in: state)) }

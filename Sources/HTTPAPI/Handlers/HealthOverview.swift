@@ -1,3 +1,4 @@
+import APIModel
 import AccessPolicy
 import LocalAgent
 import Registry
@@ -146,15 +147,9 @@ extension WholeNode {
 extension ServiceInstance {
     /// The services that a sidecar's service calls in this datacenter.
     var upstreams: [String] {
-        guard case .object(let fields)? = try? JSONValue.parse(self.proxyJSON),
-            case .array(let upstreams)? = fields.first(where: { $0.name == "Upstreams" })?.value
-        else { return [] }
-        return upstreams.compactMap { upstream in
-            let fields = upstream.fields
-            let isElsewhere = ["Datacenter", "DestinationPeer"].contains { !(fields[$0]?.text ?? "").isEmpty }
-            let isQuery = fields["DestinationType"]?.text == "prepared_query"
-            return isElsewhere || isQuery ? nil : fields["DestinationName"]?.text
-        }
+        ProxyBlock(stored: self.proxyJSON).upstreams
+            .filter { $0.datacenter.isEmpty && $0.destinationPeer.isEmpty && !$0.isPreparedQuery }
+            .map(\.destinationName).filter { !$0.isEmpty }
     }
 }
 

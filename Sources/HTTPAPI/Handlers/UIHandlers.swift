@@ -1,3 +1,4 @@
+import APIModel
 import AccessPolicy
 import ClusterAPI
 import Filter
@@ -188,10 +189,8 @@ struct ServiceLine: ProtectedRow {
 extension ServiceInstance {
     /// The service behind a proxy, and whether the proxy takes all connections of this service.
     var proxy: (destination: String, isTransparent: Bool)? {
-        guard case .object(let fields)? = try? JSONValue.parse(self.proxyJSON),
-            case .string(let name)? = fields.first(where: { $0.name == "DestinationServiceName" })?.value
-        else { return nil }
-        return (name, fields.contains { $0.name == "Mode" && $0.value == .string("transparent") })
+        let block = ProxyBlock(stored: self.proxyJSON)
+        return block.destinationServiceName.isEmpty ? nil : (block.destinationServiceName, block.mode == "transparent")
     }
 }
 

@@ -1,3 +1,4 @@
+import APIModel
 import Registry
 import Units
 
@@ -261,4 +262,4 @@ extension JSONWriter {
 }
 
 private let noFields = Array("{}".utf8)
-private let emptyProxy = Array(#"{"Mode":"","MeshGateway":{},"Expose":{}}"#.utf8)
+private let emptyProxy = ProxyBlock().json.encoded()

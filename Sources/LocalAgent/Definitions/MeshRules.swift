@@ -1,3 +1,4 @@
+import APIModel
 import JSON
 import Protocol
 import Units
@@ -18,9 +19,7 @@ public struct MeshRules {
     private let hasSocket: Bool
     private let isNative: Bool
     private let hasSidecar: Bool
-    private let proxy: Fields
-
-    private typealias Fields = [String: JSONValue]
+    private let proxy: ProxyBlock
 
     public init(_ service: LogService) {
         self.init(
@@ -37,23 +36,11 @@ public struct MeshRules {
         self.hasPort = port > 0
         self.hasSocket = !socketPath.isEmpty
         self.isNative = (try? JSONValue.parse(connectJSON))?.fields["Native"] == .bool(true)
-        self.proxy = (try? JSONValue.parse(proxyJSON))?.fields ?? [:]
-    }
-
-    private static func text(_ fields: Fields, _ name: String) -> String {
-        fields[name]?.text ?? ""
-    }
-
-    private static func number(_ fields: Fields, _ name: String) -> Int64 {
-        fields[name]?.integer ?? 0
+        self.proxy = ProxyBlock(stored: proxyJSON)
     }
 
     /// The name of the service behind the proxy. "" if the definition has none.
-    var destination: String { Self.text(self.proxy, "DestinationServiceName") }
-
-    private var upstreams: [Fields] {
-        self.proxy["Upstreams"]?.elements.map(\.fields) ?? []
-    }
+    var destination: String { self.proxy.destinationServiceName }
 
     /// Nil if there is no error. Otherwise all errors, listed as Consul does.
     public var problem: String? {
@@ -72,28 +59,26 @@ public struct MeshRules {
 
     private var proxyFaults: [String] {
         var faults: [String] = []
-        if Self.text(self.proxy, "DestinationServiceName").allSatisfy(\.isWhitespace) {
+        if self.proxy.destinationServiceName.allSatisfy(\.isWhitespace) {
             faults.append("Proxy.DestinationServiceName must be non-empty for Connect proxy services")
         }
         if !self.hasPort && !self.hasSocket { faults.append("Port or SocketPath must be set for a Connect proxy") }
         if self.isNative { faults.append("A Proxy cannot also be Connect Native, only typical services") }
-        let config = self.proxy["Config"]?.fields ?? [:]
-        faults += Self.addressFault("Proxy.Config.bind_address", Self.text(config, "bind_address"))
+        faults += Self.addressFault("Proxy.Config.bind_address", self.proxy.config["bind_address"]?.text ?? "")
         return faults + self.upstreamFaults + self.exposedPathFaults
     }
 
     /// Errors that would prevent an Envoy from listening.
     private var exposedPathFaults: [String] {
-        let paths = self.proxy["Expose"]?.fields["Paths"]?.elements ?? []
         var faults: [String] = []
-        var (seen, ports): (Set<String>, Set<Int64>) = ([], [])
-        for path in paths.map(\.fields) {
-            let (name, port) = (Self.text(path, "Path"), Self.number(path, "ListenerPort"))
+        var (seen, ports): (Set<String>, Set<Int>) = ([], [])
+        for path in self.proxy.expose.paths {
+            let (name, port) = (path.path, path.listenerPort)
             if name.isEmpty { faults.append("expose.paths: empty path exposed") }
             if !seen.insert(name).inserted { faults.append("expose.paths: duplicate paths exposed") }
             if !ports.insert(port).inserted { faults.append("expose.paths: duplicate listener ports exposed") }
             if !(1...65_535).contains(port) { faults.append("expose.paths: invalid listener port: \(port)") }
-            let spoken = Self.text(path, "Protocol").asciiLowercased
+            let spoken = path.protocol.asciiLowercased
             if !["", "http", "http2"].contains(spoken) {
                 faults.append("protocol '\(spoken)' not supported for path: \(name), must be in: [http http2]")
             }
@@ -110,11 +95,11 @@ public struct MeshRules {
         var faults: [String] = []
         var names: Set<String> = []
         var places: Set<String> = []
-        for upstream in self.upstreams {
-            let name = Self.text(upstream, "DestinationName")
-            let port = Self.number(upstream, "LocalBindPort")
-            let socket = Self.text(upstream, "LocalBindSocketPath")
-            var type = Self.text(upstream, "DestinationType")
+        for upstream in self.proxy.upstreams {
+            let name = upstream.destinationName
+            let port = upstream.localBindPort
+            let socket = upstream.localBindSocketPath
+            var type = upstream.destinationType
             if type.isEmpty { type = "service" }
             if type != "service" && type != "prepared_query" {
                 faults.append("unknown upstream destination type: \"\(type)\"")
@@ -128,7 +113,7 @@ public struct MeshRules {
                 faults.append("upstream local bind port or local socket path must be defined and nonzero")
                 continue
             }
-            let address = Self.text(upstream, "LocalBindAddress")
+            let address = upstream.localBindAddress
             faults += Self.addressFault("LocalBindAddress of the upstream \"\(name)\"", address)
             let place = socket.isEmpty ? "\(address.isEmpty ? "127.0.0.1" : address):\(port)" : socket
             if !places.insert(place).inserted {
@@ -136,11 +121,9 @@ public struct MeshRules {
                     "upstreams cannot contain duplicates by local bind address and port or unix path; "
                         + "\"\(place)\" is specified twice")
             }
-            let datacenter = Self.text(upstream, "Datacenter")
+            let datacenter = upstream.datacenter
             let destination = "type=\"\(type)\", name=\"\(name)\", namespace=\"\", datacenter=\"\(datacenter)\""
-            let others = [
-                Self.text(upstream, "DestinationPeer"), Self.text(upstream, "DestinationPort").asciiLowercased,
-            ]
+            let others = [upstream.destinationPeer, upstream.destinationPort.asciiLowercased]
             if !names.insert(([destination] + others).joined(separator: "\n")).inserted {
                 faults.append("upstreams cannot contain duplicates of [\(destination)]")
             }
@@ -154,17 +137,17 @@ public struct MeshRules {
             faults.append("Port must be non-zero for a \(self.kind)")
         }
         if self.hasSidecar { faults.append("A \(self.kind) cannot have a sidecar service defined") }
-        for name in ["DestinationServiceName", "DestinationServiceID", "LocalServiceAddress"]
-        where !Self.text(self.proxy, name).isEmpty {
-            faults.append(self.unwanted(name))
+        let unwanted: [(property: PartialKeyPath<ProxyBlock>, isSet: Bool)] = [
+            (\ProxyBlock.destinationServiceName, !self.proxy.destinationServiceName.isEmpty),
+            (\ProxyBlock.destinationServiceID, !self.proxy.destinationServiceID.isEmpty),
+            (\ProxyBlock.localServiceAddress, !self.proxy.localServiceAddress.isEmpty),
+            (\ProxyBlock.localServicePort, self.proxy.localServicePort != 0),
+            (\ProxyBlock.upstreams, !self.proxy.upstreams.isEmpty),
+        ]
+        for (property, isSet) in unwanted where isSet {
+            faults.append("The Proxy.\(ProxyBlock.name(of: property)) configuration is invalid for a \(self.kind)")
         }
-        if Self.number(self.proxy, "LocalServicePort") != 0 { faults.append(self.unwanted("LocalServicePort")) }
-        if !self.upstreams.isEmpty { faults.append(self.unwanted("Upstreams")) }
         return faults
-    }
-
-    private func unwanted(_ name: String) -> String {
-        "The Proxy.\(name) configuration is invalid for a \(self.kind)"
     }
 }
 

@@ -1,3 +1,4 @@
+import APIModel
 import JSON
 import Registry
 
@@ -56,20 +57,7 @@ enum SidecarDefaults {
         do {
             let block = written.isEmpty ? .object([]) : try JSONValue.parse(written)
             guard case .object = block else { throw JSONError("not an object") }
-            var fields = block.fields
-            func supply(_ name: String, _ value: JSONValue) { if fields[name] == nil { fields[name] = value } }
-            supply("DestinationServiceName", .string(parent.name))
-            supply("DestinationServiceID", .string(parent.effectiveID))
-            if parent.socketPath.isEmpty {
-                supply("LocalServiceAddress", .string("127.0.0.1"))
-                if parent.port > 0 { supply("LocalServicePort", .number("\(parent.port)")) }
-                if !parent.ports.isEmpty { supply("LocalServicePorts", .array(parent.ports.map(\.address))) }
-            } else {
-                supply("LocalServiceSocketPath", .string(parent.socketPath))
-            }
-            supply("Mode", .string(""))
-            supply("MeshGateway", .object([]))
-            supply("Expose", .object([]))
+            let fields = block.fields.merging(self.proxy(before: parent).json.fields) { written, _ in written }
             let encoder = JSONEncoder()
             encoder.outputFormatting = [.sortedKeys, .withoutEscapingSlashes]
             return Array(try encoder.encode(fields))
@@ -77,12 +65,18 @@ enum SidecarDefaults {
             throw .invalid("Invalid SidecarService: Proxy is not a JSON object")
         }
     }
-}
 
-extension ServicePort {
-    /// An entry of `LocalServicePorts`, which tells callers and the proxy which ports the service has.
-    fileprivate var address: JSONValue {
-        .object([.init(name: "Name", value: .string(self.name)), .init(name: "Port", value: .number("\(self.port)"))])
+    private static func proxy(before parent: ServiceDefinition) -> ProxyBlock {
+        var proxy = ProxyBlock()
+        proxy.destinationServiceName = parent.name
+        proxy.destinationServiceID = parent.effectiveID
+        proxy.localServiceSocketPath = parent.socketPath
+        if parent.socketPath.isEmpty {
+            proxy.localServiceAddress = "127.0.0.1"
+            proxy.localServicePort = Int(parent.port)
+            proxy.localServicePorts = parent.ports.map { .init(name: $0.name, port: Int($0.port)) }
+        }
+        return proxy
     }
 }
 

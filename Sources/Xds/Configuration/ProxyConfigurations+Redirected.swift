@@ -1,3 +1,4 @@
+import APIModel
 import Logging
 import MeshPolicy
 import Registry
@@ -69,7 +70,7 @@ extension ProxyConfigurations {
 }
 
 extension RedirectedConnections.Places {
-    private static let directly = Array(#""DialedDirectly":true"#.utf8)
+    private static let directly = Array(#""\#(ProxyBlock.TransparentProxy.name(of: \.dialedDirectly))":true"#.utf8)
 
     /// - Parameter instances: all under one name of the catalog, failing ones too.
     init(_ instances: [ServiceHealth]) {
