@@ -147,19 +147,71 @@ let rooms: [Room] = [
         ],
         products: [protobuf, nioCore, nioPosix, nioSSL, logging],
         testRooms: ["HCL"]),
+    Room(
+        name: "SnapshotArchive", rooms: ["Units", "Gzip", "Cryptography", "ClusterAPI"],
+        products: [nioCore], testRooms: ["Processes"], optimized: .no),
     // faces
     Room(name: "WebUI", tested: false, kind: .c),
     Room(
         name: "HTTPAPI",
         rooms: [
-            "Cryptography", "Units", "JSON", "APIModel", "Pattern", "Filter", "HCL", "Protocol", "Registry",
-            "CatalogFilters",
-            "PreparedQueries", "MeshPolicy", "AccessPolicy", "CZlib", "Certificates", "LocalAgent", "WebUI",
-            "Gzip", "WebClient",
-            "Threads", "ClusterAPI", "Audit", "Authentication", "MeshCA",
+            "Units", "JSON", "Filter", "Protocol", "Registry", "CatalogFilters", "MeshPolicy", "PreparedQueries",
+            "AccessPolicy", "Threads", "CZlib", "Certificates", "ClusterAPI", "Audit", "Authentication", "LocalAgent",
         ],
-        products: [nioCore, nioPosix, nioHTTP1, nioSSL, nioTLS, logging],
-        testRooms: ["Compatibility", "Processes", "Journal"], testProducts: [product("NIOEmbedded", "swift-nio")]),
+        products: [nioCore, nioPosix, nioHTTP1, nioSSL, nioTLS, logging], 
+        testRooms: ["Cryptography", "Journal", "MeshCA", "ACLRoutes", "AgentRoutes", "MeshRoutes", "OperatorRoutes", "AllRoutes", "Compatibility"],
+        testProducts: [product("NIOEmbedded", "swift-nio")]),
+    // The other routes, by topic. The tests of HTTPAPI test all of them together.
+    Room(
+        name: "ACLRoutes",
+        rooms: [
+            "Units", "JSON", "Protocol", "Registry", "AccessPolicy", "Cryptography", "WebClient", "ClusterAPI",
+            "Authentication", "LocalAgent", "HTTPAPI",
+        ],
+        products: [nioCore, logging], tested: false, optimized: .no),
+    Room(
+        name: "AgentRoutes",
+        rooms: [
+            "Units", "JSON", "Pattern", "Filter", "Protocol", "Registry", "MeshPolicy", "AccessPolicy", "ClusterAPI",
+            "LocalAgent", "HTTPAPI",
+        ],
+        products: [nioCore, nioPosix, logging], tested: false, optimized: .no),
+    Room(
+        name: "MeshRoutes",
+        rooms: [
+            "Units", "JSON", "Filter", "HCL", "Protocol", "Registry", "MeshPolicy", "AccessPolicy", "Cryptography",
+            "Certificates", "ClusterAPI", "MeshCA", "LocalAgent", "HTTPAPI",
+        ],
+        products: [nioCore, nioSSL], tested: false, optimized: .no),
+    Room(
+        name: "OperatorRoutes",
+        rooms: [
+            "Units", "JSON", "Protocol", "Registry", "AccessPolicy", "ClusterAPI", "MeshCA", "LocalAgent", "HTTPAPI",
+        ],
+        products: [nioCore], tested: false, optimized: .no),
+    // Discovery runs through these all the time.
+    Room(
+        name: "QueryRoutes",
+        rooms: [
+            "Units", "JSON", "Registry", "PreparedQueries", "AccessPolicy", "ClusterAPI", "Authentication",
+            "LocalAgent", "HTTPAPI",
+        ],
+        tested: false),
+    // These read the whole catalog.
+    Room(
+        name: "UIRoutes",
+        rooms: [
+            "Units", "JSON", "Filter", "Registry", "MeshPolicy", "AccessPolicy", "ClusterAPI", "LocalAgent", "WebUI",
+            "HTTPAPI", "MeshRoutes",
+        ],
+        products: [nioCore], tested: false),
+    Room(
+        name: "AllRoutes",
+        rooms: [
+            "AccessPolicy", "LocalAgent", "HTTPAPI", "ACLRoutes", "AgentRoutes", "MeshRoutes", "OperatorRoutes",
+            "QueryRoutes", "UIRoutes",
+        ],
+        tested: false, optimized: .no),
     Room(
         name: "DNSServer",
         rooms: [
@@ -187,6 +239,7 @@ let rooms: [Room] = [
             "Replica", "Processes", "Threads", "Storage", "Certificates", "Transport", "WebClient", "APIClient",
             "HealthChecks", "IdentityProviders", "ClusterAPI", "Audit", "Authentication", "MeshCA", "Cluster",
             "LocalAgent", "Xds", "HTTPAPI", "DNSServer", "AgentConfig",
+            "SnapshotArchive", "AgentRoutes", "MeshRoutes", "OperatorRoutes", "AllRoutes",
         ],
         products: [nioCore, nioPosix, nioHTTP1, nioSSL, logging],
         testRooms: ["Compatibility"], optimized: .no),
@@ -206,6 +259,7 @@ let rooms: [Room] = [
             "Processes", "Allocator", "Gzip", "Storage", "Certificates", "WebClient", "APIClient", "ClusterAPI",
             "Audit", "Cluster", "LocalAgent", "HTTPAPI", "SidecarProxy", "AgentConfig", "Agent", "Terminal",
             "MeshCommands",
+            "SnapshotArchive",
         ],
         products: [arguments, nioCore, nioPosix, nioHTTP1, nioSSL, protobuf, logging],
         testRooms: ["Compatibility"], optimized: .no, kind: .executable),
@@ -221,6 +275,7 @@ let rooms: [Room] = [
             "Linearizability",
             "FaultDisk",
             "ClusterAPI", "Authentication", "Cluster", "LocalAgent", "HTTPAPI",
+            "ACLRoutes",
         ],
         products: [protobuf, nioCore, nioHTTP1, logging], testsCompute: true, skipsAccessChecks: true),
     Room(name: "simulate", rooms: ["Simulation"], products: [arguments], tested: false, kind: .executable),
@@ -358,7 +413,7 @@ if Context.environment["SERAI_FUZZ"] != nil {
             exclude: part.room == "Protocol"
                 ? ["Schemas", "generate", "Generated/Envoy"]
                 : part.room == "HTTPAPI"
-                    ? ["DiscoveryChainJSON", "ModelJSON"].map { "JSON/\($0).swift" } : [],
+                    ? ["JSON/ModelJSON.swift"] : [],
             sources: part.files, swiftSettings: instrumented)
     }
     targets.append(.systemLibrary(name: "COpenSSL", path: "Sources/COpenSSL"))

@@ -3,8 +3,10 @@ import ClusterAPI
 import HTTPAPI
 import LocalAgent
 import NIOCore
+import OperatorRoutes
 import Protocol
 import Registry
+import SnapshotArchive
 import Storage
 import Units
 
@@ -94,23 +96,22 @@ struct AgentCatalog: CatalogReader {
 struct ServerSnapshots: SnapshotAccess {
     let server: Server
 
-    func save(stale: Bool) async throws(ClusterError) -> SnapshotArchive {
+    func save(stale: Bool) async throws(ClusterError) -> SavedSnapshot {
         let backup = try await self.server.backup(stale: stale)
-        return SnapshotArchive(
-            index: backup.index.rawValue,
-            bytes: SnapshotPackage.packed(
-                BodyStream { try await backup.next().map { ByteBuffer(bytes: $0) } }, size: backup.size,
-                index: backup.index.rawValue, term: backup.term.rawValue))
+        let archive = SnapshotPackage.packed(
+            { try await backup.next().map { ByteBuffer(bytes: $0) } }, size: backup.size,
+            index: backup.index.rawValue, term: backup.term.rawValue)
+        return SavedSnapshot(index: backup.index.rawValue, bytes: BodyStream(next: archive))
     }
 
     func restore(_ archive: BodyStream) async throws(ClusterError) {
-        let state = SnapshotPackage.unpacked(archive)
-        try await self.server.restore { try await state.next().map { Array($0.readableBytesView) } }
+        let state = SnapshotPackage.unpacked(archive.next)
+        try await self.server.restore { try await state().map { Array($0.readableBytesView) } }
     }
 }
 
 struct NoSnapshots: SnapshotAccess {
-    func save(stale: Bool) async throws(ClusterError) -> SnapshotArchive { throw .notAServer }
+    func save(stale: Bool) async throws(ClusterError) -> SavedSnapshot { throw .notAServer }
     func restore(_ archive: BodyStream) async throws(ClusterError) { throw .notAServer }
 }
 

@@ -5,6 +5,7 @@ import HTTPAPI
 import LocalAgent
 import Logging
 import MeshCA
+import MeshRoutes
 import NIOPosix
 import Protocol
 import Synchronization
@@ -19,7 +20,8 @@ final class AgentMesh: Sendable {
     private let run = Mutex<Task<Void, Never>?>(nil)
 
     init(
-        _ role: Facilities.Role, _ local: LocalAgent, _ http: HTTPAPI, _ configuration: AgentConfiguration,
+        _ role: Facilities.Role, _ local: LocalAgent, _ http: HTTPAPI, _ parts: MeshParts,
+        _ configuration: AgentConfiguration,
         logger: Logger
     ) {
         let names = MeshNames(local)
@@ -39,7 +41,7 @@ final class AgentMesh: Sendable {
         self.keeper = keeper
         self.authority = authority
         self.role = role
-        http.take(
+        parts.take(
             MeshAccess(
                 authority: authority, credentials: keeper,
                 otherCertificates: { Self.ownCertificate(role).map { [$0] } ?? [] }))

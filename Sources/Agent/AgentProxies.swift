@@ -9,6 +9,7 @@ import LocalAgent
 import Logging
 import MeshCA
 import MeshPolicy
+import MeshRoutes
 import NIOPosix
 import Synchronization
 import Xds
@@ -26,7 +27,7 @@ final class AgentProxies: Sendable {
         _ configuration: AgentConfiguration, cluster: any ClusterAccess, agent: LocalAgent,
         credentials: any MeshCredentials, fallback: Intention.Action, callers: any CallerDirectory, audit: AuditTrail?,
         tally: TrafficTally,
-        http: HTTPAPI, logger: Logger
+        mesh: MeshParts, logger: Logger
     ) {
         let xds = Xds(
             cluster: cluster, agent: agent, credentials: credentials,
@@ -68,7 +69,7 @@ final class AgentProxies: Sendable {
         self.configuration = configuration
         self.agent = agent
         self.logger = logger
-        http.take(proxies: { await xds.status() })
+        mesh.take(proxies: { await xds.status() })
     }
 
     private func listeners(_ node: @escaping @Sendable () -> NodeCredentials?) throws -> [(key: String, XdsListener)] {

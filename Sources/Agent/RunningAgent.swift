@@ -1,5 +1,6 @@
 import AccessPolicy
 import AgentConfig
+import AllRoutes
 import Audit
 import Cluster
 import ClusterAPI
@@ -10,8 +11,10 @@ import HealthChecks
 import IdentityProviders
 import LocalAgent
 import Logging
+import MeshRoutes
 import NIOCore
 import NIOPosix
+import OperatorRoutes
 import Protocol
 import Replica
 import Synchronization
@@ -139,20 +142,22 @@ package final class RunningAgent: Sendable {
             try Self.openAudit(configuration, identity.nodeName, logger)
         }
         self.audit = audit
+        let meshParts = MeshParts()
+        let routes = RouteTable.complete(
+            agent: local, snapshot: snapshots, debug: debug,
+            process: ThisProcess(dataDirectory: configuration.dataDirectory), identities: identities, mesh: meshParts)
         let http = HTTPAPI(
-            cluster: role.cluster, agent: local, snapshot: snapshots, debug: debug,
-            process: ThisProcess(dataDirectory: configuration.dataDirectory), settings: settings,
-            callers: access.callers, identities: identities, audit: audit, logger: logger)
-        let mesh = AgentMesh(role, local, http, configuration, logger: logger)
+            cluster: role.cluster, routes: routes, settings: settings, callers: access.callers, audit: audit,
+            logger: logger)
+        let mesh = AgentMesh(role, local, http, meshParts, configuration, logger: logger)
         self.mesh = mesh
         let traffic = TrafficReporter(role, configuration, logger)
-        http.take(traffic: traffic.tally, traffic.book)
+        meshParts.take(traffic: traffic.book)
         self.traffic = traffic
         self.proxies = AgentProxies(
             configuration, cluster: role.cluster, agent: local, credentials: mesh.keeper,
             fallback: settings.intentionFallback, callers: access.callers, audit: audit, tally: traffic.tally,
-            http: http,
-            logger: logger)
+            mesh: meshParts, logger: logger)
         self.configuration = configuration
         self.role = role
         self.facilities = facilities
@@ -176,6 +181,7 @@ package final class RunningAgent: Sendable {
                 reload: { [weak self] () async throws(LocalAgentError) in try await self?.readConfigurationAgain() },
                 metrics: {
                     await Metrics.collect(role, http, names: nameTimes.summary) + mesh.metrics() + Metrics.of(audit)
+                        + traffic.tally.metrics
                 },
                 outOfSync: { await local.outOfSync() }, callers: access.callers))
     }

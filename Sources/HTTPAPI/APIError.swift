@@ -5,12 +5,12 @@ import Registry
 
 /// A refused request, with the status and the text that Consul's clients expect.
 package struct APIError: Error, Sendable, Equatable {
-    var status: Int
-    var text: String
+    package var status: Int
+    package var text: String
     /// The value of `Retry-After` in seconds.
     var retryAfter: Int?
     /// True to send `Connection: close`, because the request's body was not read.
-    var closes = false
+    package var closes = false
     /// True when no command of this request was added to the log.
     var isNotPlaced = false
     /// False when the request was refused before its route was determined.
@@ -18,14 +18,14 @@ package struct APIError: Error, Sendable, Equatable {
     /// True to add the headers of a read without a leader. Consul does that for refused reads of the catalog and of sessions.
     var isMarked = false
 
-    init(_ status: Int, _ text: String, retryAfter: Int? = nil) {
+    package init(_ status: Int, _ text: String, retryAfter: Int? = nil) {
         self.status = status
         self.text = text
         self.retryAfter = retryAfter
     }
 
     /// The same error with the headers that Consul sends even with refused reads.
-    var marked: APIError {
+    package var marked: APIError {
         var error = self
         error.isMarked = true
         return error
@@ -68,7 +68,7 @@ extension APIError {
         }
     }
 
-    init(_ failure: LogFailure) {
+    package init(_ failure: LogFailure) {
         switch failure.kind {
         // The leader gives this status when it refuses the same write before the log.
         case .failureInvalid where failure.text == CheckCopies.refusal: self.init(400, failure.text)
@@ -79,7 +79,7 @@ extension APIError {
         }
     }
 
-    init(_ error: LocalAgentError) {
+    package init(_ error: LocalAgentError) {
         switch error {
         case .invalid(let text): self.init(400, text)
         case .denied(let text): self.init(403, text)
@@ -101,5 +101,5 @@ extension APIError {
         error.isRouted = false
         return error
     }()
-    static let clientGone = APIError(499, "client closed the connection")
+    package static let clientGone = APIError(499, "client closed the connection")
 }

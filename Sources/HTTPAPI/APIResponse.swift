@@ -4,58 +4,69 @@ import Protocol
 import Units
 
 /// The headers of a read that describe the state from which it was answered.
-struct ReadMark: Sendable, Equatable {
+package struct ReadMark: Sendable, Equatable {
     /// `X-Consul-Index`. Nil for reads that don't support blocking queries.
-    var index: UInt64?
-    var knownLeader: Bool
-    var lastContact: Nanoseconds
+    package var index: UInt64?
+    package var knownLeader: Bool
+    package var lastContact: Nanoseconds
     /// `X-Consul-Effective-Consistency`. Only reads of the catalog and of health have it.
-    var consistency: StaticString?
+    package var consistency: StaticString?
     /// True if the caller may not see everything.
-    var isFiltered = false
+    package var isFiltered = false
     /// The cache result of a read with `?cached`. Nil for other reads.
-    var cache: Cache?
+    package var cache: Cache?
 
-    struct Cache: Sendable, Equatable {
+    package struct Cache: Sendable, Equatable {
         var isHit: Bool
         var age: Nanoseconds
+
+        package init(isHit: Bool, age: Nanoseconds) {
+            self.isHit = isHit
+            self.age = age
+        }
     }
 
-    static func == (left: ReadMark, right: ReadMark) -> Bool {
+    package init(index: UInt64?, knownLeader: Bool, lastContact: Nanoseconds) {
+        self.index = index
+        self.knownLeader = knownLeader
+        self.lastContact = lastContact
+    }
+
+    package static func == (left: ReadMark, right: ReadMark) -> Bool {
         left.index == right.index && left.knownLeader == right.knownLeader && left.lastContact == right.lastContact
             && left.consistency?.description == right.consistency?.description
     }
 }
 
 extension ReadMark {
-    init(_ view: ReadView, index: UInt64) {
+    package init(_ view: ReadView, index: UInt64) {
         self.init(index: index, knownLeader: view.knownLeader, lastContact: view.lastContact)
     }
 }
 
 package struct APIResponse: Sendable {
-    enum Content: Sendable, Equatable {
+    package enum Content: Sendable, Equatable {
         case none, json, text, plain, prometheus, gzip
         /// The type that a client agent's server has given its answer.
         case forwarded(String)
     }
 
-    var status: Int
-    var content: Content
-    var body: ByteBuffer
+    package var status: Int
+    package var content: Content
+    package var body: ByteBuffer
     /// The same body, if it is kept for further answers.
-    var kept: KeptBody?
+    package var kept: KeptBody?
     /// Used instead of `body` when the body is too large for memory. It is sent in chunks.
-    var stream: BodyStream?
+    package var stream: BodyStream?
     /// Not nil when there is no answer yet. The connection stores this until there is one.
     var parked: ParkedRead?
     /// True when this call could not produce an answer, see `APIRequest.onlyParks`.
     var isUndecided = false
-    var mark: ReadMark?
+    package var mark: ReadMark?
     /// Further headers, with their names exactly as they are sent.
-    var headers: [(name: String, value: String)] = []
+    package var headers: [(name: String, value: String)] = []
     /// True when the connection must be closed, because the request's body was not read completely.
-    var closes = false
+    package var closes = false
     /// True when no command of this request was added to the log. A client agent is told that.
     var isNotPlaced = false
     /// For the audit file of the agent that forwarded the request.
@@ -63,7 +74,7 @@ package struct APIResponse: Sendable {
     /// True for answers of a route. They may be compressed, so they have the header `Vary`. Other answers are never compressed.
     var isRouted = true
 
-    init(status: Int = 200, content: Content = .none, body: ByteBuffer = ByteBuffer(), mark: ReadMark? = nil) {
+    package init(status: Int = 200, content: Content = .none, body: ByteBuffer = ByteBuffer(), mark: ReadMark? = nil) {
         self.status = status
         self.content = content
         self.body = body
@@ -80,16 +91,16 @@ package struct APIResponse: Sendable {
         self.parked = parked
     }
 
-    static var undecided: APIResponse {
+    package static var undecided: APIResponse {
         var response = APIResponse()
         response.isUndecided = true
         return response
     }
 
     /// Status 200 without a body.
-    static var empty: APIResponse { APIResponse() }
+    package static var empty: APIResponse { APIResponse() }
 
-    static func json(
+    package static func json(
         _ request: APIRequest, status: Int = 200, mark: ReadMark? = nil, capacity: Int = 256,
         _ write: (inout JSONWriter) -> Void
     ) -> APIResponse {
@@ -102,15 +113,15 @@ package struct APIResponse: Sendable {
     }
 
     /// The body `true` or `false`.
-    static func bool(_ request: APIRequest, _ value: Bool) -> APIResponse {
+    package static func bool(_ request: APIRequest, _ value: Bool) -> APIResponse {
         self.json(request, capacity: 8) { $0.bool(value) }
     }
 
-    static func text(_ status: Int, _ text: String) -> APIResponse {
+    package static func text(_ status: Int, _ text: String) -> APIResponse {
         APIResponse(status: status, content: text.isEmpty ? .none : .text, body: ByteBuffer(string: text))
     }
 
-    func with(_ name: String, _ value: String) -> APIResponse {
+    package func with(_ name: String, _ value: String) -> APIResponse {
         var response = self
         response.headers.append((name, value))
         return response

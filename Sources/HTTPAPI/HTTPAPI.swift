@@ -2,7 +2,6 @@ import AccessPolicy
 import Audit
 import Authentication
 import ClusterAPI
-import LocalAgent
 import Logging
 import NIOCore
 import NIOHTTP1
@@ -11,83 +10,53 @@ import Protocol
 import Synchronization
 import Units
 
-/// Consul's HTTP API for a cluster and a local agent. Each request is parsed, answered by one handler, and forgotten.
-/// The only lasting data are counters, cached bodies of lists, and which events concern this node.
+/// Serves a table of routes. Each request is parsed, answered by one handler, and forgotten. This class has only what all
+/// routes share. The state of a feature belongs to that feature's handlers.
 public final class HTTPAPI: Sendable {
-    let cluster: any ClusterAccess
+    package let cluster: any ClusterAccess
     /// Answers the routes of the cluster.
     private let answerer: ClusterAnswerer
     /// The newest outputs of checks. They replace the outputs in the rows that are shown. Nil if this process keeps none.
     let outputs: OutputStore?
-    let agent: any LocalAgentAccess
-    let snapshot: any SnapshotAccess
-    let debug: any DebugAccess
-    let process: any ProcessAccess
     public let settings: HTTPAPISettings
-    let callers: any CallerDirectory
+    package let callers: any CallerDirectory
     /// The tokens of the requests that wait or stream.
     let watches: CallerWatches
-    /// Checks the credentials of logins. Only a server's is used.
-    let identities: any IdentityProviders
     /// Nil without an audit file.
     let audit: AuditTrail?
     /// The record of the rights that are used here, which belongs to `callers`.
-    let uses: AccessUses?
-    let logger: Logger
-    let surroundings: ClusterSurroundings
-    let startedAt: Instant
+    package let uses: AccessUses?
+    package let logger: Logger
+    package let surroundings: ClusterSurroundings
+    package let startedAt: Instant
     let routes: RouteTable
     public let counters = RequestCounters()
-    let requestTimes: RequestTimes
+    package let requestTimes: RequestTimes
     let kept: KeptAnswers
-    let digests = NodeDigests()
     let clients: ClientConnections
     let exposedTokens = Mutex(ExposedTokens())
-    let logins = Mutex(LoginCounts())
-    let heard = HeardEvents()
-    let meshAccess = Mutex(MeshAccess())
-    let traffic = Mutex<(tally: TrafficTally?, book: TrafficBook?)>((nil, nil))
-    let proxyStreams = Mutex<@Sendable () async -> [ProxyStream]>({ [] })
     /// The number of requests that wait for a change.
     private let waiting = Atomic<Int>(0)
 
     /// `settings` must be valid.
-    public convenience init(
-        cluster: any ClusterAccess, agent: any LocalAgentAccess, snapshot: any SnapshotAccess,
-        debug: any DebugAccess = NoDebugAccess(), process: any ProcessAccess = NoProcessAccess(),
-        settings: HTTPAPISettings = HTTPAPISettings(), callers: any CallerDirectory = NoAccessControl(),
-        identities: any IdentityProviders = NoIdentityProviders(), audit: AuditTrail? = nil, logger: Logger
-    ) {
-        self.init(
-            cluster: cluster, agent: agent, snapshot: snapshot, debug: debug, process: process, settings: settings,
-            callers: callers, identities: identities, audit: audit, logger: logger, surroundings: .process)
-    }
-
     package init(
-        cluster: any ClusterAccess, agent: any LocalAgentAccess, snapshot: any SnapshotAccess,
-        debug: any DebugAccess = NoDebugAccess(), process: any ProcessAccess = NoProcessAccess(),
-        settings: HTTPAPISettings = HTTPAPISettings(), callers: any CallerDirectory = NoAccessControl(),
-        identities: any IdentityProviders = NoIdentityProviders(), audit: AuditTrail? = nil, logger: Logger,
-        surroundings: ClusterSurroundings
+        cluster: any ClusterAccess, routes: RouteTable, settings: HTTPAPISettings = HTTPAPISettings(),
+        callers: any CallerDirectory = NoAccessControl(), audit: AuditTrail? = nil, logger: Logger,
+        surroundings: ClusterSurroundings = .process
     ) {
         self.cluster = cluster
         self.answerer = cluster.answerer
         self.outputs = if case .here(let server) = self.answerer { server.outputs } else { nil }
-        self.agent = agent
-        self.snapshot = snapshot
-        self.debug = debug
-        self.process = process
         self.settings = settings
         self.callers = callers
         self.watches = CallerWatches(callers)
-        self.identities = identities
         self.audit = audit
         self.uses = callers.uses
         self.logger = logger
         self.surroundings = surroundings
         self.startedAt = surroundings.now()
-        self.routes = .consul
-        self.requestTimes = RequestTimes(.consul)
+        self.routes = routes
+        self.requestTimes = RequestTimes(routes)
         self.kept = KeptAnswers(limit: settings.keptAnswers)
         self.clients = ClientConnections(limit: settings.maximumConnectionsPerClient)
         cluster.observeHistory { [weak kept = self.kept] in kept?.removeAll() }
@@ -126,7 +95,7 @@ public final class HTTPAPI: Sendable {
     }
 
     /// The server in this process, for handlers of the cluster's routes. Without one, they are never called.
-    var server: any ServerAccess {
+    package var server: any ServerAccess {
         get throws(APIError) {
             guard case .here(let server) = self.answerer else { throw APIError(ClusterError.notAServer) }
             return server
@@ -137,7 +106,7 @@ public final class HTTPAPI: Sendable {
     public var waitingCount: Int { self.waiting.load(ordering: .relaxed) }
 
     /// - Parameter wasAdmitted: true when the request was already waiting and only checked whether the change concerns it.
-    func startWaiting(wasAdmitted: Bool = false) throws(APIError) {
+    package func startWaiting(wasAdmitted: Bool = false) throws(APIError) {
         let others = self.waiting.wrappingAdd(1, ordering: .relaxed).oldValue
         if others >= self.settings.maximumWaiting, !wasAdmitted {
             self.waiting.wrappingSubtract(1, ordering: .relaxed)
@@ -145,7 +114,7 @@ public final class HTTPAPI: Sendable {
         }
     }
 
-    func endWaiting() { self.waiting.wrappingSubtract(1, ordering: .relaxed) }
+    package func endWaiting() { self.waiting.wrappingSubtract(1, ordering: .relaxed) }
 
     /// Nil if this process answers the route itself.
     func forwarder(for route: Route) -> (any RequestForwarder)? {

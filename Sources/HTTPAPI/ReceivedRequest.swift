@@ -112,16 +112,16 @@ struct RequestHeaders: Sendable {
 }
 
 extension APIRequest {
-    var method: APIMethod { self.received.method }
-    var target: String { self.received.target }
-    var path: [UInt8] { self.received.path }
-    var query: Query { self.received.query }
-    var token: String { self.received.token }
-    var client: ClientStanding { self.received.client }
+    package var method: APIMethod { self.received.method }
+    package var target: String { self.received.target }
+    package var path: [UInt8] { self.received.path }
+    package var query: Query { self.received.query }
+    package var token: String { self.received.token }
+    package var client: ClientStanding { self.received.client }
     var began: Instant { self.received.began }
-    var host: String { self.received.headers.host }
+    package var host: String { self.received.headers.host }
     var pageOrigin: String { self.received.headers.pageOrigin }
-    var accept: String { self.received.headers.accept }
+    package var accept: String { self.received.headers.accept }
     var acceptsGzip: Bool { self.received.headers.acceptsGzip }
     var cacheControl: String { self.received.headers.cacheControl }
     var forwardedFor: String { self.received.headers.forwardedFor }
@@ -129,10 +129,10 @@ extension APIRequest {
     var lastEventID: String { self.received.headers.lastEventID }
     var idempotencyKey: String { self.received.headers.idempotencyKey }
     /// The node name of the agent that forwarded this request. Nil when the client sent it directly.
-    var origin: String? { self.received.agent.node }
-    var originID: String { self.received.agent.id }
-    var patience: Nanoseconds? { self.received.agent.patience }
-    var isFromAgent: Bool { self.received.agent.isAgent }
+    package var origin: String? { self.received.agent.node }
+    package var originID: String { self.received.agent.id }
+    package var patience: Nanoseconds? { self.received.agent.patience }
+    package var isFromAgent: Bool { self.received.agent.isAgent }
     var isAuditedByAgent: Bool { self.received.agent.isAudited }
 }
 

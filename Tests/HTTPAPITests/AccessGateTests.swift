@@ -1,5 +1,6 @@
 import AccessPolicy
 import ClusterAPI
+import AllRoutes
 import HTTPAPI
 import Logging
 import Protocol
@@ -55,8 +56,7 @@ import Units
         let root = await self.access.bootstrap()
         let desk = self.access.desk
         let api = HTTPAPI(
-            cluster: desk.cluster, agent: desk.agent, snapshot: desk.snapshot, debug: FakeDebug(),
-            process: desk.process,
+            cluster: desk.cluster, routes: .complete(agent: desk.agent, snapshot: desk.snapshot),
             callers: ForgetfulCallers(desk.callers), logger: Logger(label: "test") { _ in SwiftLogNoOpLogHandler() })
         var request = PeerHTTPRequest()
         (request.method, request.target) = ("PUT", "/v1/kv/a?token=\(root)")

@@ -5,6 +5,7 @@ import HTTPAPI
 import LocalAgent
 import Logging
 import MeshCA
+import MeshRoutes
 import Protocol
 import Synchronization
 import Testing
@@ -34,8 +35,8 @@ struct ConnectDesk {
             guard let server else { throw .shuttingDown }
             return await server.respond(to: Self.signed(request, cluster.identity.nodeUUID), origin: "s1")
         }
-        self.desk.api.take(MeshAccess(credentials: self.keeper))
-        server.take(MeshAccess(authority: self.authority, credentials: self.keeper))
+        self.desk.mesh.take(MeshAccess(credentials: self.keeper))
+        self.desk.serverMesh.take(MeshAccess(authority: self.authority, credentials: self.keeper))
     }
 
     /// Adds the header with which a server marks requests from an agent.

@@ -1,10 +1,14 @@
 import AccessPolicy
+import AgentRoutes
+import AllRoutes
 import Audit
 import Authentication
 import ClusterAPI
 import HTTPAPI
 import Logging
+import MeshRoutes
 import NIOCore
+import OperatorRoutes
 import Protocol
 import Synchronization
 import TestSupport
@@ -19,6 +23,9 @@ struct Desk {
     let agent = FakeAgent()
     let snapshot = FakeSnapshot()
     let process = FakeProcess()
+    /// The mesh's parts of the node under test, and of the server.
+    let mesh: MeshParts
+    let serverMesh = MeshParts()
     /// The API of the node under test.
     let api: HTTPAPI
     /// The API of the server. It is the same as `api` unless the node under test is a client agent.
@@ -52,11 +59,14 @@ struct Desk {
             access.isEnabled
             ? ServerCallers(cluster: asked, settings: access, slots: slots, uses: uses, clock: wallTime)
             : NoAccessControl(uses: uses)
+        let routes = RouteTable.complete(
+            agent: isBehind ? FakeAgent() : self.agent, snapshot: self.snapshot, debug: FakeDebug(),
+            process: isBehind ? FakeProcess() : self.process, identities: identities, mesh: self.serverMesh)
         let server = HTTPAPI(
-            cluster: asked, agent: isBehind ? FakeAgent() : self.agent, snapshot: self.snapshot, debug: FakeDebug(),
-            process: isBehind ? FakeProcess() : self.process, settings: settings, callers: callers,
-            identities: identities, audit: isBehind ? serverAudit : audit, logger: logger)
+            cluster: asked, routes: routes, settings: settings, callers: callers, audit: isBehind ? serverAudit : audit,
+            logger: logger)
         self.server = server
+        self.mesh = isBehind ? MeshParts() : self.serverMesh
         self.callers = callers
         guard isBehind else {
             self.api = server
@@ -78,7 +88,8 @@ struct Desk {
         self.uses = [uses, usesHere]
         self.ownCallers = own
         self.api = HTTPAPI(
-            cluster: link, agent: self.agent, snapshot: NoSnapshots(), debug: NoDebugAccess(), process: self.process,
+            cluster: link, 
+            routes: .complete(agent: self.agent, snapshot: NoSnapshots(), process: self.process, mesh: self.mesh),
             settings: settings, callers: own, audit: audit, logger: logger)
     }
 
@@ -110,7 +121,7 @@ struct Desk {
 }
 
 private struct NoSnapshots: SnapshotAccess {
-    func save(stale: Bool) async throws(ClusterError) -> SnapshotArchive { throw .notAServer }
+    func save(stale: Bool) async throws(ClusterError) -> SavedSnapshot { throw .notAServer }
     func restore(_ archive: BodyStream) async throws(ClusterError) { throw .notAServer }
 }
 

@@ -2,6 +2,7 @@ import ClusterAPI
 import HTTPAPI
 import LocalAgent
 import NIOCore
+import OperatorRoutes
 import Protocol
 import Synchronization
 import Units
@@ -201,9 +202,9 @@ final class FakeSnapshot: SnapshotAccess {
         func take() -> ByteBuffer? { self.left.isEmpty ? nil : ByteBuffer(string: self.left.removeFirst()) }
     }
 
-    func save(stale: Bool) async throws(ClusterError) -> SnapshotArchive {
+    func save(stale: Bool) async throws(ClusterError) -> SavedSnapshot {
         let chunks = Chunks()
-        return SnapshotArchive(index: 42, bytes: BodyStream { await chunks.take() })
+        return SavedSnapshot(index: 42, bytes: BodyStream { await chunks.take() })
     }
 
     func restore(_ archive: BodyStream) async throws(ClusterError) {

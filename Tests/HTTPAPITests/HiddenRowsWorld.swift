@@ -74,8 +74,8 @@ final class HiddenRowsWorld {
         services.seen += services.seen.map { "\($0)-proxy" } + ["lone", "way-in", "way-out"]
         self.seesOwnNode = nodes.seen.contains("s1")
         self.mesh = ConnectDesk(self.access.desk)
-        self.access.desk.server.take(traffic: TrafficTally(), self.traffic)
-        self.access.desk.api.take(proxies: { [streams = self.streams] in streams.all.withLock { Array($0.values) } })
+        self.access.desk.serverMesh.take(traffic: self.traffic)
+        self.access.desk.mesh.take(proxies: { [streams = self.streams] in streams.all.withLock { Array($0.values) } })
         self.management = await self.access.bootstrap()
         let rules = [
             services.rules("service"), nodes.rules("node"), nodes.rules("session"), keys.rules("key"),

@@ -1,4 +1,5 @@
 import ClusterAPI
+import AllRoutes
 import HTTPAPI
 import Logging
 import Protocol
@@ -70,7 +71,7 @@ import Units
     @Test func aKeptBodyShowsNoOldOutputForLong() async {
         let time = Clock(1_000_000_000)
         let api = HTTPAPI(
-            cluster: self.desk.cluster, agent: self.desk.agent, snapshot: self.desk.snapshot,
+            cluster: self.desk.cluster, routes: .complete(agent: self.desk.agent, snapshot: self.desk.snapshot),
             logger: Logger(label: "test", factory: { _ in SwiftLogNoOpLogHandler() }),
             surroundings: ClusterSurroundings(
                 now: { time.now }, pause: { try await Task.sleep(nanoseconds: $0.rawValue) }, random: { _ in 0 },

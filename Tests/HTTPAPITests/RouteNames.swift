@@ -1,11 +1,15 @@
+import ACLRoutes
 import AccessPolicy
+import AllRoutes
 import HTTPAPI
 import Units
 
 extension HTTPAPI {
-    static let allRoutes = RouteTable.consul.all
+    static let allRoutes = RouteTable.complete(agent: FakeAgent(), snapshot: FakeSnapshot()).all
     /// The methods and patterns of all routes.
     static let routeNames = Set(allRoutes.map(\.name))
+    /// Those that only give a reason for having no function.
+    static let refusedRouteNames = Set(ACLRoutes.removed.map(\.name))
 
     /// The routes that need one right before their handlers run: the name, a path for it, and the right.
     static func guardedRoutes(name: String, node: String) -> [(method: String, path: String, need: AccessQuestion)] {

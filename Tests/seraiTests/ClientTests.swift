@@ -1,6 +1,7 @@
 import Foundation
 import HTTPAPI
 import Processes
+import SnapshotArchive
 import Terminal
 import Testing
 import serai

@@ -1,4 +1,4 @@
-import HTTPAPI
+import AgentRoutes
 import Logging
 import NIOCore
 import Synchronization

@@ -1,3 +1,4 @@
+import AgentRoutes
 import ClusterAPI
 import Glibc
 import HTTPAPI

@@ -17,7 +17,7 @@ enum CatalogRules {
         if text.utf8.count != 36 { return "uuid string is wrong length" }
         let digits = text.unicodeScalars.filter { $0 != "-" }
         if let wrong = digits.first(where: { !$0.isASCII || !$0.properties.isASCIIHexDigit }) {
-            return QueryHandlers.hexProblem(wrong)
+            return IDs.hexProblem(wrong)
         }
         return digits.count == 32 ? nil : "uuid is improperly formatted"
     }

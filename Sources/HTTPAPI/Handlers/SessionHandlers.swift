@@ -188,29 +188,3 @@ enum SessionHandlers {
     }
 }
 
-/// Returns a random UUID with 36 characters (RFC 9562 §5.4).
-func randomUUID(_ surroundings: ClusterSurroundings) -> String {
-    randomUUID(of: (surroundings.random(.max), surroundings.random(.max)))
-}
-
-/// Returns the UUID that consists of these bits.
-func randomUUID(of halves: (UInt64, UInt64)) -> String {
-    var bytes: [UInt8] = []
-    bytes.reserveCapacity(16)
-    for half in [halves.0, halves.1] {
-        for shift in stride(from: 56, through: 0, by: -8) {
-            bytes.append(UInt8(truncatingIfNeeded: half >> UInt64(shift)))
-        }
-    }
-    bytes[6] = bytes[6] & 0x0F | 0x40
-    bytes[8] = bytes[8] & 0x3F | 0x80
-    let digits = Array("0123456789abcdef".utf8)
-    var text: [UInt8] = []
-    text.reserveCapacity(36)
-    for (position, byte) in bytes.enumerated() {
-        if position == 4 || position == 6 || position == 8 || position == 10 { text.append(UInt8(ascii: "-")) }
-        text.append(digits[Int(byte >> 4)])
-        text.append(digits[Int(byte & 15)])
-    }
-    return String(decoding: text, as: UTF8.self)
-}

@@ -1,6 +1,5 @@
 import AccessPolicy
 import ClusterAPI
-import MeshPolicy
 import Protocol
 import Registry
 import Units
@@ -170,7 +169,7 @@ extension LogTxnRow: ProtectedRow {
 
 extension HealthCheck {
     /// Converts a check from a message for output.
-    init(shown check: LogCheck, tags: [String] = [], _ createIndex: UInt64 = 0, _ modifyIndex: UInt64 = 0) {
+    package init(shown check: LogCheck, tags: [String] = [], _ createIndex: UInt64 = 0, _ modifyIndex: UInt64 = 0) {
         self.init(
             node: check.node, id: check.id, name: check.name, status: CheckStatus(rawValue: check.status) ?? .critical,
             notes: check.notes, output: check.output, serviceID: check.serviceID, serviceName: check.serviceName,

@@ -32,14 +32,14 @@ extension JSONWriter {
         }
     }
 
-    mutating func indexes(_ create: UInt64, _ modify: UInt64) {
+    package mutating func indexes(_ create: UInt64, _ modify: UInt64) {
         self.key("CreateIndex")
         self.number(create)
         self.key("ModifyIndex")
         self.number(modify)
     }
 
-    mutating func session(_ session: Session) {
+    package mutating func session(_ session: Session) {
         self.object { writer in
             writer.field("ID", session.id)
             writer.field("Name", session.name)
@@ -65,26 +65,26 @@ extension JSONWriter {
         }
     }
 
-    mutating func field(_ name: StaticString, _ text: String) {
+    package mutating func field(_ name: StaticString, _ text: String) {
         self.key(name)
         self.string(text)
     }
 
     /// Omits an empty field, like Go's `omitempty`.
-    mutating func optionalField(_ name: StaticString, _ text: String) {
+    package mutating func optionalField(_ name: StaticString, _ text: String) {
         if !text.isEmpty { self.field(name, text) }
     }
 
-    mutating func strings(_ texts: [String]) {
+    package mutating func strings(_ texts: [String]) {
         self.array(texts) { $0.string($1) }
     }
 
     /// Writes `null` for an empty map, like Go for a nil map.
-    mutating func map(_ map: StringMap) {
+    package mutating func map(_ map: StringMap) {
         if map.isEmpty { self.null() } else { self.mapOrEmpty(map) }
     }
 
-    mutating func mapOrEmpty(_ map: StringMap) {
+    package mutating func mapOrEmpty(_ map: StringMap) {
         self.object { writer in
             for pair in map.pairs {
                 writer.key(text: pair.key)
@@ -93,7 +93,7 @@ extension JSONWriter {
         }
     }
 
-    mutating func node(_ node: Node) {
+    package mutating func node(_ node: Node) {
         self.object { writer in
             writer.nodeFields(node, metaName: "Meta")
             writer.indexes(node.createIndex, node.modifyIndex)
@@ -112,13 +112,13 @@ extension JSONWriter {
     }
 
     /// Writes `null` for an empty list, like Go for a nil slice.
-    mutating func stringsOrNull(_ texts: [String]) {
+    package mutating func stringsOrNull(_ texts: [String]) {
         if texts.isEmpty { self.null() } else { self.strings(texts) }
     }
 
     /// Writes a service in the response for a node or for health.
     /// - Parameter noTagsAreNull: true to write `null` for no tags, false for an empty list.
-    mutating func service(_ service: ServiceInstance, noTagsAreNull: Bool = false) {
+    package mutating func service(_ service: ServiceInstance, noTagsAreNull: Bool = false) {
         self.object { writer in
             writer.optionalField("Kind", service.kind)
             writer.field("ID", service.id)
@@ -147,7 +147,7 @@ extension JSONWriter {
         }
     }
 
-    mutating func weights(_ passing: UInt32, _ warning: UInt32) {
+    package mutating func weights(_ passing: UInt32, _ warning: UInt32) {
         self.object { writer in
             writer.key("Passing")
             writer.number(UInt64(passing))
@@ -156,11 +156,11 @@ extension JSONWriter {
         }
     }
 
-    mutating func proxy(_ json: [UInt8]) {
+    package mutating func proxy(_ json: [UInt8]) {
         self.raw(json: json.isEmpty ? emptyProxy : json)
     }
 
-    mutating func ports(of service: ServiceInstance, name: StaticString) {
+    package mutating func ports(of service: ServiceInstance, name: StaticString) {
         if service.portsJSON.isEmpty { return }
         self.key(name)
         self.raw(json: service.portsJSON)
@@ -174,7 +174,7 @@ extension JSONWriter {
         self.raw(json: service.localityJSON)
     }
 
-    mutating func taggedAddresses(_ addresses: [TaggedServiceAddress]) {
+    package mutating func taggedAddresses(_ addresses: [TaggedServiceAddress]) {
         self.object { writer in
             for address in addresses {
                 writer.key(text: address.tag)
@@ -221,7 +221,7 @@ extension JSONWriter {
 
     /// Writes an instance for `/v1/health/service/:name`, with its node and the checks of both.
     /// - Parameter noneAreNull: true to write `null` for missing tags and checks, false for empty lists.
-    mutating func instance(_ instance: ServiceHealth, noneAreNull: Bool = false) {
+    package mutating func instance(_ instance: ServiceHealth, noneAreNull: Bool = false) {
         self.object { writer in
             writer.key("Node")
             writer.node(instance.node)
@@ -233,7 +233,7 @@ extension JSONWriter {
         }
     }
 
-    mutating func check(_ check: HealthCheck, noTagsAreNull: Bool = false) {
+    package mutating func check(_ check: HealthCheck, noTagsAreNull: Bool = false) {
         self.object { writer in
             writer.field("Node", check.node)
             writer.field("CheckID", check.id)
@@ -256,7 +256,7 @@ extension JSONWriter {
         }
     }
 
-    mutating func checks(_ checks: [HealthCheck]) {
+    package mutating func checks(_ checks: [HealthCheck]) {
         self.array(checks) { $0.check($1) }
     }
 }

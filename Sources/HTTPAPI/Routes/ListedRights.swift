@@ -1,6 +1,5 @@
 import AccessPolicy
 import ClusterAPI
-import MeshPolicy
 import Registry
 import Units
 
@@ -61,10 +60,10 @@ extension HTTPAPI {
 
 extension APIRequest {
     /// True if nothing needs to know which rights the request uses.
-    var isUnasked: Bool { self.caller.isUnlimited && self.uses == nil }
+    package var isUnasked: Bool { self.caller.isUnlimited && self.uses == nil }
 
     /// Records that the caller has used this right.
-    func note(_ question: AccessQuestion) {
+    package func note(_ question: AccessQuestion) {
         self.uses?._withUnsafeGuaranteedRef { uses in
             let address = self.caller.kind == .token || Self.isHere(self.client.address) ? "" : self.client.address
             uses.note(question, by: self.caller, at: self.isFromAgent ? self.origin : nil, from: address)
@@ -72,7 +71,7 @@ extension APIRequest {
     }
 
     /// Records a request for the instances of a service, which may be on any node.
-    func note(instancesOf service: String) {
+    package func note(instancesOf service: String) {
         self.note(.read(.service, service))
         self.note(.init(.read, .node, .all))
     }

@@ -59,7 +59,11 @@ package final class RouteTable: Sendable {
     private static var root: StaticString { "/v1/" }
     private static var slash: UInt8 { UInt8(ascii: "/") }
 
+    /// Answers the paths outside the API, before any route. Returns nil for those that are not its own.
+    package typealias Pages = @Sendable (HTTPAPI, APIRequest) throws(APIError) -> APIResponse?
+
     package let all: [Route]
+    let pages: Pages?
     /// By the byte after the root. All other paths have the index 0.
     private let buckets: [[Entry]]
     /// For each bucket: what its routes can answer on an event loop.
@@ -68,7 +72,7 @@ package final class RouteTable: Sendable {
     private let ownBodies: [Entry]
     private let longestOwnBody: Int
 
-    package init(_ routes: [Route]) {
+    package init(_ routes: [Route], pages: Pages? = nil) {
         let byPattern = Dictionary(grouping: routes, by: \.pattern.description)
         var all: [Route] = []
         var buckets: [[Entry]] = Array(repeating: [], count: 128)
@@ -82,6 +86,7 @@ package final class RouteTable: Sendable {
             buckets[bucket].insert(entry, at: place ?? buckets[bucket].count)
         }
         self.all = all
+        self.pages = pages
         self.buckets = buckets
         self.fastPaths = buckets.map { entries in
             let routes = entries.flatMap(\.routes)
@@ -174,17 +179,4 @@ package final class RouteTable: Sendable {
         let paths = self.fastPaths[text.withUTF8(Self.bucket)]
         return paths.hasLoopHandler || isGet && paths.hasCache
     }
-}
-
-extension RouteTable {
-    package static let consul = RouteTable(
-        [
-            FrequentRoutes.all, ACLRoutes.all, AgentRoutes.all, MeshRoutes.all, OperatorRoutes.all, QueryRoutes.all,
-            UIRoutes.all,
-        ].flatMap { $0 })
-}
-
-extension HTTPAPI {
-    /// Those that only give a reason for having no function.
-    package static let refusedRouteNames = Set(ACLRoutes.removed.map(\.name))
 }

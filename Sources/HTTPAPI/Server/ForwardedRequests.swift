@@ -155,7 +155,7 @@ extension HTTPAPI {
     }
 
     /// A question to other servers, with the rights of the caller.
-    func question(_ target: String, for request: APIRequest) -> PeerHTTPRequest {
+    package func question(_ target: String, for request: APIRequest) -> PeerHTTPRequest {
         var question = PeerHTTPRequest()
         question.method = "GET"
         question.target = target
@@ -165,7 +165,7 @@ extension HTTPAPI {
     }
 
     /// The token of a request without one is that of this node.
-    func usedToken(of request: APIRequest) -> String {
+    package func usedToken(of request: APIRequest) -> String {
         request.token.isEmpty ? self.callers.slots.current.standard : request.token
     }
 

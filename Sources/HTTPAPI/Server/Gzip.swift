@@ -5,7 +5,7 @@ import Units
 
 /// Compresses answers for clients that accept gzip (RFC 9110 §8.4.1.3). Like Consul, it compresses answers of any size
 /// and type, except streams. Unchecked: only one thread uses each encoder.
-final class GzipEncoder: @unchecked Sendable {
+package final class GzipEncoder: @unchecked Sendable {
     /// zlib needs 268 KB for an answer. Each thread allocates this once.
     private static let ofThread = ThreadSpecificVariable<GzipEncoder>()
     /// The fastest level, because an answer is read only once and usually over a short distance.
@@ -36,7 +36,7 @@ final class GzipEncoder: @unchecked Sendable {
     }
 
     /// As small as possible, for what is compressed once and read often. Nil when out of memory.
-    static func pack(_ body: ByteBuffer) -> ByteBuffer? { GzipEncoder(level: 9)?.encode(body) }
+    package static func pack(_ body: ByteBuffer) -> ByteBuffer? { GzipEncoder(level: 9)?.encode(body) }
 
     private func encode(_ body: ByteBuffer) -> ByteBuffer? {
         guard let size = UInt32(exactly: body.readableBytes), deflateReset(self.stream) == Z_OK else { return nil }
@@ -78,7 +78,7 @@ private func acceptsGzip(among header: String) -> Bool {
 }
 
 extension Substring {
-    var trimmingSpaces: Substring {
+    package var trimmingSpaces: Substring {
         let isSpace: (Character) -> Bool = { $0 == " " || $0 == "\t" }
         guard let first = self.firstIndex(where: { !isSpace($0) }), let last = self.lastIndex(where: { !isSpace($0) })
         else { return "" }

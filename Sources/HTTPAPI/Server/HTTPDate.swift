@@ -10,7 +10,7 @@ import Darwin
 #endif
 
 /// The `Date` header, which is formatted once a second (RFC 9110 §5.6.7).
-final class HTTPDate: Sendable {
+package final class HTTPDate: Sendable {
     static let shared = HTTPDate()
 
     private struct Cached {
@@ -42,15 +42,15 @@ final class HTTPDate: Sendable {
     }
 
     /// Formats a time like Go does: `2026-11-24 07:08:10 +0000 UTC`.
-    static func goText(second: Int) -> String {
+    package static func goText(second: Int) -> String {
         let time = CivilTime(secondsSince1970: second)
         return "\(time.dateText) \(time.clockText) +0000 UTC"
     }
 
     /// Formats a time like `2026-11-24T07:08:10Z`.
-    static func rfc3339(second: Int) -> String {
+    package static func rfc3339(second: Int) -> String {
         RFC3339.format(second: second)
     }
 
-    static var now: Int { time(nil) }
+    package static var now: Int { time(nil) }
 }

@@ -134,7 +134,7 @@ extension Result where Failure == APIError {
 extension APIRequest {
     /// For requests that are stored until their answer. A body is part of the socket's buffer, and the buffer can be
     /// reused only when nobody holds a reference to it.
-    var withoutBody: APIRequest {
+    package var withoutBody: APIRequest {
         var request = self
         request.body = ByteBuffer()
         return request

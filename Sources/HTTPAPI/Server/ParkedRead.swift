@@ -5,9 +5,9 @@ import Registry
 import Units
 
 /// The state of a waiting blocking query.
-struct Pause: Sendable {
+package struct Pause: Sendable {
     /// The answer's index at the first attempt.
-    var first: UInt64
+    package var first: UInt64
     var began: Instant
     var deadline: Instant
     /// The applied index of the last state that was queried.
@@ -19,7 +19,7 @@ struct Pause: Sendable {
 }
 
 /// Returns an answer that takes only microseconds, from a state in which something has changed. Nil if that is impossible.
-typealias QuickAnswer = @Sendable (ReadView) -> APIResponse?
+package typealias QuickAnswer = @Sendable (ReadView) -> APIResponse?
 
 /// A blocking query that waits without a task. Its connection stores it and repeats the query after a change or a
 /// timeout. Ten thousand waiting queries need only ten thousand of these objects, and they keep no state in memory.

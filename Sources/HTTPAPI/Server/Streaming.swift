@@ -5,7 +5,7 @@ import Units
 // Helpers for answers that continue until the client disconnects.
 extension APIRequest {
     /// Waits for this time. Returns false if the client has disconnected or the process is shutting down.
-    func pause(_ time: Nanoseconds) async -> Bool {
+    package func pause(_ time: Nanoseconds) async -> Bool {
         let sleep: @Sendable () async -> Bool = { (try? await Task.sleep(nanoseconds: time.rawValue)) != nil }
         guard let connection = self.connection else { return await sleep() }
         return await connection.run(sleep) && connection.ending == nil
@@ -13,7 +13,7 @@ extension APIRequest {
 }
 
 /// Returns true only for the first call.
-final class OneTime: Sendable {
+package final class OneTime: Sendable {
     private let isTaken = Atomic(false)
-    func take() -> Bool { !self.isTaken.exchange(true, ordering: .relaxed) }
+    package func take() -> Bool { !self.isTaken.exchange(true, ordering: .relaxed) }
 }

@@ -1,3 +1,4 @@
+import ACLRoutes
 import Authentication
 import Cluster
 import ClusterAPI
@@ -36,6 +37,7 @@ final class SimulatedServer: @unchecked Sendable {
     private var itemsAreDue = false
     /// The sessions that are being renewed, by token.
     private var renewals: [UInt64: (id: String, at: UInt64)] = [:]
+    private static let routes = RouteTable(FrequentRoutes.all + ACLRoutes(identities: NoIdentityProviders()).all)
     private var api: HTTPAPI!
     /// Only in runs that change access rights.
     private var access: (callers: ServerCallers, api: HTTPAPI)?
@@ -56,7 +58,7 @@ final class SimulatedServer: @unchecked Sendable {
         settings.writeTimeout = Nanoseconds(world.options.writeTimeout)
         settings.readTimeout = Nanoseconds(world.options.readTimeout)
         self.api = HTTPAPI(
-            cluster: self, agent: NoLocalAgent(), snapshot: NoSnapshots(), settings: settings,
+            cluster: self, routes: Self.routes, settings: settings,
             callers: NamedByToken(), logger: Logger(label: "simulated", factory: { _ in SwiftLogNoOpLogHandler() }),
             surroundings: time.surroundings)
         PendingRequests.publish(replica, to: self.published, watches: self.watches)
@@ -176,7 +178,7 @@ extension SimulatedServer {
             cluster: self, settings: Revocations.settings, slots: AccessTokenSlots(),
             now: { [time = self.time] in time.now }, clock: { 0 })
         let api = HTTPAPI(
-            cluster: self, agent: NoLocalAgent(), snapshot: NoSnapshots(), callers: callers,
+            cluster: self, routes: Self.routes, callers: callers,
             logger: Logger(label: "simulated", factory: { _ in SwiftLogNoOpLogHandler() }),
             surroundings: self.time.surroundings)
         self.access = (callers, api)

@@ -1,7 +1,7 @@
 import APIClient
 import ArgumentParser
 import FoundationEssentials
-import HTTPAPI
+import SnapshotArchive
 import Terminal
 import Units
 

@@ -3,9 +3,9 @@ import ArgumentParser
 import ClusterAPI
 import FoundationEssentials
 import Glibc
-import HTTPAPI
 import NIOCore
 import Registry
+import SnapshotArchive
 import Storage
 import Terminal
 import Units
@@ -48,13 +48,12 @@ enum SnapshotFile {
     static func unpack(_ path: String, to target: String) async throws {
         let input = try OpenFile(reading: path)
         let output = try OpenFile(writing: target, mustBeNew: false)
-        let state = SnapshotPackage.unpacked(
-            BodyStream {
+        let state = SnapshotPackage.unpacked {
                 let piece = try input.read(upTo: 256 * 1024)
                 return piece.isEmpty ? nil : ByteBuffer(bytes: piece)
-            })
+            }
         do {
-            while let piece = try await state.next() { try output.write(Array(piece.readableBytesView)) }
+            while let piece = try await state() { try output.write(Array(piece.readableBytesView)) }
             try output.synchronize()
         } catch {
             unlink(target)
@@ -165,12 +164,7 @@ struct SnapshotRestore: AsyncParsableCommand {
         }
         let client = try self.api.client()
         // Compresses the snapshot, because an agent can forward only bodies up to a certain size.
-        if !bytes.starts(with: [0x1F, 0x8B]) {
-            let whole = BodyStream(whole: ByteBuffer(bytes: bytes))
-            let archive = SnapshotPackage.packed(whole, size: bytes.count, index: 0, term: 0)
-            bytes = []
-            while let piece = try await archive.next() { bytes += Array(piece.readableBytesView) }
-        }
+        if !bytes.starts(with: [0x1F, 0x8B]) { bytes = try await SnapshotPackage.packed(bytes) }
         Progress.note("Restoring \(bytes.count / 1024) KiB")
         let answer = try await client.demand(
             .PUT, "/v1/snapshot", body: bytes, timeout: .minutes(10), failing: "Error restoring snapshot")

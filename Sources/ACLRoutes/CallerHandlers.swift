@@ -1,0 +1,55 @@
+import AccessPolicy
+import Authentication
+import ClusterAPI
+import HTTPAPI
+import Logging
+import NIOCore
+import Registry
+
+/// What client agents ask about tokens. They decide about their own routes with the same rules as servers.
+enum CallerHandlers {
+    /// The rights of the request's own token.
+    static func caller(_ api: HTTPAPI, _ request: APIRequest) async throws(APIError) -> APIResponse {
+        guard api.callers.isEnabled else { throw APIError(401, "ACL support disabled") }
+        // Another server may have told the agent about a change that this one has not applied yet.
+        let since = UInt64(request.query.first(CallerQuestions.since) ?? "") ?? 0
+        if try (api.server.currentView?.registry.accessIndex ?? 0) < since { _ = try await api.view(.default) }
+        return APIResponse(content: .json, body: ByteBuffer(bytes: try await api.identify(request).wire))
+    }
+
+    /// Which of the tokens that an agent knows have ended or have other rights.
+    static func outdated(_ api: HTTPAPI, _ request: APIRequest) async throws(APIError) -> APIResponse {
+        guard request.isFromAgent else { throw APIError(403, "only agents can use this route") }
+        guard let callers = api.callers as? ServerCallers else { throw APIError(401, "ACL support disabled") }
+        guard let proofs = TokenProof.list(Array(request.body.readableBytesView)) else {
+            throw APIError(400, "Request decode failed: not a list of at most \(TokenProof.mostInQuestion) tokens")
+        }
+        var view = try await api.view(.stale)
+        if view.registry.accessIndex < UInt64(request.query[CallerQuestions.since]) ?? 0 {
+            view = try await api.view(.default)
+        }
+        let outdated = callers.outdated(proofs, rightAt: UInt64(request.query[CallerQuestions.rightAt]) ?? 0, in: view)
+        if !outdated.isEmpty {
+            api.logger.debug(
+                "an agent knows tokens that have ended or changed",
+                metadata: ["agent": "\(request.origin ?? "")", "tokens": "\(outdated.count)"])
+        }
+        return APIResponse(content: .plain, body: ByteBuffer(bytes: TokenProof.bytes(outdated)))
+    }
+
+    /// The index of the last change of tokens, policies and roles. Agents wait for the next one.
+    static func index(_ api: HTTPAPI, _ request: APIRequest) async throws(APIError) -> APIResponse {
+        let mode = api.callers.isEnabled ? api.defaultPolicy : AccessMode.off.rawValue
+        let reply: (Shown<UInt64>, ReadMark) -> APIResponse = { _, mark in
+            APIResponse.json(request, mark: mark) { writer in writer.object { _ in } }.with(AccessMode.header, mode)
+        }
+        guard let believed = request.query.first(AccessMode.parameter), believed != mode else {
+            return try await api.read(request, { $0.accessChanges }, reply)
+        }
+        // This server has started with other settings than the agent knows.
+        if request.onlyParks { return .undecided }
+        let view = try await api.view(.stale)
+        let changes = view.registry.accessChanges
+        return reply(changes.value, ReadMark(view, index: changes.index))
+    }
+}

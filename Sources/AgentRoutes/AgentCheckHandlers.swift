@@ -1,0 +1,112 @@
+import AccessPolicy
+import Filter
+import HTTPAPI
+import JSON
+import LocalAgent
+import Protocol
+import Registry
+import Units
+
+/// `/v1/agent/check…` (see Consul's API documentation, "Agent").
+struct AgentCheckHandlers {
+    let agent: any LocalAgentAccess
+
+    func list(_ api: HTTPAPI, _ request: APIRequest) async throws(APIError) -> APIResponse {
+        let filter = try self.filter(request)
+        let state = await self.agent.state()
+        let checks = state.checks
+        return .json(request, capacity: checks.count * 320) { writer in
+            writer.object { writer in
+                for check in checks {
+                    let row = check.row(in: state)
+                    // Here, unlike in the catalog, a service's check needs no right for the node.
+                    let need: AccessQuestion =
+                        row.serviceName.isEmpty ? .read(.node, row.node) : .read(.service, row.serviceName)
+                    guard filter.admits(row), request.caller.permits(need) else { continue }
+                    writer.key(text: check.id)
+                    writer.check(row)
+                }
+            }
+        }
+    }
+
+    /// For a filter that does not match the fields of the rows, Consul returns only the reason here.
+    private func filter(_ request: APIRequest) throws(APIError) -> RowFilter<HealthCheck>? {
+        guard let text = request.query.first("filter"), !text.isEmpty else { return nil }
+        do throws(FilterError) {
+            return try FilterSchema.check.filter(try FilterExpression(ofRequest: text))
+        } catch .mismatch(let text) {
+            throw APIError(500, text)
+        } catch {
+            return try request.filter(.check)
+        }
+    }
+
+    func register(_ api: HTTPAPI, _ request: APIRequest) async throws(APIError) -> APIResponse {
+        var definition = try request.decode { json throws(JSONError) in try DefinitionDecoder.check(json) }
+        if definition.name.isEmpty { throw APIError(400, "Missing check name") }
+        if !definition.hasValidStatus { throw APIError(400, "Bad check status") }
+        if let problem = definition.validate() { throw APIError(400, "Invalid check: \(problem)") }
+        if !request.isUnasked, definition.token.isEmpty { definition.token = request.token }
+        return try await api.change(.putCheck(definition, configured: false), at: self.agent, request) {
+            $0.needs(ofChecksOf: definition.serviceID, on: api.cluster.identity.nodeName)
+                + $0.needs(ofCheck: definition.effectiveID)
+        }
+    }
+
+    func deregister(_ api: HTTPAPI, _ request: APIRequest) async throws(APIError) -> APIResponse {
+        let id = try self.id(request)
+        return try await api.change(.removeCheck(id), at: self.agent, request) { $0.needs(ofCheck: id) }
+    }
+
+    private func id(_ request: APIRequest) throws(APIError) -> String {
+        let id = request.restText
+        if id.isEmpty { throw APIError(400, "Missing check ID") }
+        return id
+    }
+
+    func pass(_ api: HTTPAPI, _ request: APIRequest) async throws(APIError) -> APIResponse {
+        try await self.report(api, request, "passing")
+    }
+
+    func warn(_ api: HTTPAPI, _ request: APIRequest) async throws(APIError) -> APIResponse {
+        try await self.report(api, request, "warning")
+    }
+
+    func fail(_ api: HTTPAPI, _ request: APIRequest) async throws(APIError) -> APIResponse {
+        try await self.report(api, request, "critical")
+    }
+
+    private func report(
+        _ api: HTTPAPI, _ request: APIRequest, _ status: String
+    ) async throws(APIError) -> APIResponse {
+        try await self.update(api, request, try self.id(request), status, request.query["note"])
+    }
+
+    func update(_ api: HTTPAPI, _ request: APIRequest) async throws(APIError) -> APIResponse {
+        let id = try self.id(request)
+        let (status, output) = try request.decode { json throws(JSONError) in
+            let fields = try JSONFields(json, type: "agent.checkUpdate", snake: true)
+            return (try fields.string("Status"), try fields.string("Output"))
+        }
+        if !["passing", "warning", "critical"].contains(status) {
+            throw APIError(400, "Invalid check status: '\(status)'")
+        }
+        return try await self.update(api, request, id, status, output)
+    }
+
+    private func update(
+        _ api: HTTPAPI, _ request: APIRequest, _ id: String, _ status: String, _ output: String
+    ) async throws(APIError) -> APIResponse {
+        if !request.isUnasked {
+            // A check that is registered only now must not get this result.
+            guard let need = await self.agent.state().needs(ofCheck: id).first else {
+                throw APIError(LocalAgentError.unknownCheck(id))
+            }
+            try request.require(need)
+        }
+        return try await request.changing { [agent = self.agent] () async throws(LocalAgentError) in
+            try await agent.updateCheck(id, status: status, output: output)
+        }
+    }
+}

@@ -1,0 +1,239 @@
+import AccessPolicy
+import ClusterAPI
+import HTTPAPI
+import JSON
+import LocalAgent
+import Registry
+import Units
+
+/// The other routes of `/v1/agent/…`, which concern the process itself (see Consul's API documentation, "Agent").
+struct AgentHandlers {
+    let agent: any LocalAgentAccess
+
+    func description(_ api: HTTPAPI, _ request: APIRequest) async throws(APIError) -> APIResponse {
+        var description = await self.agent.description()
+        self.count(await self.agent.state(), into: &description)
+        let member = await self.agent.members(wide: false).first { $0.name == api.cluster.identity.nodeName }
+        return .json(request, capacity: 4096) { writer in
+            writer.object { writer in
+                writer.key("Config")
+                self.config(api, description, &writer)
+                writer.key("DebugConfig")
+                self.debugConfig(api, description, &writer)
+                writer.key("Coord")
+                if let coordinate = api.cluster.coordinate {
+                    writer.raw(json: coordinate.json)
+                } else {
+                    writer.null()
+                }
+                writer.key("Member")
+                if let member { writer.member(member) } else { writer.null() }
+                writer.key("Stats")
+                self.stats(description, &writer)
+                writer.key("Meta")
+                writer.mapOrEmpty(.init(description.nodeMeta))
+                writer.key("xDS")
+                self.xDS(description, &writer)
+                // All values here must be objects, because clients decode this as a map of maps.
+            }
+        }
+    }
+
+    /// The ports where proxies get their configuration, or -1. Nomad and `connect envoy` use them.
+    private func xDS(_ description: AgentDescription, _ writer: inout JSONWriter) {
+        writer.object { writer in
+            writer.key("SupportedProxies")
+            writer.object { writer in
+                writer.key("envoy")
+                writer.strings(["1.40.0"])
+            }
+            writer.key("Port")
+            writer.number(description.grpcPort)
+            writer.key("Ports")
+            writer.object { writer in
+                writer.key("Plaintext")
+                writer.number(description.grpcPort)
+                writer.key("TLS")
+                writer.number(description.grpcTLSPort)
+            }
+        }
+    }
+
+    private func config(_ api: HTTPAPI, _ description: AgentDescription, _ writer: inout JSONWriter) {
+        let identity = api.cluster.identity
+        writer.object { writer in
+            writer.field("Datacenter", identity.datacenter)
+            writer.field("PrimaryDatacenter", identity.datacenter)
+            writer.field("NodeName", identity.nodeName)
+            writer.field("NodeID", identity.nodeUUID)
+            writer.field("Revision", description.revision)
+            writer.key("Server")
+            writer.bool(identity.role == .server)
+            writer.field("Version", description.version)
+            writer.field("BuildDate", description.buildDate)
+            if let minimum = description.sessionTTLMinimum {
+                writer.key("SessionTTLMin")
+                writer.number(minimum.rawValue)
+            }
+        }
+    }
+
+    /// Consul has several hundred entries here. These are the ones that clients use.
+    private func debugConfig(_ api: HTTPAPI, _ description: AgentDescription, _ writer: inout JSONWriter) {
+        let identity = api.cluster.identity
+        let numbers: [(StaticString, Int)] = [
+            ("GRPCPort", description.grpcPort), ("GRPCTLSPort", description.grpcTLSPort), ("DNSPort", identity.dnsPort),
+            ("HTTPPort", identity.httpPort), ("ServerPort", identity.serverPort),
+            ("KVMaxValueSize", api.settings.kvMaximumValue.rawValue),
+            ("TxnMaxReqLen", api.settings.txnMaximumBody.rawValue),
+        ]
+        writer.object { writer in
+            writer.field("Datacenter", identity.datacenter)
+            writer.field("PrimaryDatacenter", identity.datacenter)
+            writer.field("NodeName", identity.nodeName)
+            writer.field("NodeID", identity.nodeUUID)
+            writer.field("AdvertiseAddrLAN", identity.advertiseAddress)
+            // Clients use this field to find the address for a join. Serai has no gossip port, so this is the server port.
+            let host =
+                identity.advertiseAddress.contains(":") ? "[\(identity.advertiseAddress)]" : identity.advertiseAddress
+            writer.field("SerfAdvertiseAddrLAN", "tcp://\(host):\(identity.serverPort)")
+            writer.field("ACLDefaultPolicy", api.defaultPolicy)
+            writer.key("ACLsEnabled")
+            writer.bool(api.callers.isEnabled)
+            writer.field("DefaultQueryTime", GoDuration.format(api.settings.defaultWait))
+            writer.field("MaxQueryTime", GoDuration.format(api.settings.maximumWait))
+            writer.field("SessionTTLMin", GoDuration.format(description.sessionTTLMinimum ?? .zero))
+            writer.field("Revision", description.revision)
+            writer.key("ServerMode")
+            writer.bool(identity.role == .server)
+            writer.key("ConnectEnabled")
+            writer.bool(description.connectEnabled)
+            for (name, number) in numbers {
+                writer.key(name)
+                writer.number(number)
+            }
+            writer.key("DNSAddrs")
+            let address = "\(identity.advertiseAddress):\(identity.dnsPort)"
+            writer.strings(identity.dnsPort > 0 ? ["tcp://\(address)", "udp://\(address)"] : [])
+            writer.field("Version", description.version)
+        }
+    }
+
+    /// Adds the numbers of this agent's checks and services to its statistics.
+    private func count(_ state: LocalState, into description: inout AgentDescription) {
+        let counts: [(name: String, value: Int)] = [
+            ("check_monitors", state.checks.count { $0.type == "script" || $0.type == "docker" }),
+            ("check_ttls", state.checks.count { $0.type == "ttl" }), ("checks", state.checks.count),
+            ("services", state.services.count),
+        ]
+        let values = counts.map { (name: $0.name, value: String($0.value)) }
+        if let place = description.stats.firstIndex(where: { $0.section == "agent" }) {
+            description.stats[place].values.insert(contentsOf: values, at: 0)
+        } else {
+            description.stats.insert(("agent", values), at: 0)
+        }
+    }
+
+    private func stats(_ description: AgentDescription, _ writer: inout JSONWriter) {
+        writer.object { writer in
+            for (section, values) in description.stats {
+                writer.key(text: section)
+                writer.object { writer in
+                    for (name, value) in values {
+                        writer.key(text: name)
+                        writer.string(value)
+                    }
+                }
+            }
+        }
+    }
+
+    func version(_ api: HTTPAPI, _ request: APIRequest) async throws(APIError) -> APIResponse {
+        let description = await self.agent.description()
+        return .json(request) { writer in
+            writer.object {
+                $0.field("SHA", description.revision)
+                $0.field("BuildDate", description.buildDate)
+                $0.field("HumanVersion", description.version)
+                $0.field("FIPS", "")
+            }
+        }
+    }
+
+    func members(_ api: HTTPAPI, _ request: APIRequest) async throws(APIError) -> APIResponse {
+        let filter = try request.filter(.member)
+        // Any non-empty text means true.
+        let wide = !request.query["wan"].isEmpty
+        if !["", "_all"].contains(request.query["segment"]) {
+            if wide { throw APIError(400, "Cannot provide a segment with wan=true") }
+            throw APIError(500, "Network segments are not supported in this version of Consul")
+        }
+        // Among datacenters, a member's name is that of its node with a suffix.
+        let suffix = wide ? ".\(api.cluster.identity.datacenter)" : ""
+        let members = await self.agent.members(wide: wide).filter {
+            request.caller.permits(
+                .read(.node, $0.name.hasSuffix(suffix) ? String($0.name.dropLast(suffix.count)) : $0.name))
+        }
+        var response: APIResponse = .json(request, capacity: members.count * 400) { writer in
+            writer.array(members.filtered(by: filter)) { $0.member($1) }
+        }
+        // Only a leader notices that a member is gone.
+        if let view = try? api.server.currentView, !view.knownLeader {
+            response.mark = ReadMark(index: nil, knownLeader: false, lastContact: view.lastContact)
+        }
+        return response
+    }
+
+    func join(_ api: HTTPAPI, _ request: APIRequest) async throws(APIError) -> APIResponse {
+        let address = request.restText
+        if address.isEmpty { throw APIError(400, "Missing address to join") }
+        // Other errors repeat the address, and this text may contain credentials.
+        if address.contains("=") {
+            throw APIError(400, "Serai can't search servers at a cloud provider; name an address")
+        }
+        do throws(LocalAgentError) {
+            try await self.agent.join(address)
+        } catch {
+            throw APIError(error)
+        }
+        return .empty
+    }
+
+    func leave(_ api: HTTPAPI, _ request: APIRequest) async throws(APIError) -> APIResponse {
+        do throws(LocalAgentError) {
+            try await self.agent.leave()
+        } catch {
+            throw APIError(error)
+        }
+        return .empty
+    }
+
+    func forceLeave(_ api: HTTPAPI, _ request: APIRequest) async throws(APIError) -> APIResponse {
+        let name = request.restText
+        if name.isEmpty { throw APIError(400, "Missing node name") }
+        let prune = request.query.has("prune")
+        do throws(LocalAgentError) {
+            try await self.agent.forceLeave(name, prune: prune)
+        } catch {
+            throw APIError(error)
+        }
+        return .empty
+    }
+
+    func reload(_ api: HTTPAPI, _ request: APIRequest) async throws(APIError) -> APIResponse {
+        do throws(LocalAgentError) {
+            try await self.agent.reload()
+        } catch {
+            throw APIError(error)
+        }
+        return .empty
+    }
+
+    func nodeMaintenance(_ api: HTTPAPI, _ request: APIRequest) async throws(APIError) -> APIResponse {
+        let enabled = try request.enable()
+        let reason = request.query["reason"]
+        return try await request.changing { [agent = self.agent] () async throws(LocalAgentError) in
+            try await agent.request(.maintainNode(enabled: enabled, reason: reason), by: nil)
+        }
+    }
+}

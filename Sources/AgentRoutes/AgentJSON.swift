@@ -1,0 +1,153 @@
+import APIModel
+import Filter
+import JSON
+import LocalAgent
+import Protocol
+import Registry
+import Units
+
+// The JSON of the agent's own services and checks (see Consul's API documentation, "Agent").
+extension JSONWriter {
+    /// An empty `contentHash` is omitted.
+    mutating func agentService(_ service: LogService, datacenter: String, contentHash: String = "") {
+        let row = service.row
+        self.object { writer in
+            writer.optionalField("Kind", row.kind)
+            writer.field("ID", row.id)
+            writer.field("Service", row.name)
+            writer.key("Tags")
+            writer.strings(row.tags)
+            writer.key("Meta")
+            writer.mapOrEmpty(row.meta)
+            writer.key("Port")
+            writer.number(UInt64(row.port))
+            writer.ports(of: row, name: "Ports")
+            writer.field("Address", row.address)
+            writer.optionalField("SocketPath", row.socketPath)
+            if !row.taggedAddresses.isEmpty {
+                writer.key("TaggedAddresses")
+                writer.taggedAddresses(row.taggedAddresses)
+            }
+            writer.key("Weights")
+            writer.weights(row.weightPassing, row.weightWarning)
+            writer.key("EnableTagOverride")
+            writer.bool(row.enableTagOverride)
+            if !row.proxyJSON.isEmpty {
+                writer.key("Proxy")
+                writer.agentProxy(row.proxyJSON)
+            } else if !row.kind.isEmpty {
+                // Without this field, Consul's command treats the service as an ordinary one.
+                writer.key("Proxy")
+                writer.value(ProxyBlock.shape.inAgentAPI(ProxyBlock().json))
+            }
+            if !row.connectJSON.isEmpty {
+                writer.key("Connect")
+                writer.raw(json: row.connectJSON)
+            }
+            writer.field("Datacenter", datacenter)
+            if !row.localityJSON.isEmpty {
+                writer.key("Locality")
+                writer.raw(json: row.localityJSON)
+            }
+            writer.optionalField("ContentHash", contentHash)
+        }
+    }
+
+    /// The agent's API omits the fields that an upstream does not set, while the catalog shows their defaults.
+    private mutating func agentProxy(_ json: [UInt8]) {
+        guard let block = try? JSONValue.parse(json) else { return self.raw(json: json) }
+        self.value(ProxyBlock.shape.inAgentAPI(block))
+    }
+
+    mutating func agentCheck(_ check: LogCheck, in state: LocalState) { self.check(check.row(in: state)) }
+
+    mutating func member(_ member: Member) {
+        self.object { writer in
+            writer.field("Name", member.name)
+            writer.field("Addr", member.address)
+            writer.key("Port")
+            writer.number(member.port)
+            writer.key("Tags")
+            writer.object { writer in
+                for tag in member.tags {
+                    writer.key(text: tag.name)
+                    writer.string(tag.value)
+                }
+            }
+            writer.key("Status")
+            writer.number(UInt64(member.status.rawValue))
+            // The versions of Serf's protocol in Consul. They are constants, because Serai does not use Serf.
+            writer.versions(
+                [
+                    ("ProtocolMin", 1), ("ProtocolMax", 5), ("ProtocolCur", 2), ("DelegateMin", 2), ("DelegateMax", 5),
+                    ("DelegateCur", 4),
+                ])
+        }
+    }
+
+    private mutating func versions(_ versions: [(StaticString, UInt64)]) {
+        for (name, version) in versions {
+            self.key(name)
+            self.number(version)
+        }
+    }
+}
+
+extension LogService {
+    /// The service in the catalog's type.
+    var row: ServiceInstance { ServiceInstance(self, node: "") }
+}
+
+extension LogCheck {
+    /// The check in the catalog's type, with the missing details of its service.
+    func row(in state: LocalState) -> HealthCheck {
+        let service = self.serviceID.isEmpty ? nil : state.service(self.serviceID)
+        var shown = HealthCheck(shown: self, tags: service?.tags ?? [])
+        if let service, shown.serviceName.isEmpty { shown.serviceName = service.name }
+        return shown
+    }
+}
+
+/// The combined status of a service's checks. Maintenance has the highest priority, followed by critical, warning and passing.
+enum AggregatedStatus: String {
+    case maintenance, critical, warning, passing
+
+    init(_ checks: [LogCheck]) {
+        var worst = AggregatedStatus.passing
+        for check in checks {
+            if check.id == "_node_maintenance" || check.id.hasPrefix("_service_maintenance:") {
+                self = .maintenance
+                return
+            }
+            if check.status == "critical" { worst = .critical }
+            if check.status == "warning" && worst == .passing { worst = .warning }
+        }
+        self = worst
+    }
+
+    var httpStatus: Int {
+        switch self {
+        case .passing: 200
+        case .warning: 429
+        case .critical, .maintenance: 503
+        }
+    }
+
+    /// Returns the worst status of several instances.
+    static func worst(_ statuses: [AggregatedStatus]) -> AggregatedStatus {
+        let order: [AggregatedStatus] = [.maintenance, .critical, .warning]
+        return order.first { statuses.contains($0) } ?? .passing
+    }
+}
+
+extension FilterSchema<Member> {
+    static let member = FilterSchema([
+        "Name": .string { $0.name },
+        "Addr": .string { $0.address },
+        "Port": .integer { Int64($0.port) },
+        "Status": .integer { Int64($0.status.rawValue) },
+        "Tags": .map(
+            { member, name in member.tags.first { $0.name.utf8.elementsEqual(name.utf8) }?.value },
+            isEmpty: { $0.tags.isEmpty }),
+    ])
+}

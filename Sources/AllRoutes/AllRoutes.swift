@@ -1,0 +1,32 @@
+import ACLRoutes
+import AccessPolicy
+import AgentRoutes
+import HTTPAPI
+import LocalAgent
+import MeshRoutes
+import OperatorRoutes
+import QueryRoutes
+import UIRoutes
+
+extension RouteTable {
+    /// All routes of a node. Each module gets only the parts that its handlers use.
+    package static func complete(
+        agent: any LocalAgentAccess, snapshot: any SnapshotAccess, debug: any DebugAccess = NoDebugAccess(),
+        process: any ProcessAccess = NoProcessAccess(), identities: any IdentityProviders = NoIdentityProviders(),
+        mesh: MeshParts = MeshParts()
+    ) -> RouteTable {
+        let operators = OperatorRoutes(
+            agent: agent, snapshot: snapshot, debug: debug, host: { await process.host() },
+            authority: { mesh.access.authority })
+        let lists: [[Route]] = [
+            FrequentRoutes.all,
+            QueryRoutes.all,
+            ACLRoutes(identities: identities).all,
+            AgentRoutes(agent: agent, process: process).all,
+            MeshRoutes(agent: agent, mesh: mesh).all,
+            operators.all,
+            UIRoutes(mesh: mesh).all,
+        ]
+        return RouteTable(lists.flatMap { $0 }, pages: UIRoutes.pages)
+    }
+}

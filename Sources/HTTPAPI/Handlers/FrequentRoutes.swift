@@ -1,0 +1,90 @@
+import Registry
+
+/// Keys, sessions, the catalog and health: the routes that clients use all the time.
+package enum FrequentRoutes {
+    package static let all = keys + sessions + catalog + health
+
+    private static let keys: [Route] = [
+        Route(
+            .get, "/v1/kv/*", KVHandlers.get, of: .key, needs: .byContent, body: .value, stream: .keys,
+            traits: .keepsPath, view: ViewTopic.keys, onLoop: KVHandlers.get),
+        Route(
+            .put, "/v1/kv/*", KVHandlers.put, of: .key, needs: .byContent, body: .value, retry: .numbered,
+            traits: .keepsPath, onLoop: KVHandlers.put),
+        Route(
+            .delete, "/v1/kv/*", KVHandlers.delete, of: .key, needs: .byContent, body: .value, retry: .numbered,
+            traits: .keepsPath, onLoop: KVHandlers.delete),
+        Route(.put, "/v1/txn", TxnHandlers.run, of: .key, needs: .byContent, body: .transaction, retry: .numbered),
+    ]
+
+    private static let sessions: [Route] = [
+        Route(.put, "/v1/session/create", SessionHandlers.create, of: .session, needs: .byContent, retry: .numbered),
+        Route(
+            .put, "/v1/session/destroy/*", SessionHandlers.destroy, of: .session, needs: .byContent, retry: .numbered),
+        Route(
+            .put, "/v1/session/renew/*", SessionHandlers.renew, of: .session, needs: .byContent, audit: .routine,
+            retry: .numbered),
+        Route(.get, "/v1/session/info/*", SessionHandlers.info, of: .session, needs: .byContent, lists: .ofSession),
+        Route(
+            .get, "/v1/session/node/*", SessionHandlers.onNode, of: .session, needs: .byContent,
+            lists: .named(.session), stream: .sessions),
+        Route(
+            .get, "/v1/session/list", SessionHandlers.list, of: .session, needs: .byContent, lists: .all(.session),
+            stream: .sessions),
+    ]
+
+    private static let catalog: [Route] = [
+        Route(.get, "/v1/status/leader", StatusHandlers.leader, of: .status, needs: .free),
+        Route(.get, "/v1/status/peers", StatusHandlers.peers, of: .status, needs: .free),
+        Route(.put, "/v1/catalog/register", CatalogHandlers.register, of: .node, needs: .byContent, retry: .numbered),
+        Route(
+            .put, "/v1/catalog/deregister", CatalogHandlers.deregister, of: .node, needs: .byContent, retry: .numbered),
+        Route(
+            .get, "/v1/catalog/nodes", CatalogHandlers.nodes, of: .node, needs: .byContent, lists: .all(.node),
+            stream: .nodes, view: { _ in .nodes }),
+        Route(
+            .get, "/v1/catalog/services", CatalogHandlers.services, of: .service, needs: .byContent,
+            lists: .all(.service), stream: .serviceNames, traits: [.acceptsCached, .answersFromCache],
+            view: { _ in .services }),
+        Route(
+            .get, "/v1/catalog/service/*", CatalogHandlers.service, of: .service, needs: .byContent, lists: .instances,
+            stream: .instances, traits: [.acceptsCached, .answersFromCache], view: ViewTopic.service),
+        Route(
+            .get, "/v1/catalog/node/*", CatalogHandlers.node, of: .node, needs: .byContent, lists: .onNode,
+            view: ViewTopic.node),
+        Route(
+            .get, "/v1/catalog/node-services/*", CatalogHandlers.nodeServices, of: .node, needs: .byContent,
+            lists: .onNode, view: ViewTopic.node),
+        Route(.get, "/", StatusHandlers.root, of: .status, needs: .free, answeredBy: .thisNode),
+        Route(
+            .get, "/v1/catalog/datacenters", CatalogHandlers.datacenters, of: .status, needs: .free,
+            answeredBy: .thisNode),
+        Route(
+            .get, "/v1/catalog/connect/*", MeshCatalogHandlers.instances, of: .service, needs: .byContent,
+            lists: .meshEndpoints, stream: .instances, traits: .acceptsCached, view: ViewTopic.meshService),
+        Route(
+            .get, "/v1/catalog/gateway-services/*", MeshCatalogHandlers.services, of: .service,
+            needs: .named(.read, .service), lists: .all(.service)),
+    ]
+
+    private static let health: [Route] = [
+        Route(
+            .get, "/v1/health/service/*", HealthHandlers.service, of: .service, needs: .byContent, lists: .instances,
+            stream: .health, traits: [.acceptsCached, .answersFromCache], view: ViewTopic.service),
+        Route(
+            .get, "/v1/health/node/*", HealthHandlers.node, of: .node, needs: .byContent, lists: .onNode,
+            stream: .checks, view: ViewTopic.node),
+        Route(
+            .get, "/v1/health/checks/*", HealthHandlers.checks, of: .service, needs: .byContent, lists: .instances,
+            stream: .checks, view: ViewTopic.service),
+        Route(
+            .get, "/v1/health/state/*", HealthHandlers.state, of: .node, needs: .byContent,
+            lists: .all(.node, .service), stream: .checks, view: ViewTopic.checks),
+        Route(
+            .get, "/v1/health/connect/*", MeshCatalogHandlers.health, of: .service, needs: .named(.read, .service),
+            lists: .meshEndpoints, stream: .health, traits: .acceptsCached, view: ViewTopic.meshService),
+        Route(
+            .get, "/v1/health/ingress/*", MeshCatalogHandlers.gateways, of: .service, needs: .named(.read, .service),
+            lists: .ingressGateways, stream: .health, traits: .acceptsCached),
+    ]
+}

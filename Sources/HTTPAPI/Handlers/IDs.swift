@@ -1,0 +1,52 @@
+import ClusterAPI
+import Units
+
+/// The ids of sessions, queries, intentions and tokens, with the error texts of Consul.
+package enum IDs {
+    /// Returns the reason if the text can't be a UUID, or nil.
+    package static func problem(of id: String) -> String? {
+        if id.utf8.count != 36 { return "index error: UUID must be 36 characters" }
+        let wrong = id.unicodeScalars.first { !$0.isASCII || ($0 != "-" && !$0.properties.isASCIIHexDigit) }
+        return wrong.map { "index error: Invalid UUID: " + self.hexProblem($0) }
+    }
+
+    /// The error text for a character that is not a hexadecimal digit.
+    static func hexProblem(_ character: Unicode.Scalar) -> String {
+        let digits = String(character.value, radix: 16, uppercase: true)
+        let number = String(repeating: "0", count: max(0, 4 - digits.count)) + digits
+        return "encoding/hex: invalid byte: U+\(number) '\(character)'"
+    }
+
+    /// Returns a random id. For a numbered request, the number determines the id, because an agent may send it again.
+    package static func new(_ api: HTTPAPI, _ request: APIRequest) -> String {
+        guard let number = request.number else { return randomUUID(api.surroundings) }
+        return NodeID(random: number.client &+ number.sequence &* 0x9E37_79B9_7F4A_7C15).uuid
+    }
+}
+
+/// Returns a random UUID with 36 characters (RFC 9562 §5.4).
+package func randomUUID(_ surroundings: ClusterSurroundings) -> String {
+    randomUUID(of: (surroundings.random(.max), surroundings.random(.max)))
+}
+
+/// Returns the UUID that consists of these bits.
+package func randomUUID(of halves: (UInt64, UInt64)) -> String {
+    var bytes: [UInt8] = []
+    bytes.reserveCapacity(16)
+    for half in [halves.0, halves.1] {
+        for shift in stride(from: 56, through: 0, by: -8) {
+            bytes.append(UInt8(truncatingIfNeeded: half >> UInt64(shift)))
+        }
+    }
+    bytes[6] = bytes[6] & 0x0F | 0x40
+    bytes[8] = bytes[8] & 0x3F | 0x80
+    let digits = Array("0123456789abcdef".utf8)
+    var text: [UInt8] = []
+    text.reserveCapacity(36)
+    for (position, byte) in bytes.enumerated() {
+        if position == 4 || position == 6 || position == 8 || position == 10 { text.append(UInt8(ascii: "-")) }
+        text.append(digits[Int(byte >> 4)])
+        text.append(digits[Int(byte & 15)])
+    }
+    return String(decoding: text, as: UTF8.self)
+}

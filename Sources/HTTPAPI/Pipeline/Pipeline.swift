@@ -1,0 +1,102 @@
+import ClusterAPI
+import Units
+
+// The way of a request, from top to bottom. Each step has one concern, and asks the request's `Route` what applies:
+//
+// 1. `respond`: the audit file.
+// 2. `respondUnaudited`: `?stream`.
+// 3. `dispatch`: the path, the method, the client, the parameters, who answers, and the right.
+// 4. `handle`: the handler, whose waits end with the token.
+// 5. `note`: the metrics.
+//
+// `OnLoop.swift` takes the same steps without a task.
+extension HTTPAPI {
+    /// Answers a request, or lets a server answer it. This never throws, because errors become answers.
+    func respond(to request: APIRequest) async -> APIResponse {
+        if self.isAudited(request) { return await self.respondAudited(to: request) }
+        return await self.respondUnaudited(to: request)
+    }
+
+    func respondUnaudited(to request: APIRequest) async -> APIResponse {
+        let response: APIResponse
+        do throws(APIError) {
+            // A client agent keeps its client's stream open itself, and requests one list after another from the server.
+            if !request.query.isEmpty, !request.isFromAgent, request.query.has("stream") {
+                return try await ChangeStream(self, request).response()
+            }
+            response = try await self.answerByRoute(request)
+        } catch {
+            response = error.response
+        }
+        if response.parked == nil, !response.isUndecided { self.note(request, response) }
+        return response
+    }
+
+    /// Answers the request where its route says: in this process, or at a client agent's server.
+    package func answerByRoute(_ request: APIRequest) async throws(APIError) -> APIResponse {
+        var admitted = request
+        switch try self.dispatch(&admitted) {
+        case .answer(let answer): return answer
+        case .identify where request.onlyParks: return .undecided
+        case .identify:
+            var request = request
+            request.identified = try await self.identify(request)
+            return try await self.answerByRoute(request)
+        // Only a server can park requests.
+        case .forward where request.onlyParks, .view where request.onlyParks: return .undecided
+        case .forward(let forwarder): return try await self.forward(admitted, by: forwarder)
+        case .view(let route, let forwarder):
+            guard let found = await self.topicView(for: admitted, route) else {
+                return try await self.forward(admitted, by: forwarder)
+            }
+            (admitted.topic, admitted.topicWasThere) = (found.topic, found.view.wasThere)
+            return try await self.handle(admitted, by: route)
+        case .handle(let route): return try await self.handle(admitted, by: route)
+        }
+    }
+
+    /// What happens next with a request.
+    enum Dispatch {
+        case answer(APIResponse)
+        /// The caller's rights are not known here yet.
+        case identify
+        /// A client agent forwards the request.
+        case forward(any RequestForwarder)
+        /// A client agent answers from a view, or else forwards the request.
+        case view(Route, any RequestForwarder)
+        case handle(Route)
+    }
+
+    /// All steps before the handler. None of them waits. The request gets its caller and its number.
+    func dispatch(_ request: inout APIRequest) throws(APIError) -> Dispatch {
+        if let refusal = self.refuseForbiddenPath(request) { return .answer(refusal) }
+        if let page = try self.page(request) { return .answer(page) }
+        if let redirection = self.redirectToCleanPath(request) { return .answer(redirection) }
+        guard let route = request.route else { return .answer(request.answerWithoutRoute) }
+        try self.refuseForbiddenWrite(request)
+        try request.refuseEnterpriseParameters()
+        try request.takeIdempotencyKey(for: route)
+        try self.refuseUnavailable(route, request)
+        try request.checkCacheControl(for: route)
+        if let forwarder = self.forwarder(for: route) {
+            guard route.view != nil, request.asksForView else { return .forward(forwarder) }
+            return try self.admit(&request, to: route) ? .view(route, forwarder) : .identify
+        }
+        try self.checkDatacenter(request, route)
+        return try self.admit(&request, to: route) ? .handle(route) : .identify
+    }
+
+    private func page(_ request: APIRequest) throws(APIError) -> APIResponse? {
+        guard !RouteTable.isInAPI(request.path), let pages = self.routes.pages else { return nil }
+        return try pages(self, request)
+    }
+
+    /// The last step of every request: its counters, its time, and the audit line of a refused read.
+    func note(_ request: APIRequest, _ response: APIResponse) {
+        let counters = request.route?.counters ?? RouteTable.counters(for: request.path)
+        self.counters.note(counters, isWrite: !request.method.isRead, status: response.status)
+        if response.status == 403 || response.status == 429 { self.auditRefusal(request, response) }
+        if request.isFromAgent || request.route == nil { return }
+        self.requestTimes.note(request.received.match.number, since: request.began, until: self.surroundings.now())
+    }
+}

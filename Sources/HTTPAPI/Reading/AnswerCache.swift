@@ -1,0 +1,236 @@
+import AccessPolicy
+import ClusterAPI
+import NIOCore
+import Registry
+import Synchronization
+import Units
+
+/// A cache for the bodies of lists, each with the index of its answer. A body is valid as long as the index is the
+/// same. When the cache would exceed its limit, it is emptied.
+///
+/// The output of a check can change without a new index, and in a large cluster some output changes all the time. So a
+/// body that shows outputs is valid for one second, or longer if no output has changed at all. This is not much older
+/// than what agents report, because they report once a second. And a thousand clients of one list still share a body.
+///
+/// Bodies count for the limit as they are. Those that were compressed, too, need a little more memory.
+///
+/// Bodies don't depend on the caller. Callers that may not see a whole list must not use this cache.
+final class KeptAnswers: Sendable {
+    private struct Entry {
+        var index: UInt64
+        var outputs: Outputs
+        /// Nil when the body was too large for the cache.
+        var body: KeptBody?
+        /// The size of the body in bytes.
+        var size: Int
+        var marking: Marking
+        var keptBytes: Int { self.body == nil ? 0 : self.size }
+    }
+
+    /// The version of all outputs when the body was written, and the time when that version was read. The version is 0
+    /// if the body shows no outputs.
+    struct Outputs {
+        var version: UInt64
+        var time: Instant
+    }
+
+    /// The rules for the index and the headers of an answer whose body is cached.
+    struct Marking: Sendable {
+        /// False if the answer has no headers of the catalog (see `ReadMark`).
+        var isCatalog: Bool
+        /// True if the body contains outputs of checks.
+        var showsOutputs: Bool
+        /// Returns the answer's index quickly. It must change with every change of the answer, except of outputs.
+        var index: @Sendable (Registry) -> UInt64
+    }
+
+    private static let outputsAge = Nanoseconds.seconds(1)
+
+    private struct State {
+        /// By bytes, because `String` treats some texts with different bytes as equal.
+        var entries: [[UInt8]: Entry] = [:]
+        var bytes = 0
+    }
+
+    private let limit: Int
+    private let state = Mutex(State())
+
+    init(limit: ByteCount) { self.limit = limit.rawValue }
+
+    /// - Parameter outputs: the current version and time.
+    func body(_ key: [UInt8], index: UInt64, _ outputs: Outputs) -> KeptBody? {
+        self.state.withLock { state in
+            guard let entry = state.entries[key], entry.index == index,
+                entry.outputs.version == outputs.version || outputs.time.since(entry.outputs.time) < Self.outputsAge
+            else { return nil }
+            return entry.body
+        }
+    }
+
+    /// Nil if there is no body for this key, with any index.
+    func marking(of key: [UInt8]) -> Marking? {
+        self.state.withLock { $0.entries[key].flatMap { $0.body == nil ? nil : $0.marking } }
+    }
+
+    /// True if the last body for this key, with any index, was small enough to be written within microseconds.
+    func isSmall(_ key: [UInt8]) -> Bool {
+        self.state.withLock { $0.entries[key].map { $0.size <= Self.smallBody } ?? false }
+    }
+
+    /// True if there was a larger body for this key, with any index.
+    func isLarge(_ key: [UInt8]) -> Bool {
+        self.state.withLock { $0.entries[key].map { $0.size > Self.smallBody } ?? false }
+    }
+
+    /// In bytes.
+    private static let smallBody = 32 << 10
+
+    /// Returns the body if it is kept.
+    func keep(
+        _ body: ByteBuffer, as key: [UInt8], index: UInt64, _ outputs: Outputs, _ marking: Marking
+    ) -> KeptBody? {
+        if self.limit <= 0 { return nil }
+        // One very large body would displace all others.
+        let kept = body.readableBytes <= self.limit / 8 ? KeptBody(body) : nil
+        let entry = Entry(
+            index: kept == nil ? .max : index, outputs: outputs, body: kept, size: body.readableBytes, marking: marking)
+        let bytes = entry.keptBytes + key.count + 128
+        self.state.withLock { state in
+            if let earlier = state.entries.removeValue(forKey: key) {
+                state.bytes -= earlier.keptBytes + key.count + 128
+            }
+            if state.bytes + bytes > self.limit { state = State() }
+            state.entries[key] = entry
+            state.bytes += bytes
+        }
+        return kept
+    }
+
+    /// In another history, the same index may stand for another body.
+    func removeAll() { self.state.withLock { $0 = State() } }
+
+    var bytes: Int { self.state.withLock { $0.bytes } }
+}
+
+extension APIRequest {
+    /// Everything except the rows that determines a list's body. Nil when the body must not be cached.
+    var keptKey: [UInt8]? {
+        // Indented bodies of `-dev` would reach agents, which have not asked for them.
+        if self.received.isAlwaysPretty { return self.keptKeyOfTarget.map { [UInt8.max] + $0 } }
+        return self.keptKeyOfTarget
+    }
+
+    private var keptKeyOfTarget: [UInt8]? {
+        if self.query.isEmpty { return self.path }
+        guard self.target.utf8.count <= 1024, !self.query.has("near") else { return nil }
+        // Each part follows its length, so that none can look like another. The first byte differs from a path's.
+        var key: [UInt8] = []
+        for parameter in self.query.parameters {
+            switch parameter.name {
+            case "index", "wait", "stale", "consistent", "cached", "max_stale", "token", "dc": break
+            default:
+                if key.isEmpty {
+                    key.reserveCapacity(self.target.utf8.count + 8)
+                    key.append(part: self.path)
+                }
+                key.append(part: parameter.name.utf8)
+                key.append(part: parameter.value.utf8)
+            }
+        }
+        return key.isEmpty ? self.path : key
+    }
+}
+
+extension [UInt8] {
+    /// - Parameter part: has at most 1,024 bytes.
+    fileprivate mutating func append(part: some Collection<UInt8>) {
+        self.append(UInt8(part.count >> 8))
+        self.append(UInt8(part.count & 0xFF))
+        self.append(contentsOf: part)
+    }
+}
+
+extension HTTPAPI {
+    /// True if the answer is probably a kept body, which takes only microseconds.
+    func isKept(_ request: APIRequest) -> Bool {
+        request.method == .get && request.keptKey.flatMap { self.kept.marking(of: $0) } != nil
+    }
+
+    /// The answer with a kept body. Nil if none is valid in this state, or if the client waits for a later one.
+    func keptAnswer(
+        _ key: [UInt8], _ marking: KeptAnswers.Marking, _ request: APIRequest, _ options: ReadOptions, _ view: ReadView
+    ) -> APIResponse? {
+        let index = view.reading { marking.index($0) }
+        guard index > options.index, let body = self.kept.body(key, index: index, self.outputs(for: marking)) else {
+            return nil
+        }
+        return APIResponse(kept: body, mark: self.mark(marking, request, options, view, index))
+    }
+
+    private func outputs(for marking: KeptAnswers.Marking) -> KeptAnswers.Outputs {
+        KeptAnswers.Outputs(
+            version: marking.showsOutputs ? self.outputs?.version ?? 0 : 0, time: self.surroundings.now())
+    }
+
+    private func mark(
+        _ marking: KeptAnswers.Marking, _ request: APIRequest, _ options: ReadOptions, _ view: ReadView, _ index: UInt64
+    ) -> ReadMark {
+        marking.isCatalog ? self.catalogMark(request, options, view, index: index) : ReadMark(view, index: index)
+    }
+
+    /// Like `read`, but with a cache for lists that are requested often.
+    /// - Parameters:
+    /// - isCatalog: false if the answer has no headers of the catalog (see `ReadMark`).
+    /// - showsOutputs: true if the answer contains outputs of checks.
+    /// - isSummary: true if even a short answer needs every row.
+    /// - index: returns the answer's index quickly. It must change with every change of the answer, except of outputs.
+    package func readKept<Value: AccessFiltered>(
+        _ request: APIRequest, isCatalog: Bool = true, showsOutputs: Bool = false, isSummary: Bool = false,
+        index: @escaping @Sendable (Registry) -> UInt64,
+        _ query: @escaping @Sendable (Registry) throws(APIError) -> Answer<Value>,
+        _ reply: @escaping @Sendable (Value, ReadMark) throws(APIError) -> APIResponse
+    ) async throws(APIError) -> APIResponse {
+        // The bodies contain whole lists.
+        guard request.caller.seesCatalog, let key = request.keptKey else {
+            return try await withTaskExecutorPreference(self.elsewhere) { () async throws(APIError) -> APIResponse in
+                try await self.read(request, isCatalog: isCatalog, query, reply)
+            }
+        }
+        let options = try ReadOptions(request.query, self.settings)
+        let marking = KeptAnswers.Marking(isCatalog: isCatalog, showsOutputs: showsOutputs, index: index)
+        let write: @Sendable (Value, ReadMark) throws(APIError) -> APIResponse = { value, mark throws(APIError) in
+            // The version is read before the body is written. So the body may contain newer outputs, but never older ones.
+            let shown = self.outputs(for: marking)
+            // Nothing has changed while the request waited.
+            if let index = mark.index, let body = self.kept.body(key, index: index, shown) {
+                return APIResponse(kept: body, mark: mark)
+            }
+            var response = try reply(value, mark)
+            if response.status == 200, case .json = response.content, let index = mark.index {
+                response.kept = self.kept.keep(response.body, as: key, index: index, shown, marking)
+            }
+            return response
+        }
+        // With a filter, even a short answer may need to examine every row, too.
+        let examinesAll = isSummary || request.query.has("filter")
+        // If many requests wait for the same change, the first one writes the body and the others use it.
+        let quick: QuickAnswer = { view in
+            if let response = self.keptAnswer(key, marking, request, options, view) { return response }
+            guard self.kept.isSmall(key), !examinesAll, let answer = try? query(view.registry),
+                answer.index > options.index
+            else {
+                return nil
+            }
+            return try? write(answer.value, self.mark(marking, request, options, view, answer.index))
+        }
+        if request.onlyParks {
+            if examinesAll || self.kept.isLarge(key) { return .undecided }
+            return try await self.read(request, isCatalog: isCatalog, quick: quick, query, write)
+        }
+        let view = try await self.firstView(request, options)
+        if let response = self.keptAnswer(key, marking, request, options, view) { return response }
+        return try await withTaskExecutorPreference(self.elsewhere) { () async throws(APIError) -> APIResponse in
+            try await self.read(request, isCatalog: isCatalog, from: view, quick: quick, query, write)
+        }
+    }
+}

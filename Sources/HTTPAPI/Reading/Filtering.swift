@@ -1,0 +1,48 @@
+import AccessPolicy
+import CatalogFilters
+import Filter
+import Registry
+import Units
+
+// The parameter `?filter`. `CatalogFilters` has the fields of the catalog's rows.
+
+extension APIRequest {
+    /// Returns the filter in `?filter`, or nil to include all rows. Like Consul, this answers 500 for an expression
+    /// that is invalid or does not match the rows.
+    package func filter<Row>(_ schema: FilterSchema<Row>) throws(APIError) -> RowFilter<Row>? {
+        guard !self.query.isEmpty, let text = self.query.first("filter"), !text.isEmpty else { return nil }
+        do throws(FilterError) {
+            return try schema.filter(try FilterExpression(ofRequest: text))
+        } catch {
+            // Consul validates the other parameters of a read before the filter. For the agent's own lists it has no
+            // other parameters.
+            let isRead = self.route?.isLocal != true
+            if isRead { _ = try ReadOptions(self.query, HTTPAPISettings()) }
+            if case .tooLarge(let text) = error { throw APIError(400, "?filter: \(text)") }
+            let refusal = APIError(500, "Failed to create boolean expression evaluator: \(error.text)")
+            throw isRead ? refusal.marked : refusal
+        }
+    }
+}
+
+extension Optional {
+    package func admits<Row>(_ row: Row) -> Bool where Wrapped == RowFilter<Row> { self?.admits(row) ?? true }
+}
+
+extension Array where Element: Sendable {
+    package func filtered(by filter: RowFilter<Element>?) -> [Element] {
+        guard let filter else { return self }
+        return self.filter { filter.admits($0) }
+    }
+}
+
+extension Caller {
+    /// For an answer with the rows that meet the conditions of a request, such as tags. The header `X-Consul-Results-Filtered-By-ACLs` must
+    /// not tell whether hidden rows meet them. So the answer has all hidden rows, for `read` to remove them.
+    func narrowed<Row: ProtectedRow>(
+        _ answer: Answer<[Row]>, of all: @autoclosure () -> Answer<[Row]>
+    ) -> Answer<[Row]> {
+        if self.seesCatalog { return answer }
+        return answer.map { $0.filter { $0.isVisible(to: self) } + all().value.filter { !$0.isVisible(to: self) } }
+    }
+}

@@ -1,0 +1,86 @@
+import ClusterAPI
+import Registry
+import Units
+
+// Reads that a client agent answers from its views, because they don't need the newest state (`?stale`, `?cached`).
+
+extension ViewTopic {
+    static func service(_ request: APIRequest) -> ViewTopic? {
+        let name = request.restText
+        return name.isEmpty ? nil : .service(named: name)
+    }
+
+    static func meshService(_ request: APIRequest) -> ViewTopic? {
+        let name: String = request.restText
+        return name.isEmpty ? nil : .meshService(named: name)
+    }
+
+    static func node(_ request: APIRequest) -> ViewTopic? {
+        let name = request.restText
+        return name.isEmpty ? nil : .node(named: name)
+    }
+
+    static func checks(_ request: APIRequest) -> ViewTopic? {
+        let state = request.restText
+        if state == "any" { return .checks(nil) }
+        return CheckStatus(rawValue: state).map { .checks($0) }
+    }
+
+    /// Only for lists. Single keys are always read from a server. Otherwise consecutive reads of several keys could go
+    /// back in time.
+    static func keys(_ request: APIRequest) -> ViewTopic? {
+        guard request.query.has("recurse") || request.query.has("keys") else { return nil }
+        return .keys(ByteKey(Array(request.rest)))
+    }
+}
+
+extension APIRequest {
+    var mayBeStale: Bool { self.query.has("stale") && !self.query.has("consistent") }
+
+    /// True if a view can answer the request, provided that its route has one. Views don't contain the distances between nodes.
+    var asksForView: Bool {
+        guard !self.query.isEmpty, self.query["near"].isEmpty else { return false }
+        return self.mayBeStale
+            || (self.query.has("cached") && self.has(.acceptsCached) && !self.query.has("consistent"))
+    }
+
+    /// The maximum age that the client accepts (`?max_stale`, `Cache-Control: max-age`). Nil for any.
+    var greatestAge: Nanoseconds? {
+        var ages: [Nanoseconds] = []
+        if self.mayBeStale, let text = self.query.first("max_stale"), let age = GoDuration.parse(text) {
+            ages.append(age)
+        }
+        if self.query.has("cached") {
+            for directive in self.cacheControl.split(separator: ",") {
+                let directive = directive.trimmingSpaces.lowercased()
+                guard directive.hasPrefix("max-age="), let age = UInt64(directive.dropFirst(8)) else { continue }
+                ages.append(.seconds(min(age, 1 << 32)))
+            }
+        }
+        return ages.min()
+    }
+}
+
+extension HTTPAPI {
+    /// The agent's view for this request. Nil if there is none or it is too old. Then a server must answer.
+    func topicView(for request: APIRequest, _ route: Route) async -> (topic: ViewTopic, view: TopicView)? {
+        guard let topic = route.view?(request), request.asksForView else { return nil }
+        let datacenter = request.query.first("dc") ?? ""
+        if !datacenter.isEmpty, datacenter != self.cluster.identity.datacenter { return nil }
+        guard let found = try? await self.cluster.view(of: topic, timeout: self.settings.readTimeout) else {
+            return nil
+        }
+        if let age = request.greatestAge, found.view.lastContact > age { return nil }
+        return (topic, found)
+    }
+
+    /// The state for a read: the agent's view for it, or this server's state.
+    package func view(_ request: APIRequest, _ consistency: Consistency) async throws(APIError) -> ReadView {
+        guard let topic = request.topic else { return try await self.view(consistency) }
+        do throws(ClusterError) {
+            return try await self.cluster.view(of: topic, timeout: self.settings.readTimeout).view
+        } catch {
+            throw APIError(error)
+        }
+    }
+}

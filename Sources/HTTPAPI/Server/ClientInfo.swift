@@ -1,0 +1,81 @@
+import NIOCore
+import Units
+
+/// The facts about a client that stay the same for its whole connection.
+package struct ClientStanding: Sendable {
+    /// The address as text. Empty for a Unix socket.
+    package var address = ""
+    /// False when the address is allowed only to read.
+    var mayWrite = true
+    /// The client's address, if its tokens cross a network unencrypted. Nil while access control is off.
+    var exposedAddress: String?
+}
+
+extension HTTPAPI {
+    /// - Parameter isEncrypted: true on a listener for HTTPS.
+    func standing(of channel: any Channel, isEncrypted: Bool) -> ClientStanding {
+        self.standing(
+            of: channel.remoteAddress?.clientText ?? "", at: channel.localAddress?.clientText, isEncrypted: isEncrypted)
+    }
+
+    /// - Parameters:
+    ///   - address: the client's address; "" for a Unix socket.
+    ///   - own: the address that the client has connected to.
+    func standing(of address: String, at own: String?, isEncrypted: Bool) -> ClientStanding {
+        var client = ClientStanding(address: address)
+        if let mayWrite = self.settings.mayWrite { client.mayWrite = mayWrite(address) }
+        if !isEncrypted, self.callers.isEnabled, Self.isElsewhere(address, from: own) {
+            client.exposedAddress = address
+        }
+        return client
+    }
+
+    /// False for a Unix socket, for loopback, and for a client that uses this machine's own address.
+    package static func isElsewhere(_ address: String, from own: String?) -> Bool {
+        switch IPAddress(address) {
+        case .v4(let bytes)?: bytes[0] != 127 && address != own
+        case .v6(let bytes)?: bytes.dropLast().contains { $0 != 0 } && address != own
+        case nil: false
+        }
+    }
+
+    /// Call this for each request with a token that has crossed a network unencrypted.
+    /// - Returns: the refusal, if the settings demand HTTPS.
+    func noteExposedToken(of address: String) -> APIError? {
+        let now = self.surroundings.now()
+        let refuses = self.settings.refusesExposedTokens
+        if self.exposedTokens.withLock({ $0.isNews(address, now: now) }) {
+            self.logger.warning(
+                """
+                \(refuses ? "refused a request: its" : "a") token came over plain HTTP from another machine, so others on \
+                the network may know it: use https:// there (this agent needs ports.https), and replace the token
+                """, metadata: ["client": "\(address)"])
+        }
+        guard refuses else { return nil }
+        return APIError(
+            403,
+            "This agent accepts tokens from other machines only over HTTPS (acl.require_https_for_tokens): use https:// "
+                + "and the port in ports.https. Replace the token, because others on the network may know it")
+    }
+}
+
+/// Remembers which machines have sent a token unencrypted, so that the log names each only once an hour.
+package struct ExposedTokens: Sendable {
+    private var named: [String: Instant] = [:]
+
+    package static let interval = Nanoseconds.seconds(3600)
+    /// While so many machines have been named within an hour, further ones are not.
+    package static let addressesMax = 256
+
+    package init() {}
+
+    package mutating func isNews(_ address: String, now: Instant) -> Bool {
+        if let last = self.named[address], now.since(last) < Self.interval { return false }
+        if self.named.count >= Self.addressesMax {
+            self.named = self.named.filter { now.since($0.value) < Self.interval }
+            if self.named.count >= Self.addressesMax { return false }
+        }
+        self.named[address] = now
+        return true
+    }
+}

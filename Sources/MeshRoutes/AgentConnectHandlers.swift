@@ -1,0 +1,234 @@
+import AccessPolicy
+import Certificates
+import ClusterAPI
+import HTTPAPI
+import JSON
+import LocalAgent
+import MeshCA
+import MeshPolicy
+import Registry
+import Units
+
+/// `/v1/agent/connect/…`: the requests of proxies and of native mesh services to their agent (see Consul's API
+/// documentation, "Agent Connect").
+struct AgentConnectHandlers {
+    let agent: any LocalAgentAccess
+    let mesh: MeshParts
+
+    func roots(_ api: HTTPAPI, _ request: APIRequest) async throws(APIError) -> APIResponse {
+        let isPEM = try request.flag("pem") ?? false
+        let (roots, mark) = try await self.wait(api, request, for: nil) {
+            credentials, index, time throws(ClusterError) in
+            let roots = try await credentials.roots(after: index, timeout: time)
+            return (roots, roots.index)
+        }
+        if isPEM { return AuthorityHandlers.pem(roots, mark) }
+        return .json(request, mark: mark, capacity: 4096) { AuthorityJSON.roots(roots, &$0) }
+    }
+
+    func leaf(_ api: HTTPAPI, _ request: APIRequest) async throws(APIError) -> APIResponse {
+        let service = request.restText
+        guard !service.isEmpty else { throw APIError(400, "Missing service name") }
+        let token = api.usedToken(of: request)
+        let (leaf, mark) = try await self.wait(api, request, for: service) {
+            credentials, index, time throws(ClusterError) in
+            let leaf = try await credentials.leaf(of: service, token: token, after: index, timeout: time)
+            return (leaf, leaf.index)
+        }
+        // The keeper takes two encodings of "é" for the same name, and rules don't.
+        if ByteKey(leaf.service) != ByteKey(service.asciiLowercased) {
+            try request.require(.write(.service, leaf.service))
+        }
+        return .json(request, mark: mark, capacity: 4096) { writer in
+            writer.object { writer in
+                writer.field("SerialNumber", leaf.serial)
+                writer.field("CertPEM", leaf.certificateChain)
+                writer.field("PrivateKeyPEM", leaf.privateKey)
+                writer.field("Service", leaf.service)
+                writer.field("ServiceURI", leaf.identity)
+                writer.field("ValidAfter", HTTPDate.rfc3339(second: Int(leaf.notBefore.rawValue)))
+                writer.field("ValidBefore", HTTPDate.rfc3339(second: Int(leaf.notAfter.rawValue)))
+                writer.indexes(leaf.index, leaf.index)
+            }
+        }
+    }
+
+    /// Gets a value from this node's credentials and waits if the request is a blocking query. A client that
+    /// disconnects ends the wait.
+    private func wait<Value: Sendable>(
+        _ api: HTTPAPI, _ request: APIRequest, for service: String?,
+        _ ask:
+            @escaping @Sendable (any MeshCredentials, UInt64, Nanoseconds) async throws(ClusterError) -> (Value, UInt64)
+    ) async throws(APIError) -> (Value, ReadMark) {
+        let credentials = try self.mesh.credentials()
+        let options = try ReadOptions(request.query, api.settings)
+        let isHit = await credentials.isThere(service, after: options.index)
+        try api.startWaiting()
+        defer { api.endWaiting() }
+        let time = options.index > 0 ? options.wait : api.settings.readTimeout
+        let work: @Sendable () async -> Result<(Value, UInt64), ClusterError> = {
+            do throws(ClusterError) {
+                return .success(try await ask(credentials, options.index, time))
+            } catch {
+                return .failure(error)
+            }
+        }
+        let result = if let connection = request.connection { await connection.run(work) } else { await work() }
+        if request.connection?.ending == .closed || Task.isCancelled { throw .clientGone }
+        switch result {
+        case .failure(let error): throw APIError(error)
+        case .success(let (value, index)):
+            var mark = ReadMark(index: index, knownLeader: true, lastContact: .zero)
+            mark.cache = .init(isHit: isHit, age: .zero)
+            return (value, mark)
+        }
+    }
+
+    /// A route of our own: where proxies get their configuration. `/v1/agent/self` says so too, but the token of a service
+    /// may not read it.
+    func xds(_ api: HTTPAPI, _ request: APIRequest) async throws(APIError) -> APIResponse {
+        let listeners = await self.agent.description().xdsListeners
+        let identity = api.cluster.identity
+        return .json(request) { writer in
+            writer.object { writer in
+                writer.field("Datacenter", identity.datacenter)
+                if request.caller.permits(.read(.node, identity.nodeName)) { writer.field("Node", identity.nodeName) }
+                writer.key("Listeners")
+                writer.array(listeners) { writer, listener in
+                    writer.object { writer in
+                        writer.field("Address", listener.address)
+                        writer.key("TLS")
+                        writer.bool(listener.usesTLS)
+                    }
+                }
+            }
+        }
+    }
+
+    // MARK: - Authorization
+
+    private struct Question {
+        var target: String
+        var client: ServiceIdentity
+    }
+
+    /// Checks whether a client certificate may open a connection to a service. If the rules depend on details of
+    /// requests, the answer is no, because the caller sees only a connection.
+    func authorize(_ api: HTTPAPI, _ request: APIRequest) async throws(APIError) -> APIResponse {
+        let question = try self.question(request)
+        try request.require(.write(.service, question.target))
+        let credentials = try self.mesh.credentials()
+        let trustDomain: String
+        do throws(ClusterError) {
+            trustDomain = try await credentials.roots(after: 0, timeout: api.settings.readTimeout).trustDomain
+        } catch {
+            throw APIError(error)
+        }
+        guard question.client.trustDomain == trustDomain else {
+            let reason = "Identity from an external trust domain: \(question.client.trustDomain)"
+            return self.answer(request, false, reason)
+        }
+        let registry = try await self.policy(api)
+        let rules = registry.rules(toward: question.target, fallback: api.settings.intentionFallback).value
+        let isAllowed = rules.decide(from: question.client.service, request: nil) == .allow
+        return self.answer(request, isAllowed, self.reason(rules, question.client.service))
+    }
+
+    /// Returns the same decisions for all sources at once, for the built-in proxy. The proxy must know when an accepted
+    /// client loses its permission. This supports blocking queries like a read of the catalog.
+    func rules(_ api: HTTPAPI, _ request: APIRequest) async throws(APIError) -> APIResponse {
+        let service = request.restText
+        guard !service.isEmpty else { throw APIError(400, "Missing service name") }
+        var request = request
+        request.topic = .meshPolicy
+        let fallback = api.settings.intentionFallback
+        return try await api.read(request, { $0.rules(toward: service, fallback: fallback).map { Shown($0) } }) {
+            shown, mark in
+            let rules = shown.value
+            func allows(_ source: String) -> Bool { rules.decide(from: source, request: nil) == .allow }
+            return .json(request, mark: mark) { writer in
+                writer.object { writer in
+                    writer.key("Sources")
+                    writer.object { writer in
+                        for intention in rules.intentions where intention.source != Intention.anyone {
+                            writer.key(text: intention.source)
+                            writer.bool(allows(intention.source))
+                        }
+                    }
+                    writer.key("Others")
+                    writer.bool(allows(Intention.anyone))
+                }
+            }
+        }
+    }
+
+    private func question(_ request: APIRequest) throws(APIError) -> Question {
+        let (target, uri) = try request.decode { json throws(JSONError) in
+            let fields = try JSONFields(json, type: "structs.ConnectAuthorizeRequest")
+            _ = try fields.string("ClientCertSerial")
+            return (try fields.string("Target"), try fields.string("ClientCertURI"))
+        }
+        if target.isEmpty { throw APIError(400, "Target service must be specified") }
+        guard let client = ServiceIdentity(uri: uri) else {
+            throw APIError(400, "ClientCertURI not a valid Connect identifier")
+        }
+        return Question(target: target, client: client)
+    }
+
+    /// The newest rules in this process. Without a leader, the existing rules still apply.
+    private func policy(_ api: HTTPAPI) async throws(APIError) -> Registry {
+        do throws(ClusterError) {
+            return try await api.cluster.view(of: .meshPolicy, timeout: api.settings.readTimeout).view.registry
+        } catch {
+            throw APIError(error)
+        }
+    }
+
+    private func reason(_ rules: DestinationRules, _ source: String) -> String {
+        let intention = rules.intention(from: source)
+        if rules.token != nil, (intention?.rule ?? .action(rules.fallback)) != .action(.deny) {
+            return "The destination demands a token in each request, and a connection has none"
+        }
+        guard let intention else { return "Default behavior: no intention matches this source" }
+        let name = "\(intention.source) => \(intention.destination)"
+        return switch intention.rule {
+        case .action(let action): "Matched L4 intention: \(name) (\(action.rawValue))"
+        case .permissions: "Matched L7 intention: \(name); its permissions need an HTTP request, not only a connection"
+        }
+    }
+
+    private func answer(_ request: APIRequest, _ isAllowed: Bool, _ reason: String) -> APIResponse {
+        .json(request) { writer in
+            writer.object { writer in
+                writer.key("Authorized")
+                writer.bool(isAllowed)
+                writer.field("Reason", reason)
+            }
+        }.with("X-Cache", "HIT")
+    }
+
+    // MARK: - Expiry
+
+    /// Returns the validity of the certificates on which this node depends: the mesh's roots, its services' leaves, and
+    /// its own.
+    func certificates(_ api: HTTPAPI, _ request: APIRequest) async throws(APIError) -> APIResponse {
+        let mesh = self.mesh.access
+        let all = await mesh.otherCertificates() + (mesh.credentials?.certificates() ?? [])
+        let now = Int64(HTTPDate.now)
+        return .json(request, capacity: 1024) { writer in
+            writer.object { writer in
+                writer.key("Certificates")
+                writer.array(all) { writer, certificate in
+                    writer.object { writer in
+                        writer.field("Kind", certificate.kind.rawValue)
+                        writer.field("Name", certificate.name)
+                        writer.field("NotBefore", HTTPDate.rfc3339(second: Int(certificate.notBefore.rawValue)))
+                        writer.field("NotAfter", HTTPDate.rfc3339(second: Int(certificate.notAfter.rawValue)))
+                        writer.key("SecondsLeft")
+                        writer.number(Int(certificate.notAfter.rawValue - now))
+                    }
+                }
+            }
+        }
+    }
+}

@@ -1,0 +1,139 @@
+import Certificates
+import HTTPAPI
+import JSON
+import Registry
+import Units
+
+/// The JSON of the mesh's CA in Consul's API.
+enum AuthorityJSON {
+    static func roots(_ roots: MeshRoots, _ writer: inout JSONWriter) {
+        writer.object { writer in
+            writer.field("ActiveRootID", roots.activeID)
+            writer.field("TrustDomain", roots.trustDomain)
+            writer.key("Roots")
+            // With only one root, no intermediate certificates are needed here, because every leaf comes with its chain.
+            let showsPath = roots.roots.count > 1
+            writer.array(roots.roots) { self.root($1, of: roots.trustDomain, showsPath: showsPath, &$0) }
+        }
+    }
+
+    private static func root(
+        _ root: MeshRoot, of trustDomain: String, showsPath: Bool, _ writer: inout JSONWriter
+    ) {
+        writer.object { writer in
+            writer.field("ID", root.id)
+            writer.field("Name", root.name)
+            writer.key("SerialNumber")
+            writer.number(root.serialNumber)
+            writer.field("SigningKeyID", root.signingKeyID)
+            writer.field("ExternalTrustDomain", String(trustDomain.prefix { $0 != "." }))
+            writer.field("NotBefore", HTTPDate.rfc3339(second: Int(root.notBefore.rawValue)))
+            writer.field("NotAfter", HTTPDate.rfc3339(second: Int(root.notAfter.rawValue)))
+            writer.field("RootCert", root.certificate)
+            writer.key("IntermediateCerts")
+            if showsPath, !root.intermediates.isEmpty {
+                writer.array(root.intermediates) { $0.string($1) }
+            } else {
+                writer.null()
+            }
+            writer.key("Active")
+            writer.bool(root.isActive)
+            writer.field("PrivateKeyType", root.keyType)
+            writer.key("PrivateKeyBits")
+            writer.number(root.keyBits)
+            writer.indexes(root.createIndex, root.modifyIndex)
+        }
+    }
+
+    // MARK: - Configuration
+
+    static func configuration(_ state: MeshAuthorityState, _ document: Document, _ writer: inout JSONWriter) {
+        let (settings, given) = (state.settings, state.shownMaterial)
+        writer.object { writer in
+            writer.field("Provider", "consul")
+            writer.key("Config")
+            writer.object { writer in
+                writer.key("CSRMaxConcurrent")
+                writer.number(settings.requestsAtOnce)
+                writer.key("CSRMaxPerSecond")
+                writer.number(settings.requestsPerSecond)
+                if !given.intermediateCertificate.isEmpty {
+                    writer.field("IntermediateCert", given.intermediateCertificate)
+                }
+                writer.field("IntermediateCertTTL", self.text(settings.intermediateLife))
+                writer.field("LeafCertTTL", self.text(settings.leafLife))
+                if !given.privateKey.isEmpty { writer.field("PrivateKey", given.privateKey) }
+                writer.key("PrivateKeyBits")
+                writer.number(256)
+                writer.field("PrivateKeyType", "ec")
+                if !given.rootCertificate.isEmpty { writer.field("RootCert", given.rootCertificate) }
+                writer.field("RootCertTTL", self.text(settings.rootLife))
+                if settings.isForTests {
+                    writer.key("SkipValidate")
+                    writer.bool(true)
+                }
+            }
+            writer.key("State")
+            writer.null()
+            writer.key("ForceWithoutCrossSigning")
+            writer.bool(false)
+            writer.indexes(document.createIndex, document.modifyIndex)
+        }
+    }
+
+    /// Whole hours are written like `72h`, as operators do. All other durations have Go's format.
+    private static func text(_ seconds: Int64) -> String {
+        seconds % 3600 == 0 ? "\(seconds / 3600)h" : GoDuration.format(.seconds(UInt64(max(0, seconds))))
+    }
+
+    /// The content of a `PUT` request.
+    struct Change {
+        var settings = MeshAuthoritySettings()
+        var material = MeshAuthorityMaterial()
+        var withoutCrossSigning = false
+        /// The reason if this CA does not support the change.
+        var complaint: String?
+    }
+
+    static func change(_ json: JSONValue) throws(JSONError) -> Change {
+        let fields = try JSONFields(json, type: "structs.CAConfiguration", snake: true)
+        var change = Change()
+        let provider = try fields.string("Provider")
+        if provider != "consul" {
+            change.complaint =
+                "Provider: \"\(provider)\" is not offered, only \"consul\". For your own CA, set RootCert, "
+                + "IntermediateCert and PrivateKey"
+        }
+        if let state = fields["State"], state != .object([]) {
+            change.complaint = "State: only the provider can change it"
+        }
+        change.withoutCrossSigning = try fields.bool("ForceWithoutCrossSigning")
+        guard let config = try fields.object("Config", type: "map[string]interface {}") else { return change }
+        change.material = MeshAuthorityMaterial(
+            privateKey: try config.string("PrivateKey"), rootCertificate: try config.string("RootCert"),
+            intermediateCertificate: try config.string("IntermediateCert"))
+        let (type, bits) = (try config.string("PrivateKeyType"), try config.count("PrivateKeyBits"))
+        if !["", "ec"].contains(type) || ![0, 256].contains(bits) {
+            change.complaint = "PrivateKeyType: only \"ec\" with 256 bits is offered"
+        }
+        try self.read(config, &change.settings)
+        return change
+    }
+
+    private static func read(_ config: JSONFields, _ settings: inout MeshAuthoritySettings) throws(JSONError) {
+        func seconds(_ name: String, _ path: WritableKeyPath<MeshAuthoritySettings, Int64>) throws(JSONError) {
+            guard let time = try config.duration(name), time > .zero else { return }
+            settings[keyPath: path] = Int64(clamping: time.rawValue / 1_000_000_000)
+        }
+        try seconds("LeafCertTTL", \.leafLife)
+        try seconds("IntermediateCertTTL", \.intermediateLife)
+        try seconds("RootCertTTL", \.rootLife)
+        settings.isForTests = try config.bool("SkipValidate")
+        settings.requestsAtOnce = Int(try config.count("CSRMaxConcurrent"))
+        switch config["CSRMaxPerSecond"] {
+        case nil: break
+        case .number(let text): settings.requestsPerSecond = Double(text) ?? -1
+        case .some(let value): throw config.mismatch(value, "CSRMaxPerSecond", "float32")
+        }
+    }
+}

@@ -1,0 +1,163 @@
+import AccessPolicy
+import ClusterAPI
+import Filter
+import HCL
+import HTTPAPI
+import MeshPolicy
+import Registry
+import Units
+
+/// `/v1/config…` (see Consul's API documentation, "Config").
+enum ConfigHandlers {
+    static func write(_ api: HTTPAPI, _ request: APIRequest) async throws(APIError) -> APIResponse {
+        let json = try request.json(Self.decodingFailed)
+        let entry: ConfigEntry
+        do throws(ConfigEntryError) {
+            entry = try ConfigEntry(unvalidated: HCLValue(json: json))
+        } catch {
+            throw APIError(error)
+        }
+        let index = try self.index(request)
+        // A conflict tells about other entries.
+        try request.require(entry.kind.needToWrite(entry.name))
+        do throws(ConfigEntryError) { try entry.validate() } catch { throw APIError(error) }
+        // The entry's chain shows the entries of these services, and its proxies get their instances.
+        for service in entry.chainedServices.sorted() { try request.require(.read(.service, service)) }
+        try TokenProviderKeys.check(entry)
+        let stored = try GatewayCertificates.sealed(entry, api).document
+        let registry = try await api.view(.default).registry
+        // The caller has seen an older entry. So it must read again, whatever its entry would conflict with.
+        if let index, index != (registry.configEntry(entry.kind, entry.name).value?.modifyIndex ?? 0) {
+            return .bool(request, false)
+        }
+        if let conflict = registry.conflict(writing: entry) { throw APIError(500, conflict) }
+        let isWritten = try await api.write(request, needs: nil) {
+            documents throws(ClusterError) in
+            try await documents.put(stored, ifModifiedAt: index)
+        }
+        for problem in isWritten ? entry.settingsWithoutEffect : [] {
+            api.logger.warning(
+                "a configuration entry has a setting without effect",
+                metadata: ["kind": "\(entry.kind.rawValue)", "name": "\(entry.name)", "setting": "\(problem)"])
+        }
+        return .bool(request, isWritten)
+    }
+
+    /// What callers need to see all entries of the kinds in the path. Nothing for a single entry.
+    static func listed(_ request: APIRequest) -> [AccessQuestion] {
+        let (text, name) = self.path(of: request)
+        if name != nil { return [] }
+        let kinds = text.isEmpty ? ConfigEntry.Kind.allCases : ConfigEntry.Kind(rawValue: text).map { [$0] } ?? []
+        let needs = kinds.compactMap { $0.needToRead("") }
+        return Set(needs).map { $0.scope == .single ? $0 : .init($0.action, $0.resource, .all) }
+    }
+
+    /// Returns one entry, all entries of a kind, or all entries.
+    static func read(_ api: HTTPAPI, _ request: APIRequest) async throws(APIError) -> APIResponse {
+        let (text, name) = self.path(of: request)
+        if let name { return try await self.one(try self.kind(text, status: 500), name, api, request) }
+        let kinds = text.isEmpty ? ConfigEntry.Kind.allCases : [try self.kind(text, status: 500)]
+        let filter = try request.filter(.configEntry)
+        let query: (Registry) throws(APIError) -> Answer<[ConfigEntry]> = { registry in
+            let answers = kinds.map { kind in
+                registry.configEntries(kind).map { registry.withStatus($0) }
+            }
+            return Answer(
+                value: answers.flatMap(\.value), index: answers.map(\.index).max() ?? 0,
+                watch: answers.flatMap(\.watch))
+        }
+        return try await api.read(request, query) { entries, mark in
+            .json(request, mark: mark) { writer in
+                writer.array(entries.filtered(by: filter)) { $0.raw(json: $1.bodyWithIndexes) }
+            }
+        }
+    }
+
+    private static func one(
+        _ kind: ConfigEntry.Kind, _ name: String, _ api: HTTPAPI, _ request: APIRequest
+    ) async throws(APIError) -> APIResponse {
+        if let need = kind.needToRead(name) { try request.require(need) }
+        return try await api.read(
+            request, { registry in registry.configEntry(kind, name).map { $0.map { registry.withStatus($0) } } }
+        ) { entry, mark in
+            guard let entry else {
+                var missing = APIResponse.text(
+                    404, "Config entry not found for \"\(kind.rawValue)\" / \"\(name)\"")
+                missing.mark = mark
+                return missing
+            }
+            return .json(request, mark: mark) { $0.raw(json: entry.bodyWithIndexes) }
+        }
+    }
+
+    static func delete(_ api: HTTPAPI, _ request: APIRequest) async throws(APIError) -> APIResponse {
+        let (text, name) = self.path(of: request)
+        guard let name, !name.isEmpty else { throw APIError(404, "Must provide both a kind and name to delete") }
+        let kind = try self.kind(text, status: 400)
+        let index = try self.index(request)
+        try request.require(kind.needToWrite(name))
+        let registry = try await api.view(.default).registry
+        if let index, index != registry.configEntry(kind, name).value?.modifyIndex { return .bool(request, false) }
+        if let conflict = registry.conflict(deleting: kind, name) { throw APIError(500, conflict) }
+        let isDeleted = try await api.write(request, needs: nil) { documents throws(ClusterError) in
+            try await documents.delete(kind.rawValue, ConfigEntry.documentName(name), ifModifiedAt: index)
+        }
+        if index == nil { return .json(request) { $0.object { _ in } } }
+        return .bool(request, isDeleted)
+    }
+
+    // MARK: - The request
+
+    static let decodingFailed = "Request decoding failed: "
+
+    /// The name is nil when the path ends after the kind.
+    private static func path(of request: APIRequest) -> (kind: String, name: String?) {
+        let text = request.restText
+        guard let slash = text.firstIndex(of: "/") else { return (text, nil) }
+        return (String(text[..<slash]), String(text[text.index(after: slash)...]))
+    }
+
+    private static func kind(_ text: String, status: Int) throws(APIError) -> ConfigEntry.Kind {
+        guard let kind = ConfigEntry.Kind(rawValue: text) else {
+            throw APIError(status, ConfigEntryError.unknownKind(text).text)
+        }
+        return kind
+    }
+
+    /// The value of `?cas`, or nil.
+    private static func index(_ request: APIRequest) throws(APIError) -> UInt64? {
+        guard let text = request.query.first("cas"), !text.isEmpty else { return nil }
+        return try goUInt(text)
+    }
+}
+
+extension APIError {
+    init(_ error: ConfigEntryError) {
+        switch error {
+        case .malformed, .unknownKind: self.init(400, ConfigHandlers.decodingFailed + error.text)
+        case .invalid: self.init(500, error.text)
+        }
+    }
+}
+
+extension FilterSchema<ConfigEntry> {
+    fileprivate static let configEntry = FilterSchema([
+        "Kind": .string { $0.kind.rawValue },
+        "Name": .string { $0.name },
+        "Meta": .map({ $0.meta[$1] }, isEmpty: { $0.meta.isEmpty }),
+        "CreateIndex": .integer { Int64(clamping: $0.createIndex) },
+        "ModifyIndex": .integer { Int64(clamping: $0.modifyIndex) },
+    ])
+}
+
+extension ViewTopic {
+    static let intentions = ViewTopic.documents(ConfigEntry.Kind.serviceIntentions.rawValue)
+
+    /// `/v1/config/<kind>` and `/v1/config/<kind>/<name>`.
+    static func configEntries(_ request: APIRequest) -> ViewTopic? {
+        let kind = String(request.restText.prefix { $0 != "/" })
+        // Envoy's bootstrap reads these. An agent with proxies has that view, also when no server can be asked.
+        let ofBootstrap: [ConfigEntry.Kind] = [.proxyDefaults, .ingressGateway, .apiGateway]
+        return ConfigEntry.Kind(rawValue: kind).map { ofBootstrap.contains($0) ? .meshPolicy : .documents($0.rawValue) }
+    }
+}

@@ -1,0 +1,80 @@
+import AccessPolicy
+import Certificates
+import ClusterAPI
+import HTTPAPI
+import MeshPolicy
+import NIOCore
+import NIOSSL
+import Registry
+import Units
+
+/// The certificates that API gateways show to their clients (`inline-certificate`). The keys are sealed in the replicated state.
+enum GatewayCertificates {
+    /// The entry as it is stored.
+    static func sealed(_ entry: ConfigEntry, _ api: HTTPAPI) throws(APIError) -> ConfigEntry {
+        guard entry.kind == .inlineCertificate, !entry.privateKey.isEmpty else { return entry }
+        if entry.privateKey == ConfigEntry.hiddenKey {
+            throw APIError(500, "PrivateKey: write the key itself; the API never shows it")
+        }
+        try self.check(entry)
+        let secrets = try api.server.tokenSecrets
+        do throws(ClusterError) {
+            return entry.with(
+                privateKey: try secrets.sealKey(entry.privateKey, ofCertificate: entry.documentName))
+        } catch {
+            throw APIError(error)
+        }
+    }
+
+    /// Envoy would refuse a certificate whose key does not fit.
+    private static func check(_ entry: ConfigEntry) throws(APIError) {
+        let chain: [NIOSSLCertificate]
+        do {
+            chain = try NIOSSLCertificate.fromPEMBytes(Array(entry.certificateChain.utf8))
+            if chain.isEmpty { throw NIOSSLError.failedToLoadCertificate }
+        } catch {
+            throw APIError(500, "Certificate: must be a certificate in PEM, with its intermediates after it")
+        }
+        do {
+            let key = try NIOSSLPrivateKey(bytes: Array(entry.privateKey.utf8), format: .pem)
+            _ = try NIOSSLContext(
+                configuration: .makeServerConfiguration(
+                    certificateChain: chain.map { .certificate($0) }, privateKey: .privateKey(key)))
+        } catch {
+            throw APIError(500, "PrivateKey: must be the certificate's key in PEM, without a password")
+        }
+    }
+
+    /// Gives an agent the certificate and its key if the agent runs a gateway that shows it.
+    static func read(_ api: HTTPAPI, _ request: APIRequest) async throws(APIError) -> APIResponse {
+        guard request.isFromAgent, let node = request.origin else {
+            throw APIError(403, "only agents can use this route")
+        }
+        guard let wanted = MeshWire.decode(GatewayCertificateRequest.self, request.body.readableBytesView) else {
+            throw APIError(400, "Request decode failed: not a request for a certificate")
+        }
+        let registry = try await api.view(.default).registry
+        let gateway = wanted.gateway.asciiLowercased
+        guard let found = registry.nodeServices(node).value, found.node.id == request.originID,
+            found.services.contains(where: { $0.kind == "api-gateway" && $0.name.asciiLowercased == gateway }),
+            registry.configEntry(.apiGateway, gateway).value?.inlineCertificates
+                .contains(ConfigEntry.documentName(wanted.name)) == true
+        else {
+            throw APIError(
+                403,
+                "no gateway \"\(wanted.gateway)\" with the certificate \"\(wanted.name)\" is registered on node \"\(node)\""
+            )
+        }
+        guard let entry = registry.configEntry(.inlineCertificate, wanted.name).value, !entry.privateKey.isEmpty else {
+            throw APIError(404, "there is no inline-certificate \"\(wanted.name)\" with a PrivateKey")
+        }
+        let secrets = try api.server.tokenSecrets
+        do throws(ClusterError) {
+            let key = try secrets.openKey(entry.privateKey, ofCertificate: entry.documentName)
+            let answer = GatewayCertificate(chain: entry.certificateChain, key: key)
+            return APIResponse(content: .json, body: ByteBuffer(bytes: MeshWire.encode(answer)))
+        } catch {
+            throw APIError(error)
+        }
+    }
+}

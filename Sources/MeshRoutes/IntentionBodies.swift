@@ -1,0 +1,88 @@
+import Filter
+import HCL
+import JSON
+import MeshPolicy
+import Registry
+import Units
+
+// Decodes and encodes intentions.
+
+/// The intention in a request's body.
+struct IntentionBody {
+    var id: String
+    var draft: IntentionDraft
+
+    init(_ json: JSONValue) throws(JSONError) {
+        let fields = try JSONFields(json, type: "structs.Intention")
+        // All fields of a response are accepted, so that clients can send it back.
+        try fields.refuseOthers(than: [
+            "ID", "Description", "SourceNS", "SourceName", "SourcePartition", "SourcePeer", "SourceSamenessGroup",
+            "DestinationNS", "DestinationName", "DestinationPartition", "SourceType", "Action", "Permissions", "JWT",
+            "DefaultAddr", "DefaultPort", "Meta", "Precedence", "CreatedAt", "UpdatedAt", "Hash", "CreateIndex",
+            "ModifyIndex",
+        ])
+        for name in ["SourceNS", "SourcePartition", "DestinationNS", "DestinationPartition"] {
+            let value = try fields.string(name)
+            if !value.isEmpty && value != "default" {
+                throw JSONError("json: unknown field \"\(name)\" - Namespaces are a Consul Enterprise feature")
+            }
+        }
+        for name in ["SourcePeer", "SourceSamenessGroup", "JWT"] {
+            guard let value = fields[name], value != .string("") else { continue }
+            throw JSONError("\(name): not supported: an intention can only name a service of this cluster")
+        }
+        self.id = try fields.string("ID")
+        self.draft = IntentionDraft(
+            source: try fields.string("SourceName"), destination: try fields.string("DestinationName"),
+            type: try fields.string("SourceType"), action: try fields.string("Action"),
+            description: try fields.string("Description"), meta: try fields.stringMap("Meta"),
+            permissions: HCLValue(json: fields["Permissions"] ?? .null))
+    }
+}
+
+// MARK: - Responses
+
+extension JSONWriter {
+    mutating func intention(_ intention: Intention) {
+        self.object { writer in
+            writer.optionalField("ID", intention.legacyID)
+            writer.field("Description", intention.description)
+            writer.field("SourceNS", "default")
+            writer.field("SourceName", intention.source)
+            writer.field("DestinationNS", "default")
+            writer.field("DestinationName", intention.destination)
+            writer.field("SourceType", "consul")
+            switch intention.rule {
+            case .action(let action): writer.field("Action", action.rawValue)
+            case .permissions(let permissions):
+                writer.key("Permissions")
+                writer.array(permissions) { $0.raw(json: $1.json) }
+            }
+            writer.key("Meta")
+            writer.mapOrEmpty(StringMap(intention.meta))
+            writer.key("Precedence")
+            writer.number(intention.precedence)
+            writer.field("CreatedAt", intention.createdAt.isEmpty ? Self.noTime : intention.createdAt)
+            writer.field("UpdatedAt", intention.updatedAt.isEmpty ? Self.noTime : intention.updatedAt)
+            writer.indexes(intention.createIndex, intention.modifyIndex)
+        }
+    }
+
+    /// Go's zero time.
+    private static let noTime = "0001-01-01T00:00:00Z"
+}
+
+extension FilterSchema<Intention> {
+    static let intention = FilterSchema([
+        "ID": .string { $0.legacyID },
+        "Description": .string { $0.description },
+        "SourceNS": .string { _ in "default" },
+        "SourceName": .string { $0.source },
+        "DestinationNS": .string { _ in "default" },
+        "DestinationName": .string { $0.destination },
+        "SourceType": .string { _ in "consul" },
+        "Action": .string { if case .action(let action) = $0.rule { action.rawValue } else { "" } },
+        "Meta": .map({ $0.meta[$1] }, isEmpty: { $0.meta.isEmpty }),
+        "Precedence": .integer { Int64($0.precedence) },
+    ])
+}

@@ -1,0 +1,102 @@
+import AccessPolicy
+import JSON
+import MeshPolicy
+import Registry
+import Units
+
+/// The answer to `/v1/connect/intentions/check?explain`: the decision and the rule that made it.
+struct IntentionExplanation: Sendable {
+    var verdict: Verdict
+    /// All intentions that match both services, in order of evaluation. Only the first one counts.
+    var intentions: [Intention]
+    var fallback: Intention.Action
+    var isAboutRequest: Bool
+    var destination: String
+
+    init(
+        _ registry: Registry, from source: String, to destination: String, request: RequestFacts?,
+        fallback: Intention.Action
+    ) {
+        let folded = source.asciiLowercased
+        self.verdict =
+            registry.verdict(from: source, to: destination, request: request, fallback: fallback).value
+        self.intentions = registry.intentions(toward: destination).value.filter {
+            $0.source == Intention.anyone || $0.source.asciiLowercased == folded
+        }
+        self.fallback = fallback
+        self.isAboutRequest = request != nil
+        self.destination = destination
+    }
+
+    /// One sentence for people.
+    var text: String {
+        let name = self.intentions.first.map { "the intention \($0.source) => \($0.destination)" } ?? ""
+        let byDefault = "so the default decides: \(self.fallback.rawValue)"
+        return switch self.verdict.reason {
+        case .noIntention: "No intention matches, \(byDefault)."
+        case .intention: "\(name.capitalizedFirst) decides."
+        case .permission(let place): "Permission \(place + 1) of \(name) decides."
+        case .noPermission where self.verdict.hasPermissionWithToken:
+            "No permission of \(name) matches this request, \(byDefault). Some need a token, and this check has none."
+        case .noPermission: "No permission of \(name) matches this request, \(byDefault)."
+        case .noToken: "\"\(self.destination)\" only admits requests with a token, and this check has none."
+        case .unreadRequest where self.isAboutRequest:
+            "The intentions of \"\(self.destination)\" depend on requests, but proxies don't read them, because its "
+                + "protocol is tcp. So all are denied."
+        case .unreadRequest:
+            "The intentions of \"\(self.destination)\" depend on the request. Ask about one with its path."
+        case .malformedRequest: "Proxies refuse such a path or header before they ask any intention."
+        case .hiddenDots:
+            "Some services read this path as another one, because it hides dots. No permission allows that."
+        case .unreadablePermission(let place): "Permission \(place + 1) of \(name) can't be evaluated, so it denies."
+        }
+    }
+
+    /// What decided, as one word.
+    fileprivate var kind: String {
+        switch self.verdict.reason {
+        case .noIntention, .noPermission: "default"
+        case .intention: "intention"
+        case .permission, .unreadablePermission: "permission"
+        case .unreadRequest: "unread request"
+        case .noToken: "token"
+        case .malformedRequest, .hiddenDots: "malformed request"
+        }
+    }
+
+    fileprivate var permission: Int? {
+        switch self.verdict.reason {
+        case .permission(let place), .unreadablePermission(let place): place
+        case .noIntention, .intention, .noPermission, .unreadRequest, .noToken, .malformedRequest, .hiddenDots: nil
+        }
+    }
+}
+
+extension JSONWriter {
+    mutating func intentionExplanation(_ explanation: IntentionExplanation) {
+        self.object { writer in
+            writer.key("Allowed")
+            writer.bool(explanation.verdict.action == .allow)
+            writer.field("DecidedBy", explanation.kind)
+            if let permission = explanation.permission {
+                writer.key("Permission")
+                writer.number(permission)
+            }
+            writer.field("Reason", explanation.text)
+            writer.field("Default", explanation.fallback.rawValue)
+            writer.key("Intentions")
+            writer.array(explanation.intentions) { $0.intention($1) }
+        }
+    }
+}
+
+extension Verdict {
+    fileprivate var hasPermissionWithToken: Bool {
+        guard case .permissions(let permissions)? = self.intention?.rule else { return false }
+        return permissions.contains { $0.token != nil }
+    }
+}
+
+extension String {
+    fileprivate var capitalizedFirst: String { self.prefix(1).uppercased() + self.dropFirst() }
+}

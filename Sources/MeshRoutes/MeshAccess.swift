@@ -1,0 +1,65 @@
+import HTTPAPI
+import LocalAgent
+import MeshCA
+import MeshPolicy
+import Synchronization
+
+/// The certificates of the mesh, and who signs them.
+public struct MeshAccess: Sendable {
+    /// Only set on servers.
+    public var authority: MeshAuthorityService?
+    public var credentials: (any MeshCredentials)?
+    /// The validity of further certificates, such as this node's own.
+    public var otherCertificates: @Sendable () async -> [CertificateTimes]
+
+    public init(
+        authority: MeshAuthorityService? = nil, credentials: (any MeshCredentials)? = nil,
+        otherCertificates: @escaping @Sendable () async -> [CertificateTimes] = { [] }
+    ) {
+        self.authority = authority
+        self.credentials = credentials
+        self.otherCertificates = otherCertificates
+    }
+}
+
+/// What the mesh's routes need of the rest of the agent. These parts are made after the API, because they use it.
+public final class MeshParts: Sendable {
+    private struct State {
+        var access = MeshAccess()
+        var traffic: TrafficBook?
+        var proxies: @Sendable () async -> [ProxyStream] = { [] }
+    }
+
+    private let state = Mutex(State())
+
+    public init() {}
+
+    public func take(_ access: MeshAccess) { self.state.withLock { $0.access = access } }
+
+    /// - Parameter traffic: nil on a client agent.
+    public func take(traffic: TrafficBook?) { self.state.withLock { $0.traffic = traffic } }
+
+    /// - Parameter proxies: returns the streams of this agent's proxies.
+    public func take(proxies: @escaping @Sendable () async -> [ProxyStream]) {
+        self.state.withLock { $0.proxies = proxies }
+    }
+
+    package var access: MeshAccess { self.state.withLock { $0.access } }
+    var traffic: TrafficBook? { self.state.withLock { $0.traffic } }
+    var proxies: @Sendable () async -> [ProxyStream] { self.state.withLock { $0.proxies } }
+
+    /// Throws with Consul's text when there is no mesh.
+    func authority() throws(APIError) -> MeshAuthorityService {
+        guard let authority = self.access.authority else { throw .noMesh }
+        return authority
+    }
+
+    func credentials() throws(APIError) -> any MeshCredentials {
+        guard let credentials = self.access.credentials else { throw .noMesh }
+        return credentials
+    }
+}
+
+extension APIError {
+    static let noMesh = APIError(500, "Connect must be enabled in order to use this endpoint")
+}

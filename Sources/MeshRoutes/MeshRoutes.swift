@@ -1,0 +1,121 @@
+import AccessPolicy
+import HTTPAPI
+import LocalAgent
+import Registry
+
+/// The routes of the service mesh: config entries, intentions, certificates and proxies.
+package struct MeshRoutes {
+    private let chains: DiscoveryChainHandlers
+    private let authority: AuthorityHandlers
+    private let issued: IssuedCertificates
+    private let connect: AgentConnectHandlers
+    private let proxies: ProxyHandlers
+    private let traffic: TrafficHandlers
+
+    package init(agent: any LocalAgentAccess, mesh: MeshParts) {
+        self.chains = DiscoveryChainHandlers(mesh: mesh)
+        self.authority = AuthorityHandlers(mesh: mesh)
+        self.issued = IssuedCertificates(mesh: mesh)
+        self.connect = AgentConnectHandlers(agent: agent, mesh: mesh)
+        self.proxies = ProxyHandlers(agent: agent, mesh: mesh)
+        self.traffic = TrafficHandlers(mesh: mesh)
+    }
+
+    package var all: [Route] {
+        [self.policyRoutes, self.certificateRoutes, self.proxyRoutes].flatMap { $0 }
+    }
+
+    private var policyRoutes: [Route] {
+        [
+            Route(.put, "/v1/config", ConfigHandlers.write, of: .config, needs: .byContent),
+            Route(
+                .get, "/v1/config/*", ConfigHandlers.read, of: .config, needs: .byContent, lists: .configEntries,
+                view: ViewTopic.configEntries),
+            Route(.delete, "/v1/config/*", ConfigHandlers.delete, of: .config, needs: .byContent),
+            Route(
+                .get, "/v1/connect/intentions", IntentionHandlers.list, of: .intention, needs: .byContent,
+                lists: .all(.intention), view: { _ in .intentions }),
+            Route(.post, "/v1/connect/intentions", IntentionHandlers.create, of: .intention, needs: .byContent),
+            Route(
+                .get, "/v1/connect/intentions/match", IntentionHandlers.match, of: .intention, needs: .byContent,
+                view: { _ in .intentions }),
+            Route(.get, "/v1/connect/intentions/check", IntentionHandlers.check, of: .intention, needs: .byContent),
+            Route(
+                .get, "/v1/connect/intentions/exact", IntentionHandlers.exact, of: .intention, needs: .byContent,
+                view: { _ in .intentions }),
+            Route(.put, "/v1/connect/intentions/exact", IntentionHandlers.putExact, of: .intention, needs: .byContent),
+            Route(
+                .delete, "/v1/connect/intentions/exact", IntentionHandlers.deleteExact, of: .intention, needs: .byContent),
+            Route(.get, "/v1/connect/intentions/*", IntentionHandlers.byID, of: .intention, needs: .byContent),
+            Route(.put, "/v1/connect/intentions/*", IntentionHandlers.update, of: .intention, needs: .byContent),
+            Route(.delete, "/v1/connect/intentions/*", IntentionHandlers.delete, of: .intention, needs: .byContent),
+            Route(
+                .get, "/v1/discovery-chain/*", self.chains.chain, of: .service, needs: .named(.read, .service),
+                traits: .acceptsCached, view: { _ in .meshPolicy }),
+            Route(
+                .post, "/v1/discovery-chain/*", self.chains.chain, of: .service, needs: .named(.read, .service),
+                audit: .read, traits: [.acceptsCached, .blocksWithBody], view: { _ in .meshPolicy }),
+        ]
+    }
+
+    private var certificateRoutes: [Route] {
+        [
+            Route(
+                .get, "/v1/internal/ui/certificates/*", self.issued.list, of: .service,
+                needs: .named(.read, .service), audit: .internalCall),
+            Route(.get, "/v1/connect/ca/roots", self.authority.roots, of: .status, needs: .free),
+            Route(
+                .get, "/v1/connect/ca/configuration", self.authority.configuration, of: .operator,
+                needs: .single(.read, .operator)),
+            Route(
+                .put, "/v1/connect/ca/configuration", self.authority.configure, of: .operator,
+                needs: .single(.write, .operator)),
+            Route(
+                .get, "/v1/internal/connect/roots", self.authority.rootsForAgents, of: .status, needs: .free,
+                audit: .internalCall),
+            Route(
+                .put, "/v1/internal/connect/sign", self.authority.sign, of: .service, needs: .agents,
+                answeredBy: .thisNodeAlsoForAgents, audit: .internalCall),
+            Route(
+                .put, "/v1/internal/connect/certificate", GatewayCertificates.read, of: .service, needs: .agents,
+                answeredBy: .thisNodeAlsoForAgents, audit: .internalCall),
+        ]
+    }
+
+    private var proxyRoutes: [Route] {
+        [
+            Route(
+                .get, "/v1/internal/traffic", self.traffic.list, of: .service, needs: .byContent, lists: .all(.service),
+                audit: .internalCall),
+            Route(
+                .get, "/v1/agent/connect/proxies", self.proxies.list, of: .agent, needs: .byContent, lists: .all(.service),
+                answeredBy: .thisNode),
+            Route(
+                .put, "/v1/internal/traffic", self.traffic.report, of: .status, needs: .agents,
+                answeredBy: .thisNodeAlsoForAgents, audit: .internalCall),
+            Route(
+                .get, "/v1/agent/connect/ca/roots", self.connect.roots, of: .status, needs: .free,
+                answeredBy: .thisNode),
+            Route(
+                .get, "/v1/agent/connect/ca/leaf/*", self.connect.leaf, of: .service,
+                needs: .named(.write, .service), answeredBy: .thisNode),
+            Route(
+                .get, "/v1/agent/connect/xds", self.connect.xds, of: .agent, needs: .byContent, lists: .thisNode,
+                answeredBy: .thisNode),
+            Route(
+                .post, "/v1/agent/connect/authorize", self.connect.authorize, of: .service, needs: .byContent,
+                answeredBy: .thisNode, audit: .read),
+            Route(
+                .get, "/v1/agent/connect/rules/*", self.connect.rules, of: .service,
+                needs: .named(.write, .service), answeredBy: .thisNode),
+            Route(
+                .get, "/v1/agent/metrics/certificates", self.connect.certificates, of: .agent,
+                needs: .here(.read, .agent), answeredBy: .thisNode),
+        ]
+    }
+}
+
+extension ListedRights {
+    fileprivate static let thisNode = ListedRights { api, _ in [.read(.node, api.cluster.identity.nodeName)] }
+    fileprivate static let configEntries = ListedRights { ConfigHandlers.listed($1) }
+}

@@ -1,0 +1,101 @@
+import AccessPolicy
+import HTTPAPI
+import JSON
+import LocalAgent
+import Synchronization
+
+extension ProxyStream {
+    /// Without what it tells of services and nodes that the caller may not see.
+    fileprivate func seen(by caller: Caller) -> ProxyStream {
+        if caller.seesCatalog { return self }
+        var stream = self
+        // A cluster's instances may come from several services, on any nodes.
+        stream.unreachable = []
+        stream.problems.removeAll {
+            !$0.service.isEmpty && !caller.permits(.read(.service, $0.service))
+                || !$0.node.isEmpty && !caller.permits(.read(.node, $0.node))
+        }
+        return stream
+    }
+}
+
+/// `/v1/agent/connect/proxies`, a route of our own: the proxies that this agent configures, and their acknowledgements.
+/// With `?refused`, also those that it refuses, and the registered ones that have no stream.
+struct ProxyHandlers {
+    let agent: any LocalAgentAccess
+    let mesh: MeshParts
+
+    func list(_ api: HTTPAPI, _ request: APIRequest) async throws(APIError) -> APIResponse {
+        let state = await self.agent.state()
+        let known = await self.mesh.proxies()
+        let all = known + self.withoutStream(in: state, besides: known)
+        let streams = all.sorted { ($0.proxyID, $0.since) < ($1.proxyID, $1.since) }.filter { stream in
+            guard stream.isConnected || request.query.has("refused") else { return false }
+            // Only an operator sees the proxies that are not registered.
+            return request.caller.permits(
+                state.service(stream.proxyID).map { .read(.service, $0.name) } ?? .read(.operator))
+        }
+        return .json(request, capacity: 4096) { writer in
+            writer.array(streams) { writer, stream in self.write(stream.seen(by: request.caller), &writer) }
+        }
+    }
+
+    /// These have no problems: the agent can't know whether the built-in proxy runs in place of an Envoy.
+    private func withoutStream(in state: LocalState, besides known: [ProxyStream]) -> [ProxyStream] {
+        let ids = Set(known.map(\.proxyID))
+        return state.services.filter { !$0.kind.isEmpty && !ids.contains($0.id) }.map { service in
+            var stream = ProxyStream(
+                proxyID: service.id, envoyVersion: "", isIncremental: false, since: 0, lastAnswer: nil, resources: [])
+            stream.isConnected = false
+            return stream
+        }
+    }
+
+    private func write(_ stream: ProxyStream, _ writer: inout JSONWriter) {
+        writer.object { writer in
+            writer.field("ProxyID", stream.proxyID)
+            writer.field("Envoy", stream.envoyVersion)
+            writer.key("Incremental")
+            writer.bool(stream.isIncremental)
+            writer.field("Since", stream.since == 0 ? "" : self.time(stream.since))
+            writer.field("LastAnswer", stream.lastAnswer.map(self.time) ?? "")
+            writer.key("Unreachable")
+            writer.strings(stream.unreachable)
+            writer.key("Connected")
+            writer.bool(stream.isConnected)
+            writer.key("Problems")
+            writer.array(stream.problems) { writer, problem in
+                writer.object { writer in
+                    writer.field("Service", problem.service)
+                    writer.field("Text", problem.text)
+                }
+            }
+            writer.key("Resources")
+            writer.array(stream.resources) { writer, resources in
+                writer.object { writer in
+                    writer.field("Type", resources.type)
+                    for (name, number) in [
+                        ("Wanted" as StaticString, resources.wanted), ("Accepted", resources.accepted),
+                        ("Answers", resources.answers),
+                    ] {
+                        writer.key(name)
+                        writer.number(number)
+                    }
+                    writer.key("Waiting")
+                    writer.bool(resources.isWaiting)
+                    writer.key("Refusals")
+                    writer.array(resources.refusals) { writer, refusal in
+                        writer.object { writer in
+                            writer.field("Name", refusal.name)
+                            writer.field("Reason", refusal.reason)
+                        }
+                    }
+                }
+            }
+        }
+    }
+
+    private func time(_ nanoseconds: UInt64) -> String {
+        HTTPDate.rfc3339(second: Int(clamping: nanoseconds / 1_000_000_000))
+    }
+}

@@ -1,0 +1,97 @@
+import AccessPolicy
+import ClusterAPI
+import HTTPAPI
+import JSON
+import LocalAgent
+import Protocol
+import Registry
+import Synchronization
+import Units
+
+/// `/v1/internal/traffic`, a route of our own: who calls whom in the mesh, how often, and how much of it fails.
+package struct TrafficHandlers: Sendable {
+    private let mesh: MeshParts
+    
+    package init(mesh: MeshParts) { self.mesh = mesh }
+
+    private static let day: UInt64 = 86_400
+
+    private static var now: UInt64 { SystemClock.wallTime() / 1_000_000_000 }
+
+    private func book() throws(APIError) -> TrafficBook {
+        guard let book = self.mesh.traffic else { throw APIError(404, "only servers know the traffic") }
+        return book
+    }
+
+    /// An agent reports what it has counted since its last report.
+    func report(_ api: HTTPAPI, _ request: APIRequest) async throws(APIError) -> APIResponse {
+        guard request.isFromAgent else { throw APIError(403, "only agents can use this route") }
+        guard let report = TrafficReport(bytes: request.body.readableBytesView) else {
+            throw APIError(400, "Request decode failed: not a report of traffic")
+        }
+        try self.book().take(report.traffic, at: Self.now)
+        return .bool(request, true)
+    }
+
+    func list(_ api: HTTPAPI, _ request: APIRequest) async throws(APIError) -> APIResponse {
+        let text = request.query.first("since") ?? "24h"
+        guard let time = GoDuration.parse(text), time.rawValue >= 1_000_000_000 else {
+            throw APIError(400, "Invalid since \"\(text)\": it must be a duration such as 5m, at most 24h")
+        }
+        let seconds = min(time.rawValue / 1_000_000_000, Self.day)
+        let (all, missing) =
+            try request.flag("here") == true
+            ? (try self.book().traffic(ofLast: seconds, at: Self.now), [])
+            : try await self.everywhere(api, request, seconds: seconds)
+        let rows = all.filter { pair, _ in
+            request.caller.permits(.read(.service, pair.source))
+                && request.caller.permits(.read(.service, pair.destination))
+        }.sorted { ($0.key.source, $0.key.destination) < ($1.key.source, $1.key.destination) }
+        return .json(request, capacity: rows.count * 128 + 128) { writer in
+            writer.object { writer in
+                writer.key("Seconds")
+                writer.number(seconds)
+                writer.key("MissingServers")
+                writer.strings(missing)
+                writer.key("Pairs")
+                writer.array(rows) { writer, row in
+                    writer.object { writer in
+                        writer.field("Source", row.key.source)
+                        writer.field("Destination", row.key.destination)
+                        writer.traffic(row.value)
+                    }
+                }
+            }
+        }
+    }
+
+    /// Each server knows the traffic of the agents that use it. Servers that do not answer are `missing`.
+    package func everywhere(
+        _ api: HTTPAPI, _ request: APIRequest, seconds: UInt64
+    ) async throws(APIError) -> (traffic: Traffic, missing: [String]) {
+        let question = api.question("/v1/internal/traffic?here&since=\(seconds)s", for: request)
+        var traffic = try self.book().traffic(ofLast: seconds, at: Self.now)
+        var missing: [String] = []
+        for other in try await api.server.askOthers(question, timeout: .seconds(2)) {
+            if let report = other.answer.flatMap({ TrafficReport(bytes: $0.body) }) {
+                traffic.add(report.traffic)
+            } else {
+                missing.append(other.name)
+            }
+        }
+        return (traffic, missing)
+    }
+}
+
+extension JSONWriter {
+    package mutating func traffic(_ counts: TrafficCounts) {
+        let numbers: [(StaticString, UInt64)] = [
+            ("Requests", counts.requests), ("Failures", counts.failures), ("Refusals", counts.refusals),
+            ("Connections", counts.connections),
+        ]
+        for (name, number) in numbers {
+            self.key(name)
+            self.number(number)
+        }
+    }
+}

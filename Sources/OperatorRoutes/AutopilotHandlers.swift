@@ -1,0 +1,144 @@
+import AccessPolicy
+import ClusterAPI
+import HTTPAPI
+import JSON
+import Registry
+import Units
+
+/// The operator's routes for Autopilot, and those that make no sense without gossip (see Consul's API documentation,
+/// "Operator").
+enum AutopilotHandlers {
+    static func configuration(_ api: HTTPAPI, _ request: APIRequest) async throws(APIError) -> APIResponse {
+        let options = try ReadOptions(request.query, api.settings)
+        let (settings, document) = AutopilotSettings.stored(in: try await api.view(options.consistency).registry)
+        return .json(request) { writer in
+            writer.object { writer in
+                writer.key("CleanupDeadServers")
+                writer.bool(settings.cleanupDeadServers)
+                writer.field("LastContactThreshold", GoDuration.format(settings.lastContactThreshold))
+                writer.key("MaxTrailingLogs")
+                writer.number(settings.maxTrailingLogs)
+                writer.key("MinQuorum")
+                writer.number(settings.minQuorum)
+                writer.field("ServerStabilizationTime", GoDuration.format(settings.serverStabilizationTime))
+                writer.field("RedundancyZoneTag", settings.redundancyZoneTag)
+                writer.key("DisableUpgradeMigration")
+                writer.bool(settings.disableUpgradeMigration)
+                writer.field("UpgradeVersionTag", settings.upgradeVersionTag)
+                writer.indexes(document?.createIndex ?? 0, document?.modifyIndex ?? 0)
+            }
+        }
+    }
+
+    /// The body replaces all settings. As in Consul, missing fields become zero.
+    static func configure(_ api: HTTPAPI, _ request: APIRequest) async throws(APIError) -> APIResponse {
+        let index = try request.query.first("cas").map { text throws(APIError) in
+            guard let index = UInt64(text) else {
+                throw APIError(400, "Error parsing cas value: strconv.ParseUint: parsing \"\(text)\": invalid syntax")
+            }
+            return index
+        }
+        let settings = try request.decode("Error parsing autopilot config: ") { json throws(JSONError) in
+            try self.settings(JSONFields(json, type: "api.AutopilotConfiguration"))
+        }
+        let isWritten = try await api.write(request, needs: .write(.operator)) { documents throws(ClusterError) in
+            try await documents.put(settings.document, ifModifiedAt: index)
+        }
+        return .bool(request, isWritten)
+    }
+
+    private static func settings(_ fields: JSONFields) throws(JSONError) -> AutopilotSettings {
+        try fields.refuseOthers(than: [
+            "CleanupDeadServers", "LastContactThreshold", "MaxTrailingLogs", "MinQuorum", "ServerStabilizationTime",
+            "RedundancyZoneTag", "DisableUpgradeMigration", "UpgradeVersionTag", "CreateIndex", "ModifyIndex",
+        ])
+        var settings = AutopilotSettings()
+        settings.cleanupDeadServers = try fields.bool("CleanupDeadServers")
+        settings.lastContactThreshold = try fields.duration("LastContactThreshold") ?? .zero
+        settings.maxTrailingLogs = try fields.uint64("MaxTrailingLogs")
+        settings.minQuorum = try fields.uint64("MinQuorum")
+        settings.serverStabilizationTime = try fields.duration("ServerStabilizationTime") ?? .zero
+        settings.redundancyZoneTag = try fields.string("RedundancyZoneTag")
+        settings.disableUpgradeMigration = try fields.bool("DisableUpgradeMigration")
+        settings.upgradeVersionTag = try fields.string("UpgradeVersionTag")
+        return settings
+    }
+
+    /// Servers and agents use mutual TLS. There is no gossip, so there are no gossip keys.
+    static func keyring(_ api: HTTPAPI, _ request: APIRequest) async throws(APIError) -> APIResponse {
+        if let text = request.query.first("relay-factor"), !text.isEmpty, !(0...5).contains(Int(text) ?? -1) {
+            throw APIError(400, "Invalid relay-factor: Relay factor must be in range: [0, 5]")
+        }
+        if request.method != .get && request.method != .head {
+            _ = try request.decode { json throws(JSONError) in
+                try JSONFields(json, type: "agent.keyringArgs").string("Key")
+            }
+        }
+        throw APIError(
+            500,
+            "Keyring is empty (encryption not enabled): Serai has no gossip, its servers and agents use mutual TLS"
+        )
+    }
+
+    private static let kinds = [
+        "api-gateway", "connect-native", "connect-proxy", "ingress-gateway", "mesh-gateway", "terminating-gateway",
+    ]
+
+    static func usage(_ api: HTTPAPI, _ request: APIRequest) async throws(APIError) -> APIResponse {
+        let options = try ReadOptions(request.query, api.settings)
+        let view = try await api.view(options.consistency)
+        let counts = view.registry.catalogCounts
+        let meshed = view.registry.meshCounts
+        let mark = ReadMark(view, index: view.registry.appliedIndex.rawValue)
+        return .json(request, mark: mark) { writer in
+            writer.object { writer in
+                writer.key("Usage")
+                writer.object { writer in
+                    writer.key(text: api.cluster.identity.datacenter)
+                    writer.object { writer in
+                        writer.key("Nodes")
+                        writer.number(counts.nodes)
+                        writer.key("Services")
+                        writer.number(counts.services)
+                        writer.key("ServiceInstances")
+                        writer.number(counts.instances)
+                        writer.key("ConnectServiceInstances")
+                        writer.object { writer in
+                            for kind in self.kinds {
+                                writer.key(text: kind)
+                                writer.number(meshed[kind] ?? 0)
+                            }
+                        }
+                        writer.key("BillableServiceInstances")
+                        writer.number(meshed["billable"] ?? 0)
+                    }
+                }
+                writer.key("Index")
+                writer.number(mark.index ?? 0)
+                writer.key("LastContact")
+                writer.number(mark.lastContact.rawValue)
+                writer.key("KnownLeader")
+                writer.bool(mark.knownLeader)
+                writer.field("ConsistencyLevel", options.consistencyName.description)
+            }
+        }
+    }
+}
+
+extension Registry {
+    /// Counts the instances by their role in the mesh. `billable` counts all without a kind, except Consul's own service.
+    fileprivate var meshCounts: [String: Int] {
+        var counts: [String: Int] = [:]
+        for node in self.allNodes().value {
+            for service in self.nodeServices(node.name).value?.services ?? [] {
+                if !service.kind.isEmpty {
+                    counts[service.kind, default: 0] += 1
+                } else if service.name != "consul" {
+                    counts["billable", default: 0] += 1
+                }
+                if service.isMeshNative { counts["connect-native", default: 0] += 1 }
+            }
+        }
+        return counts
+    }
+}

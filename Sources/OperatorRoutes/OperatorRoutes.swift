@@ -1,0 +1,85 @@
+import AccessPolicy
+import HTTPAPI
+import JSON
+import LocalAgent
+import MeshCA
+
+/// The routes with which operators look after the servers and their data.
+package struct OperatorRoutes {
+    private let health: ServerHealthHandlers
+    private let figures: ServersHandlers
+    private let snapshots: SnapshotHandlers
+    private let debug: DebugHandlers
+
+    package init(agent: any LocalAgentAccess, snapshot: any SnapshotAccess, debug: any DebugAccess, host: @escaping @Sendable () async -> JSONValue, authority: @escaping @Sendable () -> MeshAuthorityService?) {
+        self.health = ServerHealthHandlers(agent: agent)
+        self.figures = ServersHandlers(agent: agent, host: host)
+        self.snapshots = SnapshotHandlers(snapshot: snapshot, authority: authority)
+        self.debug = DebugHandlers(debug: debug)
+    }
+
+    package var all: [Route] {
+        [self.serverRoutes, self.dataRoutes].flatMap { $0 }
+    }
+
+    private var serverRoutes: [Route] {
+        [
+            Route(
+                .get, "/v1/operator/raft/configuration", OperatorHandlers.raftConfiguration, of: .operator,
+                needs: .single(.read, .operator)),
+            Route(
+                .delete, "/v1/operator/raft/peer", OperatorHandlers.removePeer, of: .operator,
+                needs: .single(.write, .operator)),
+            Route(
+                .post, "/v1/operator/raft/transfer-leader", OperatorHandlers.transferLeader, of: .operator,
+                needs: .single(.write, .operator)),
+            Route(
+                .put, "/v1/operator/raft/transfer-leader", OperatorHandlers.transferLeader, of: .operator,
+                needs: .single(.write, .operator)),
+            Route(
+                .get, "/v1/operator/autopilot/health", self.health.health, of: .operator,
+                needs: .single(.read, .operator)),
+            Route(
+                .get, "/v1/operator/autopilot/state", self.health.state, of: .operator,
+                needs: .single(.read, .operator)),
+            Route(
+                .get, "/v1/operator/autopilot/configuration", AutopilotHandlers.configuration, of: .operator,
+                needs: .single(.read, .operator)),
+            Route(
+                .put, "/v1/operator/autopilot/configuration", AutopilotHandlers.configure, of: .operator,
+                needs: .single(.write, .operator)),
+            Route(.get, "/v1/operator/keyring", AutopilotHandlers.keyring, of: .operator, needs: .single(.read, .keyring)),
+            Route(
+                .post, "/v1/operator/keyring", AutopilotHandlers.keyring, of: .operator, needs: .single(.write, .keyring)),
+            Route(.put, "/v1/operator/keyring", AutopilotHandlers.keyring, of: .operator, needs: .single(.write, .keyring)),
+            Route(
+                .delete, "/v1/operator/keyring", AutopilotHandlers.keyring, of: .operator, needs: .single(.write, .keyring)),
+            Route(.get, "/v1/operator/servers", self.figures.all, of: .operator, needs: .single(.read, .operator)),
+            Route(.get, "/v1/operator/usage", AutopilotHandlers.usage, of: .operator, needs: .single(.read, .operator)),
+            Route(
+                .get, "/v1/internal/server", self.figures.one, of: .operator, needs: .single(.read, .operator),
+                audit: .internalCall),
+        ]
+    }
+
+    private var dataRoutes: [Route] {
+        [
+            Route(
+                .get, "/v1/operator/journal", JournalHandlers.list, of: .operator, needs: .byContent, lists: .journal,
+                stream: .journal),
+            Route(.get, "/v1/snapshot", self.snapshots.save, of: .operator, needs: .single(.write, .acl)),
+            Route(
+                .put, "/v1/snapshot", self.snapshots.restore, of: .operator, needs: .single(.write, .acl), body: .stream),
+            Route(
+                .get, "/v1/internal/debug/log", self.debug.log, of: .operator, needs: .single(.read, .operator),
+                answeredBy: .thisNode, audit: .internalCall),
+            Route(
+                .get, "/v1/internal/debug/snapshot", self.debug.snapshots, of: .operator,
+                needs: .single(.read, .operator), answeredBy: .thisNode, audit: .internalCall),
+        ]
+    }
+}
+
+extension ListedRights {
+    fileprivate static let journal = ListedRights { JournalHandlers.listed($1) }
+}

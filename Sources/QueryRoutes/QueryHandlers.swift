@@ -1,0 +1,286 @@
+import AccessPolicy
+import Authentication
+import ClusterAPI
+import HTTPAPI
+import JSON
+import PreparedQueries
+import Registry
+import Units
+
+/// `/v1/query…` (see Consul's API documentation, "Prepared Queries").
+enum QueryHandlers {
+    static func list(_ api: HTTPAPI, _ request: APIRequest) async throws(APIError) -> APIResponse {
+        let secrets = try api.server.tokenSecrets
+        return try await api.read(request, isCatalog: true, { $0.preparedQueries() }) { queries, mark in
+            .json(request, mark: mark, capacity: queries.count * 512) { writer in
+                writer.array(queries) { $0.preparedQuery($1, for: request.caller, secrets) }
+            }
+        }
+    }
+
+    static func create(_ api: HTTPAPI, _ request: APIRequest) async throws(APIError) -> APIResponse {
+        var query = try request.decode { json throws(JSONError) in try PreparedQuery(json) }
+        if !query.id.isEmpty { throw APIError(500, "ID must be empty when creating a new prepared query") }
+        query.id = IDs.new(api, request)
+        try await self.put(query, api, request)
+        return .json(request) { writer in writer.object { $0.field("ID", query.id) } }
+    }
+
+    /// Returns a query, executes it, or explains it. For the last two, the path ends with `/execute` or `/explain`
+    /// after the id or name.
+    static func read(_ api: HTTPAPI, _ request: APIRequest) async throws(APIError) -> APIResponse {
+        switch self.target(of: request) {
+        case .query(let id):
+            if let problem = IDs.problem(of: id) { throw APIError(500, self.lookupFailed + problem).marked }
+            let query: (Registry) throws(APIError) -> Answer<Shown<[PreparedQuery]>> = { registry throws(APIError) in
+                let answer = registry.preparedQuery(withID: id)
+                guard let found = answer.value else { throw .queryNotFound }
+                if let need = found.need(.read) { try request.require(need) }
+                return answer.map { _ in Shown([found]) }
+            }
+            let secrets = try api.server.tokenSecrets
+            return try await api.read(request, isCatalog: true, query) { queries, mark in
+                .json(request, mark: mark) { writer in
+                    writer.array(queries.value) { $0.preparedQuery($1, for: request.caller, secrets) }
+                }
+            }
+        case .execution(let name): return try await QueryExecution(api, request).run(name)
+        case .explanation(let name): return try await QueryExecution(api, request).explain(name)
+        }
+    }
+
+    static func update(_ api: HTTPAPI, _ request: APIRequest) async throws(APIError) -> APIResponse {
+        guard case .query(let id) = self.target(of: request) else { return self.readOnly(request) }
+        var query = PreparedQuery()
+        if request.body.readableBytes > 0 {
+            query = try request.decode { json throws(JSONError) in try PreparedQuery(json) }
+        }
+        guard let existing = try await self.find(id, api) else { throw .noQuery(id) }
+        query.id = existing.id
+        if let need = existing.need(.write) { try request.require(need) }
+        try await self.put(query, api, request)
+        return .empty
+    }
+
+    static func delete(_ api: HTTPAPI, _ request: APIRequest) async throws(APIError) -> APIResponse {
+        guard case .query(let id) = self.target(of: request) else { return self.readOnly(request) }
+        let existing = try await self.find(id, api)
+        if existing == nil && request.number == nil { throw .noQuery(id) }
+        // If an agent repeats this request, the first attempt may already have deleted the query. The log then returns
+        // the first result again.
+        let index: UInt64? = existing == nil ? 0 : nil
+        let isDeleted = try await api.write(request, needs: existing?.need(.write)) { documents throws(ClusterError) in
+            var documents = documents
+            documents.author = api.author(of: request)
+            return try await documents.delete(PreparedQuery.kind, id.lowercased(), ifModifiedAt: index)
+        }
+        if !isDeleted { throw .noQuery(id) }
+        return .empty
+    }
+
+    // MARK: - Which query
+
+    private enum Target {
+        case query(String)
+        case execution(String)
+        case explanation(String)
+    }
+
+    private static func target(of request: APIRequest) -> Target {
+        let rest = request.restText
+        // `/v1/query/execute` executes the query with the name `execute`.
+        if rest == "execute" { return .execution(rest) }
+        if rest == "explain" { return .explanation(rest) }
+        if rest.hasSuffix("/execute") { return .execution(String(rest.dropLast(8))) }
+        if rest.hasSuffix("/explain") { return .explanation(String(rest.dropLast(8))) }
+        return .query(rest)
+    }
+
+    private static func readOnly(_ request: APIRequest) -> APIResponse {
+        APIResponse.text(405, "method \(request.method.name) not allowed").with("Allow", "GET")
+    }
+
+    private static let lookupFailed = "failed prepared query lookup: "
+
+    private static func find(_ id: String, _ api: HTTPAPI) async throws(APIError) -> PreparedQuery? {
+        if let problem = IDs.problem(of: id) {
+            throw APIError(500, "Prepared Query lookup failed: " + self.lookupFailed + problem)
+        }
+        return try await api.view(.default).registry.preparedQuery(withID: id).value
+    }
+
+    // MARK: - Writing
+
+    private static func put(_ query: PreparedQuery, _ api: HTTPAPI, _ request: APIRequest) async throws(APIError) {
+        // The checks below tell which names and sessions exist.
+        if let need = query.need(.write) { try request.require(need) }
+        if let problem = query.problem { throw APIError(500, "Invalid prepared query: \(problem)") }
+        try self.check(query, try await api.view(.default).registry)
+        let secrets = try api.server.tokenSecrets
+        do throws(APIError) {
+            _ = try await api.write(request, needs: nil) { documents throws(ClusterError) in
+                var (stored, documents) = (query, documents)
+                documents.author = api.author(of: request)
+                do throws(ClusterError) {
+                    if query.hasReadableToken { try await documents.prepareServers(for: Registry.boundedLevel) }
+                    stored = try query.sealed(secrets)
+                } catch .refused(status: 503, _) {
+                    // Older servers must be able to execute it. The leader seals the token after their upgrade.
+                }
+                return try await documents.put(stored.document)
+            }
+        } catch {
+            // If another write was faster, the new state gives a better reason for the error.
+            try self.check(query, try await api.view(.default).registry)
+            throw error
+        }
+    }
+
+    /// Checks the query against the state: its name must be free, its session must exist, and its template must be valid.
+    private static func check(_ query: PreparedQuery, _ registry: Registry) throws(APIError) {
+        if !query.alias.isEmpty, let other = registry.document(PreparedQuery.kind, query.alias).value {
+            if other.name == query.alias {
+                throw APIError(500, "name '\(query.name)' aliases an existing query ID")
+            }
+            if other.name != query.id {
+                throw APIError(
+                    500,
+                    query.name.isEmpty
+                        ? "a query template with an empty name already exists"
+                        : "name '\(query.name)' aliases an existing query name")
+            }
+        }
+        if !query.session.isEmpty {
+            if let problem = IDs.problem(of: query.session) { throw APIError(500, "invalid session: \(problem)") }
+            if registry.session(query.session).value == nil {
+                throw APIError(500, "invalid session \"\(query.session)\"")
+            }
+        }
+        do throws(PreparedQueryError) {
+            try query.checkTemplate()
+        } catch {
+            throw APIError(500, "failed compiling template: \(error.text)")
+        }
+    }
+}
+
+extension APIError {
+    fileprivate static let queryNotFound = APIError(404, "Query not found")
+
+    fileprivate static func noQuery(_ id: String) -> APIError {
+        APIError(500, "Cannot modify non-existent prepared query: '\(id)'")
+    }
+}
+
+/// Executes a query with the options of a request, using a single state.
+private struct QueryExecution {
+    private let api: HTTPAPI
+    private let request: APIRequest
+    private let options: ReadOptions
+    /// 0 or less for no limit.
+    private let limit: Int
+
+    init(_ api: HTTPAPI, _ request: APIRequest) throws(APIError) {
+        self.api = api
+        self.request = request
+        self.options = try ReadOptions(request.query, api.settings)
+        let text = request.query["limit"]
+        guard let limit = text.isEmpty ? 0 : Int(text) else {
+            throw APIError(500, "Bad limit: strconv.Atoi: parsing \"\(text)\": invalid syntax")
+        }
+        self.limit = limit
+    }
+
+    /// Executes the query. This never waits for a change.
+    func run(_ name: String) async throws(APIError) -> APIResponse {
+        // An empty value counts as missing.
+        let text = self.request.query["connect"]
+        guard let connect = text.isEmpty ? false : goBool(text) else {
+            throw APIError(500, "Error parsing 'connect' value: strconv.ParseBool: parsing \"\(text)\": invalid syntax")
+        }
+        let view = try await self.api.view(self.options.consistency)
+        let query = try self.query(name, view.registry)
+        let caller = try await self.api.caller(of: query, self.request)
+        let found = view.registry.instances(for: query.service, connect: connect, seenBy: caller)
+        var instances = found.value
+        if query.token.isEmpty { self.request.note(instancesOf: query.service.name) }
+        instances.shuffle(by: self.api.surroundings.random)
+        let near = query.near(self.request.query["near"], agent: self.agent) {
+            let address = self.request.clientAddress
+            if address.isEmpty { return "" }
+            return view.registry.allNodes().value.first { $0.address == address && $0.isVisible(to: caller) }?.name
+                ?? ""
+        }
+        if !caller.origin(near: near).isEmpty { instances = view.registry.sorted(instances, near: near) }
+        if self.limit > 0 { instances = Array(instances.prefix(self.limit)) }
+        return self.reply(view, isExecution: true, isFiltered: found.isReduced, capacity: instances.count * 1024) {
+            writer in
+            writer.field("Service", query.service.name)
+            writer.key("Nodes")
+            writer.array(self.api.newest(instances)) { $0.instance($1, noneAreNull: true) }
+            writer.dnsOptions(of: query)
+            writer.field("Datacenter", self.api.cluster.identity.datacenter)
+            // The number of failover targets that were tried without success. Other datacenters are skipped, because
+            // none is known.
+            let peers = (query.service.failover.targets ?? []).count { !$0.peer.isEmpty }
+            writer.key("Failovers")
+            writer.number(instances.isEmpty ? peers : 0)
+        }
+    }
+
+    func explain(_ name: String) async throws(APIError) -> APIResponse {
+        let view = try await self.api.view(self.options.consistency)
+        let query = try self.query(name, view.registry)
+        if let need = query.need(.read) { try self.request.require(need) }
+        let secrets = try self.api.server.tokenSecrets
+        return self.reply(view) { writer in
+            writer.key("Query")
+            writer.preparedQuery(query, for: self.request.caller, secrets)
+        }
+    }
+
+    /// The node that sends the query: this one, or the agent that forwarded the request.
+    private var agent: String { self.request.origin ?? self.api.cluster.identity.nodeName }
+
+    private func query(_ name: String, _ registry: Registry) throws(APIError) -> PreparedQuery {
+        if name.isEmpty { throw APIError(500, "Missing Query ID").marked }
+        let found: PreparedQuery?
+        do throws(PreparedQueryError) {
+            found = try registry.preparedQuery(named: name)
+        } catch {
+            throw APIError(500, error.text).marked
+        }
+        guard let found else { throw .queryNotFound }
+        return found
+    }
+
+    /// Creates an object that ends with the fields about the read.
+    private func reply(
+        _ view: ReadView, isExecution: Bool = false, isFiltered: Bool = false, capacity: Int = 1024,
+        _ fields: (inout JSONWriter) -> Void
+    ) -> APIResponse {
+        var mark = self.api.catalogMark(self.request, self.options, view, index: 1, acceptsCached: isExecution)
+        mark.isFiltered = isFiltered && self.request.caller.kind == .token
+        return .json(self.request, mark: mark, capacity: capacity) { writer in
+            writer.object { writer in
+                fields(&writer)
+                writer.key("Index")
+                writer.number(0)
+                writer.key("LastContact")
+                writer.number(mark.lastContact.rawValue)
+                writer.key("KnownLeader")
+                writer.bool(mark.knownLeader)
+                writer.field("ConsistencyLevel", self.options.consistencyName.description)
+            }
+        }
+    }
+}
+
+extension Array {
+    /// Fisher–Yates shuffle. `random` returns a number from 0 to its argument, inclusive.
+    fileprivate mutating func shuffle(by random: (UInt64) -> UInt64) {
+        for position in self.indices.dropFirst().reversed() {
+            self.swapAt(position, Int(random(UInt64(position))))
+        }
+    }
+}

@@ -1,0 +1,54 @@
+import AccessPolicy
+import HTTPAPI
+import MeshRoutes
+import Units
+
+/// The summaries that the web interface shows.
+package struct UIRoutes {
+    private let health: HealthSummaries
+    private let topology: TopologyHandlers
+
+    package init(mesh: MeshParts) {
+        self.health = HealthSummaries()
+        self.topology = TopologyHandlers(traffic: TrafficHandlers(mesh: mesh))
+    }
+
+    /// The files of the web interface.
+    package static let pages: RouteTable.Pages = { api, request throws(APIError) in try api.webPage(request) }
+
+    package var all: [Route] {
+        [
+            Route(
+                .get, "/v1/health/nodes", self.health.nodes, of: .node, needs: .byContent, lists: .all(.node, .service),
+                traits: .answersFromCache),
+            Route(
+                .get, "/v1/health/overview", self.health.overview, of: .service, needs: .byContent,
+                lists: .all(.node, .service), traits: .answersFromCache),
+            Route(
+                .get, "/v1/internal/ui/keys/*", UIHandlers.keys, of: .key, needs: .byContent, lists: .keysBeneath,
+                audit: .internalCall),
+            Route(
+                .get, "/v1/internal/ui/nodes", UIHandlers.nodes, of: .node, needs: .byContent, lists: .all(.node, .service),
+                audit: .internalCall),
+            Route(
+                .get, "/v1/internal/ui/node/*", UIHandlers.node, of: .node, needs: .byContent, lists: .onNode,
+                audit: .internalCall),
+            Route(
+                .get, "/v1/internal/ui/services", UIHandlers.services, of: .service, needs: .byContent,
+                lists: .all(.node, .service), audit: .internalCall),
+            Route(
+                .get, "/v1/internal/ui/gateway-services-nodes/*", UIHandlers.gatewayServices, of: .service,
+                needs: .named(.read, .service), lists: .all(.node, .service), audit: .internalCall),
+            Route(
+                .get, "/v1/internal/ui/service-topology/*", self.topology.topology, of: .service,
+                needs: .named(.read, .service), lists: .all(.node, .service), audit: .internalCall),
+            Route(
+                .get, "/v1/internal/ui/metrics-proxy/*", UIHandlers.metrics, of: .service, needs: .byContent,
+                answeredBy: .thisNode, audit: .internalCall),
+        ]
+    }
+}
+
+extension ListedRights {
+    fileprivate static let keysBeneath = ListedRights { [.init(.read, .key, .beneath(ByteKey(Array($1.rest))))] }
+}
