@@ -155,11 +155,15 @@ let rooms: [Room] = [
     Room(
         name: "HTTPAPI",
         rooms: [
-            "Units", "JSON", "Filter", "Protocol", "Registry", "CatalogFilters", "MeshPolicy", "PreparedQueries",
-            "AccessPolicy", "Threads", "CZlib", "Certificates", "ClusterAPI", "Audit", "Authentication", "LocalAgent",
+            "Units", "JSON", "APIModel", "Filter", "Protocol", "Registry", "CatalogFilters", "MeshPolicy",
+            "PreparedQueries", "AccessPolicy", "Threads", "CZlib", "Certificates", "ClusterAPI", "Audit",
+            "Authentication", "LocalAgent",
         ],
-        products: [nioCore, nioPosix, nioHTTP1, nioSSL, nioTLS, logging], 
-        testRooms: ["Cryptography", "Journal", "MeshCA", "ACLRoutes", "AgentRoutes", "MeshRoutes", "OperatorRoutes", "AllRoutes", "Compatibility"],
+        products: [nioCore, nioPosix, nioHTTP1, nioSSL, nioTLS, logging],
+        testRooms: [
+            "Cryptography", "Journal", "MeshCA", "ACLRoutes", "AgentRoutes", "MeshRoutes", "OperatorRoutes",
+            "AllRoutes", "Compatibility",
+        ],
         testProducts: [product("NIOEmbedded", "swift-nio")]),
     // The other routes, by topic. The tests of HTTPAPI test all of them together.
     Room(
@@ -172,8 +176,8 @@ let rooms: [Room] = [
     Room(
         name: "AgentRoutes",
         rooms: [
-            "Units", "JSON", "Pattern", "Filter", "Protocol", "Registry", "MeshPolicy", "AccessPolicy", "ClusterAPI",
-            "LocalAgent", "HTTPAPI",
+            "Units", "JSON", "APIModel", "Pattern", "Filter", "Protocol", "Registry", "MeshPolicy", "AccessPolicy",
+            "ClusterAPI", "LocalAgent", "HTTPAPI",
         ],
         products: [nioCore, nioPosix, logging], tested: false, optimized: .no),
     Room(
@@ -201,8 +205,8 @@ let rooms: [Room] = [
     Room(
         name: "UIRoutes",
         rooms: [
-            "Units", "JSON", "Filter", "Registry", "MeshPolicy", "AccessPolicy", "ClusterAPI", "LocalAgent", "WebUI",
-            "HTTPAPI", "MeshRoutes",
+            "Units", "JSON", "APIModel", "Filter", "Registry", "MeshPolicy", "AccessPolicy", "ClusterAPI", "LocalAgent",
+            "WebUI", "HTTPAPI", "MeshRoutes",
         ],
         products: [nioCore], tested: false),
     Room(
@@ -238,8 +242,8 @@ let rooms: [Room] = [
             "Units", "JSON", "Pattern", "HCL", "Protocol", "DNSCodec", "Raft", "Registry", "MeshPolicy", "AccessPolicy",
             "Replica", "Processes", "Threads", "Storage", "Certificates", "Transport", "WebClient", "APIClient",
             "HealthChecks", "IdentityProviders", "ClusterAPI", "Audit", "Authentication", "MeshCA", "Cluster",
-            "LocalAgent", "Xds", "HTTPAPI", "DNSServer", "AgentConfig",
-            "SnapshotArchive", "AgentRoutes", "MeshRoutes", "OperatorRoutes", "AllRoutes",
+            "LocalAgent", "Xds", "SnapshotArchive", "HTTPAPI", "AgentRoutes", "MeshRoutes", "OperatorRoutes",
+            "AllRoutes", "DNSServer", "AgentConfig",
         ],
         products: [nioCore, nioPosix, nioHTTP1, nioSSL, logging],
         testRooms: ["Compatibility"], optimized: .no),
@@ -257,9 +261,8 @@ let rooms: [Room] = [
         rooms: [
             "Units", "JSON", "Pattern", "HCL", "Protocol", "Raft", "Registry", "MeshPolicy", "AccessPolicy", "Replica",
             "Processes", "Allocator", "Gzip", "Storage", "Certificates", "WebClient", "APIClient", "ClusterAPI",
-            "Audit", "Cluster", "LocalAgent", "HTTPAPI", "SidecarProxy", "AgentConfig", "Agent", "Terminal",
-            "MeshCommands",
-            "SnapshotArchive",
+            "Audit", "Cluster", "LocalAgent", "SnapshotArchive", "HTTPAPI", "SidecarProxy", "AgentConfig", "Agent",
+            "Terminal", "MeshCommands",
         ],
         products: [arguments, nioCore, nioPosix, nioHTTP1, nioSSL, protobuf, logging],
         testRooms: ["Compatibility"], optimized: .no, kind: .executable),
@@ -271,11 +274,8 @@ let rooms: [Room] = [
     Room(
         name: "Simulation",
         rooms: [
-            "Units", "Protocol", "Raft", "Registry", "AccessPolicy", "Replica", "Storage", "Transport",
-            "Linearizability",
-            "FaultDisk",
-            "ClusterAPI", "Authentication", "Cluster", "LocalAgent", "HTTPAPI",
-            "ACLRoutes",
+            "Units", "Protocol", "Raft", "Registry", "AccessPolicy", "Replica", "Storage", "FaultDisk", "Transport",
+            "ClusterAPI", "Authentication", "Cluster", "LocalAgent", "HTTPAPI", "ACLRoutes", "Linearizability",
         ],
         products: [protobuf, nioCore, nioHTTP1, logging], testsCompute: true, skipsAccessChecks: true),
     Room(name: "simulate", rooms: ["Simulation"], products: [arguments], tested: false, kind: .executable),

@@ -22,7 +22,8 @@ package struct ACLRoutes {
             Route(.get, "/v1/acl/replication", AccessHandlers.replication, of: .acl, needs: .free),
             Route(.get, "/v1/acl/token/self", AccessTokenHandlers.own, of: .acl, needs: .free),
             Route(
-                .post, "/v1/internal/acl/explain", AccessHandlers.explain, of: .acl, needs: .byContent, audit: .internalCall
+                .post, "/v1/internal/acl/explain", AccessHandlers.explain, of: .acl, needs: .byContent,
+                audit: .internalCall
             ),
             Route(
                 .post, "/v1/internal/acl/authorize", AccessHandlers.authorize, of: .acl, needs: .byContent,
@@ -45,13 +46,16 @@ package struct ACLRoutes {
         [
             Route(.get, "/v1/acl/policies", AccessPolicyHandlers.list, of: .acl, needs: .single(.read, .acl)),
             Route(.get, "/v1/acl/policy/*", AccessPolicyHandlers.read, of: .acl, needs: .single(.read, .acl)),
-            Route(.get, "/v1/acl/policy/name/*", AccessPolicyHandlers.readByName, of: .acl, needs: .single(.read, .acl)),
+            Route(
+                .get, "/v1/acl/policy/name/*", AccessPolicyHandlers.readByName, of: .acl, needs: .single(.read, .acl)),
             Route(.get, "/v1/acl/roles", AccessRoleHandlers.list, of: .acl, needs: .single(.read, .acl)),
             Route(.get, "/v1/acl/role/*", AccessRoleHandlers.read, of: .acl, needs: .single(.read, .acl)),
             Route(.get, "/v1/acl/role/name/*", AccessRoleHandlers.readByName, of: .acl, needs: .single(.read, .acl)),
-            Route(.get, "/v1/acl/templated-policies", AccessTemplateHandlers.list, of: .acl, needs: .single(.read, .acl)),
             Route(
-                .get, "/v1/acl/templated-policy/name/*", AccessTemplateHandlers.read, of: .acl, needs: .single(.read, .acl)),
+                .get, "/v1/acl/templated-policies", AccessTemplateHandlers.list, of: .acl, needs: .single(.read, .acl)),
+            Route(
+                .get, "/v1/acl/templated-policy/name/*", AccessTemplateHandlers.read, of: .acl,
+                needs: .single(.read, .acl)),
             Route(
                 .post, "/v1/acl/templated-policy/preview/*", AccessTemplateHandlers.preview, of: .acl,
                 needs: .single(.read, .acl), audit: .read),
@@ -90,16 +94,19 @@ package struct ACLRoutes {
             Route(.delete, "/v1/acl/auth-method/*", self.authMethods.delete, of: .acl, needs: .single(.write, .acl)),
             Route(.put, "/v1/acl/binding-rule", BindingRuleHandlers.create, of: .acl, needs: .single(.write, .acl)),
             Route(.put, "/v1/acl/binding-rule/*", BindingRuleHandlers.update, of: .acl, needs: .single(.write, .acl)),
-            Route(.delete, "/v1/acl/binding-rule/*", BindingRuleHandlers.delete, of: .acl, needs: .single(.write, .acl)),
+            Route(
+                .delete, "/v1/acl/binding-rule/*", BindingRuleHandlers.delete, of: .acl, needs: .single(.write, .acl)),
         ]
     }
 
     private var callerRoutes: [Route] {
         [
             Route(
-                .get, "/v1/internal/acl/caller", CallerHandlers.caller, of: .status, needs: .byContent, audit: .internalCall
+                .get, "/v1/internal/acl/caller", CallerHandlers.caller, of: .status, needs: .byContent,
+                audit: .internalCall
             ),
-            Route(.get, "/v1/internal/acl/index", CallerHandlers.index, of: .status, needs: .free, audit: .internalCall),
+            Route(
+                .get, "/v1/internal/acl/index", CallerHandlers.index, of: .status, needs: .free, audit: .internalCall),
             Route(
                 .get, "/v1/internal/acl/dry-run", AccessUseHandlers.dryRun, of: .status, needs: .byContent,
                 audit: .internalCall),
@@ -107,7 +114,8 @@ package struct ACLRoutes {
                 .get, "/v1/internal/acl/unused", AccessUseHandlers.unused, of: .status, needs: .byContent,
                 audit: .internalCall),
             Route(
-                .get, "/v1/internal/acl/uses", AccessUseHandlers.own, of: .status, needs: .byContent, audit: .internalCall),
+                .get, "/v1/internal/acl/uses", AccessUseHandlers.own, of: .status, needs: .byContent,
+                audit: .internalCall),
             Route(
                 .put, "/v1/internal/acl/uses", AccessUseHandlers.report, of: .status, needs: .agents,
                 answeredBy: .thisNodeAlsoForAgents, audit: .internalCall),

@@ -40,7 +40,7 @@ enum CallerHandlers {
     /// The index of the last change of tokens, policies and roles. Agents wait for the next one.
     static func index(_ api: HTTPAPI, _ request: APIRequest) async throws(APIError) -> APIResponse {
         let mode = api.callers.isEnabled ? api.defaultPolicy : AccessMode.off.rawValue
-        let reply: (Shown<UInt64>, ReadMark) -> APIResponse = { _, mark in
+        let reply: (Shown<UInt64>, ReadHeaders) -> APIResponse = { _, mark in
             APIResponse.json(request, mark: mark) { writer in writer.object { _ in } }.with(AccessMode.header, mode)
         }
         guard let believed = request.query.first(AccessMode.parameter), believed != mode else {
@@ -50,6 +50,6 @@ enum CallerHandlers {
         if request.onlyParks { return .undecided }
         let view = try await api.view(.stale)
         let changes = view.registry.accessChanges
-        return reply(changes.value, ReadMark(view, index: changes.index))
+        return reply(changes.value, ReadHeaders(view, index: changes.index))
     }
 }

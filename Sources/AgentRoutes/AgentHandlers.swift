@@ -179,7 +179,7 @@ struct AgentHandlers {
         }
         // Only a leader notices that a member is gone.
         if let view = try? api.server.currentView, !view.knownLeader {
-            response.mark = ReadMark(index: nil, knownLeader: false, lastContact: view.lastContact)
+            response.mark = ReadHeaders(index: nil, knownLeader: false, lastContact: view.lastContact)
         }
         return response
     }

@@ -75,7 +75,9 @@ struct AgentServiceHandlers {
         if let problem = definition.validate() { throw APIError(400, problem) }
         if !request.isUnasked, definition.token.isEmpty { definition.token = request.token }
         let replace = ["", "true"].contains(request.query.first("replace-existing-checks") ?? "no")
-        return try await api.change(.putService(definition, replacesChecks: replace, configured: false), at: self.agent, request) {
+        return try await api.change(
+            .putService(definition, replacesChecks: replace, configured: false), at: self.agent, request
+        ) {
             [.write(.service, definition.name)] + $0.needs(ofService: definition.effectiveID)
         }
     }
@@ -91,7 +93,9 @@ struct AgentServiceHandlers {
         if id.isEmpty { throw APIError(400, "Missing service ID") }
         let enabled = try request.enable()
         let (reason, token) = (request.query["reason"], request.isUnasked ? "" : request.token)
-        return try await api.change(.maintainService(id, enabled: enabled, reason: reason, token: token), at: self.agent, request) {
+        return try await api.change(
+            .maintainService(id, enabled: enabled, reason: reason, token: token), at: self.agent, request
+        ) {
             $0.needs(ofService: id)
         }
     }

@@ -12,7 +12,7 @@ import Units
 /// selects those that concern its node from all stored events.
 struct EventHandlers {
     let agent: any LocalAgentAccess
-    let decisions = HeardEvents()
+    let decisions = EventDecisions()
 
     func fire(_ api: HTTPAPI, _ request: APIRequest) async throws(APIError) -> APIResponse {
         var event = UserEvent(name: request.restText)

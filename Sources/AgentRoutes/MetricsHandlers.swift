@@ -3,6 +3,7 @@ import HTTPAPI
 import JSON
 import LocalAgent
 import NIOCore
+import Synchronization
 import Units
 
 /// `/v1/agent/metrics…` (see Consul's API documentation, "Agent").
@@ -176,4 +177,10 @@ struct MetricsHandlers {
         body.writeString("\(name)_sum\(labels) \(metric.times.sum)\n")
         body.writeString("\(name)_count\(labels) \(metric.times.count)\n")
     }
+}
+
+/// Returns true only for the first call.
+private final class OneTime: Sendable {
+    private let isTaken = Atomic(false)
+    func take() -> Bool { !self.isTaken.exchange(true, ordering: .relaxed) }
 }

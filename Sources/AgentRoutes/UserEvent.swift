@@ -88,7 +88,7 @@ extension UserEvent {
 
 /// Remembers which events concern this node. Like in Consul's agents, that is decided once, when an event is first
 /// seen. So a service that is registered later does not get old events.
-final class HeardEvents: Sendable {
+final class EventDecisions: Sendable {
     /// The decisions by event id, for all events that the cluster still stores.
     private let verdicts = Mutex<[String: Bool]>([:])
 

@@ -37,7 +37,7 @@ package struct APIError: Error, Sendable, Equatable {
         response.closes = self.closes
         response.isNotPlaced = self.isNotPlaced
         response.isRouted = self.isRouted
-        if self.isMarked { response.mark = ReadMark(index: 1, knownLeader: false, lastContact: .zero) }
+        if self.isMarked { response.mark = ReadHeaders(index: 1, knownLeader: false, lastContact: .zero) }
         return response
     }
 }

@@ -51,19 +51,19 @@ package struct APIRequest: Sendable {
     package var stream: BodyStream?
     /// Reports when the client disconnects. Nil for forwarded requests, because their tasks are cancelled instead.
     package let connection: ConnectionSignal?
-    /// Who sends the request, and what they may do. Nobody may do anything until the gate has found it out.
+    /// Who sends the request, and what they may do. Nobody may do anything until `authorize` has found it out.
     package var caller = Caller.nobody
     /// The record of used rights; nil if nothing is recorded. Not counted, because requests are copied often: the API
     /// that handles the request owns it.
     var uses: Unmanaged<AccessUses>?
-    /// The caller that a server has just named. The gate uses it once, even if access rights change again meanwhile.
+    /// The caller that a server has just named. `authorize` uses it once, even if access rights change again meanwhile.
     var identified: Caller?
     /// True when the connection itself can store the request while it waits for a change, so that no task is needed.
     package var mayPark = false
     /// True when the request is processed on its connection's event loop. It can only be parked there or remain undecided.
     package var onlyParks = false
     /// Not nil after the request has waited. Then something has changed or the time is over.
-    package var pause: Pause?
+    package var pause: BlockingWait?
     /// A state that satisfies the request's options, if the fast way has got one before it left the answer to the handler.
     var foundView: ReadView?
     /// The number that the client, or the agent that forwarded this write, has given it.
@@ -86,7 +86,9 @@ package struct APIRequest: Sendable {
 
     /// The same caller's request for another target. Its answer is used here and never compressed.
     /// - Parameter asAgent: true to treat it like the request of a client agent.
-    package func asking(for target: String, method: APIMethod = .get, asAgent: Bool = false) throws(APIError) -> APIRequest {
+    package func asking(for target: String, method: APIMethod = .get, asAgent: Bool = false) throws(APIError)
+        -> APIRequest
+    {
         guard let parts = try? RequestTarget(target) else { throw APIError(400, "400 Bad Request") }
         var (headers, agent) = (self.received.headers, self.received.agent)
         headers.acceptsGzip = false

@@ -4,7 +4,7 @@ import Protocol
 import Units
 
 /// The headers of a read that describe the state from which it was answered.
-package struct ReadMark: Sendable, Equatable {
+package struct ReadHeaders: Sendable, Equatable {
     /// `X-Consul-Index`. Nil for reads that don't support blocking queries.
     package var index: UInt64?
     package var knownLeader: Bool
@@ -32,13 +32,13 @@ package struct ReadMark: Sendable, Equatable {
         self.lastContact = lastContact
     }
 
-    package static func == (left: ReadMark, right: ReadMark) -> Bool {
+    package static func == (left: ReadHeaders, right: ReadHeaders) -> Bool {
         left.index == right.index && left.knownLeader == right.knownLeader && left.lastContact == right.lastContact
             && left.consistency?.description == right.consistency?.description
     }
 }
 
-extension ReadMark {
+extension ReadHeaders {
     package init(_ view: ReadView, index: UInt64) {
         self.init(index: index, knownLeader: view.knownLeader, lastContact: view.lastContact)
     }
@@ -54,15 +54,15 @@ package struct APIResponse: Sendable {
     package var status: Int
     package var content: Content
     package var body: ByteBuffer
-    /// The same body, if it is kept for further answers.
-    package var kept: KeptBody?
+    /// The same body, if it is cached for further answers.
+    package var cached: CachedBody?
     /// Used instead of `body` when the body is too large for memory. It is sent in chunks.
     package var stream: BodyStream?
     /// Not nil when there is no answer yet. The connection stores this until there is one.
     var parked: ParkedRead?
     /// True when this call could not produce an answer, see `APIRequest.onlyParks`.
     var isUndecided = false
-    package var mark: ReadMark?
+    package var mark: ReadHeaders?
     /// Further headers, with their names exactly as they are sent.
     package var headers: [(name: String, value: String)] = []
     /// True when the connection must be closed, because the request's body was not read completely.
@@ -74,16 +74,17 @@ package struct APIResponse: Sendable {
     /// True for answers of a route. They may be compressed, so they have the header `Vary`. Other answers are never compressed.
     var isRouted = true
 
-    package init(status: Int = 200, content: Content = .none, body: ByteBuffer = ByteBuffer(), mark: ReadMark? = nil) {
+    package init(status: Int = 200, content: Content = .none, body: ByteBuffer = ByteBuffer(), mark: ReadHeaders? = nil)
+    {
         self.status = status
         self.content = content
         self.body = body
         self.mark = mark
     }
 
-    init(kept: KeptBody, mark: ReadMark) {
-        self.init(content: .json, body: kept.plain, mark: mark)
-        self.kept = kept
+    init(cached: CachedBody, mark: ReadHeaders) {
+        self.init(content: .json, body: cached.plain, mark: mark)
+        self.cached = cached
     }
 
     init(parked: ParkedRead) {
@@ -101,7 +102,7 @@ package struct APIResponse: Sendable {
     package static var empty: APIResponse { APIResponse() }
 
     package static func json(
-        _ request: APIRequest, status: Int = 200, mark: ReadMark? = nil, capacity: Int = 256,
+        _ request: APIRequest, status: Int = 200, mark: ReadHeaders? = nil, capacity: Int = 256,
         _ write: (inout JSONWriter) -> Void
     ) -> APIResponse {
         var writer = JSONWriter(pretty: request.isPretty, capacity: capacity, limit: JSONLimit.answerBytes)

@@ -29,7 +29,9 @@ extension HTTPAPI {
 
     /// Returns once every server of the cluster supports documents. Other log entries that came with the same version
     /// need this, too.
-    package func prepareServers(_ request: APIRequest, for level: UInt32 = Registry.documentsLevel) async throws(APIError) {
+    package func prepareServers(_ request: APIRequest, for level: UInt32 = Registry.documentsLevel)
+        async throws(APIError)
+    {
         let documents = try self.documents(for: request)
         do throws(ClusterError) {
             try await documents.prepareServers(for: level)

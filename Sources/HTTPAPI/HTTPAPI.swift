@@ -32,7 +32,7 @@ public final class HTTPAPI: Sendable {
     let routes: RouteTable
     public let counters = RequestCounters()
     package let requestTimes: RequestTimes
-    let kept: KeptAnswers
+    let answerCache: AnswerCache
     let clients: ClientConnections
     let exposedTokens = Mutex(ExposedTokens())
     /// The number of requests that wait for a change.
@@ -57,9 +57,9 @@ public final class HTTPAPI: Sendable {
         self.startedAt = surroundings.now()
         self.routes = routes
         self.requestTimes = RequestTimes(routes)
-        self.kept = KeptAnswers(limit: settings.keptAnswers)
+        self.answerCache = AnswerCache(limit: settings.answerCacheSize)
         self.clients = ClientConnections(limit: settings.maximumConnectionsPerClient)
-        cluster.observeHistory { [weak kept = self.kept] in kept?.removeAll() }
+        cluster.observeHistory { [weak cache = self.answerCache] in cache?.removeAll() }
     }
 
     /// Creates a listener for this API. Port 0 means any free port.
@@ -126,7 +126,7 @@ public final class HTTPAPI: Sendable {
 
     /// Replicates a command, at most once for each request. If the state machine refuses it, this throws the error that
     /// clients expect.
-    func propose(_ command: LogCommand, _ request: APIRequest) async throws(APIError) -> LogResult {
+    package func propose(_ command: LogCommand, _ request: APIRequest) async throws(APIError) -> LogResult {
         try await self.checkWhenReady(command, request)
         let command = request.caller.confined(command)
         let author = request.caller.needsNewestState(for: command) ? self.author(of: request) : nil

@@ -31,7 +31,7 @@ public struct HTTPAPISettings: Sendable {
     /// The maximum number of requests that wait for a change, including forwarded ones. Further ones get 429.
     public var maximumWaiting = 65_536
     /// The size of the cache for the bodies of unchanged lists, in bytes. 0 for no cache.
-    public var keptAnswers = ByteCount.mebibytes(32)
+    public var answerCacheSize = ByteCount.mebibytes(32)
     /// True to answer 400 for paths with non-printable characters, whatever their route is
     /// (`disable_http_unprintable_char_filter` sets this to false).
     public var refusesUnprintablePaths = true

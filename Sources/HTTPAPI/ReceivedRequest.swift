@@ -16,7 +16,7 @@ final class ReceivedRequest: Sendable {
     /// The token from `?token`, `X-Consul-Token` or `Authorization: Bearer`. Empty when there is none.
     let token: String
     /// If an agent has forwarded the request, this is the agent's client. Then the address may be missing.
-    let client: ClientStanding
+    let client: ClientInfo
     let agent: ForwardingAgent
     /// The time when the request was read.
     let began: Instant
@@ -26,7 +26,7 @@ final class ReceivedRequest: Sendable {
     init(
         _ method: APIMethod, _ target: String, _ parts: RequestTarget, _ headers: RequestHeaders, routes: RouteTable,
         token: String,
-        client: ClientStanding, agent: ForwardingAgent = ForwardingAgent(), began: Instant, isAlwaysPretty: Bool = false
+        client: ClientInfo, agent: ForwardingAgent = ForwardingAgent(), began: Instant, isAlwaysPretty: Bool = false
     ) {
         self.method = method
         self.target = target
@@ -117,7 +117,7 @@ extension APIRequest {
     package var path: [UInt8] { self.received.path }
     package var query: Query { self.received.query }
     package var token: String { self.received.token }
-    package var client: ClientStanding { self.received.client }
+    package var client: ClientInfo { self.received.client }
     var began: Instant { self.received.began }
     package var host: String { self.received.headers.host }
     var pageOrigin: String { self.received.headers.pageOrigin }

@@ -59,7 +59,7 @@ struct AgentConnectHandlers {
         _ api: HTTPAPI, _ request: APIRequest, for service: String?,
         _ ask:
             @escaping @Sendable (any MeshCredentials, UInt64, Nanoseconds) async throws(ClusterError) -> (Value, UInt64)
-    ) async throws(APIError) -> (Value, ReadMark) {
+    ) async throws(APIError) -> (Value, ReadHeaders) {
         let credentials = try self.mesh.credentials()
         let options = try ReadOptions(request.query, api.settings)
         let isHit = await credentials.isThere(service, after: options.index)
@@ -78,7 +78,7 @@ struct AgentConnectHandlers {
         switch result {
         case .failure(let error): throw APIError(error)
         case .success(let (value, index)):
-            var mark = ReadMark(index: index, knownLeader: true, lastContact: .zero)
+            var mark = ReadHeaders(index: index, knownLeader: true, lastContact: .zero)
             mark.cache = .init(isHit: isHit, age: .zero)
             return (value, mark)
         }

@@ -29,7 +29,7 @@ struct AuthorityHandlers {
         }
     }
 
-    static func pem(_ roots: MeshRoots, _ mark: ReadMark?) -> APIResponse {
+    static func pem(_ roots: MeshRoots, _ mark: ReadHeaders?) -> APIResponse {
         APIResponse(body: ByteBuffer(string: roots.bundle), mark: mark)
             .with("Content-Type", "application/pem-certificate-chain")
     }
@@ -42,7 +42,7 @@ struct AuthorityHandlers {
     }
 
     private func read(
-        _ api: HTTPAPI, _ request: APIRequest, _ reply: (MeshRoots, ReadMark) -> APIResponse
+        _ api: HTTPAPI, _ request: APIRequest, _ reply: (MeshRoots, ReadHeaders) -> APIResponse
     ) async throws(APIError) -> APIResponse {
         let authority = try self.mesh.authority()
         try await Self.mustExist(api, authority)
@@ -135,8 +135,7 @@ struct AuthorityHandlers {
         }
     }
 
-    private func requireToken(for service: String, _ api: HTTPAPI, _ request: APIRequest) async throws(APIError)
-    {
+    private func requireToken(for service: String, _ api: HTTPAPI, _ request: APIRequest) async throws(APIError) {
         // The name becomes a part of the certificate's URI.
         guard !service.isEmpty, service.utf8.count <= 256, !service.contains("/"), service != Intention.anyone else {
             throw APIError(400, "\"\(service.prefix(256))\" can't be the name of a service in the mesh")

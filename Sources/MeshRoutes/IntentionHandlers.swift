@@ -132,7 +132,7 @@ enum IntentionHandlers {
         return .bool(request, true)
     }
 
-    private static func answer(_ found: Intention?, _ request: APIRequest, _ mark: ReadMark) -> APIResponse {
+    private static func answer(_ found: Intention?, _ request: APIRequest, _ mark: ReadHeaders) -> APIResponse {
         if let found { return .json(request, mark: mark) { $0.intention(found) } }
         var missing = APIResponse.text(404, "Intention not found")
         missing.mark = mark

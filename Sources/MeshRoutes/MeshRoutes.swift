@@ -45,7 +45,8 @@ package struct MeshRoutes {
                 view: { _ in .intentions }),
             Route(.put, "/v1/connect/intentions/exact", IntentionHandlers.putExact, of: .intention, needs: .byContent),
             Route(
-                .delete, "/v1/connect/intentions/exact", IntentionHandlers.deleteExact, of: .intention, needs: .byContent),
+                .delete, "/v1/connect/intentions/exact", IntentionHandlers.deleteExact, of: .intention,
+                needs: .byContent),
             Route(.get, "/v1/connect/intentions/*", IntentionHandlers.byID, of: .intention, needs: .byContent),
             Route(.put, "/v1/connect/intentions/*", IntentionHandlers.update, of: .intention, needs: .byContent),
             Route(.delete, "/v1/connect/intentions/*", IntentionHandlers.delete, of: .intention, needs: .byContent),
@@ -88,7 +89,8 @@ package struct MeshRoutes {
                 .get, "/v1/internal/traffic", self.traffic.list, of: .service, needs: .byContent, lists: .all(.service),
                 audit: .internalCall),
             Route(
-                .get, "/v1/agent/connect/proxies", self.proxies.list, of: .agent, needs: .byContent, lists: .all(.service),
+                .get, "/v1/agent/connect/proxies", self.proxies.list, of: .agent, needs: .byContent,
+                lists: .all(.service),
                 answeredBy: .thisNode),
             Route(
                 .put, "/v1/internal/traffic", self.traffic.report, of: .status, needs: .agents,

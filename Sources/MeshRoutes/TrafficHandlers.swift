@@ -11,7 +11,7 @@ import Units
 /// `/v1/internal/traffic`, a route of our own: who calls whom in the mesh, how often, and how much of it fails.
 package struct TrafficHandlers: Sendable {
     private let mesh: MeshParts
-    
+
     package init(mesh: MeshParts) { self.mesh = mesh }
 
     private static let day: UInt64 = 86_400

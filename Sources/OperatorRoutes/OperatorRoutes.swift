@@ -11,7 +11,10 @@ package struct OperatorRoutes {
     private let snapshots: SnapshotHandlers
     private let debug: DebugHandlers
 
-    package init(agent: any LocalAgentAccess, snapshot: any SnapshotAccess, debug: any DebugAccess, host: @escaping @Sendable () async -> JSONValue, authority: @escaping @Sendable () -> MeshAuthorityService?) {
+    package init(
+        agent: any LocalAgentAccess, snapshot: any SnapshotAccess, debug: any DebugAccess,
+        host: @escaping @Sendable () async -> JSONValue, authority: @escaping @Sendable () -> MeshAuthorityService?
+    ) {
         self.health = ServerHealthHandlers(agent: agent)
         self.figures = ServersHandlers(agent: agent, host: host)
         self.snapshots = SnapshotHandlers(snapshot: snapshot, authority: authority)
@@ -48,12 +51,17 @@ package struct OperatorRoutes {
             Route(
                 .put, "/v1/operator/autopilot/configuration", AutopilotHandlers.configure, of: .operator,
                 needs: .single(.write, .operator)),
-            Route(.get, "/v1/operator/keyring", AutopilotHandlers.keyring, of: .operator, needs: .single(.read, .keyring)),
             Route(
-                .post, "/v1/operator/keyring", AutopilotHandlers.keyring, of: .operator, needs: .single(.write, .keyring)),
-            Route(.put, "/v1/operator/keyring", AutopilotHandlers.keyring, of: .operator, needs: .single(.write, .keyring)),
+                .get, "/v1/operator/keyring", AutopilotHandlers.keyring, of: .operator, needs: .single(.read, .keyring)),
             Route(
-                .delete, "/v1/operator/keyring", AutopilotHandlers.keyring, of: .operator, needs: .single(.write, .keyring)),
+                .post, "/v1/operator/keyring", AutopilotHandlers.keyring, of: .operator,
+                needs: .single(.write, .keyring)),
+            Route(
+                .put, "/v1/operator/keyring", AutopilotHandlers.keyring, of: .operator, needs: .single(.write, .keyring)
+            ),
+            Route(
+                .delete, "/v1/operator/keyring", AutopilotHandlers.keyring, of: .operator,
+                needs: .single(.write, .keyring)),
             Route(.get, "/v1/operator/servers", self.figures.all, of: .operator, needs: .single(.read, .operator)),
             Route(.get, "/v1/operator/usage", AutopilotHandlers.usage, of: .operator, needs: .single(.read, .operator)),
             Route(
@@ -69,7 +77,8 @@ package struct OperatorRoutes {
                 stream: .journal),
             Route(.get, "/v1/snapshot", self.snapshots.save, of: .operator, needs: .single(.write, .acl)),
             Route(
-                .put, "/v1/snapshot", self.snapshots.restore, of: .operator, needs: .single(.write, .acl), body: .stream),
+                .put, "/v1/snapshot", self.snapshots.restore, of: .operator, needs: .single(.write, .acl), body: .stream
+            ),
             Route(
                 .get, "/v1/internal/debug/log", self.debug.log, of: .operator, needs: .single(.read, .operator),
                 answeredBy: .thisNode, audit: .internalCall),

@@ -19,7 +19,7 @@ struct SnapshotHandlers {
             throw APIError(error)
         }
         var response = APIResponse(
-            content: .gzip, mark: ReadMark(index: archive.index, knownLeader: true, lastContact: .zero))
+            content: .gzip, mark: ReadHeaders(index: archive.index, knownLeader: true, lastContact: .zero))
         response.stream = archive.bytes
         return response
     }

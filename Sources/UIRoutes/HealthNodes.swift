@@ -45,7 +45,7 @@ private struct NodeHealthLine {
 extension HealthSummaries {
     /// One short line for each node, in order of the names. What the checks say is not in it.
     func nodes(_ api: HTTPAPI, _ request: APIRequest) async throws(APIError) -> APIResponse {
-        try await api.readKept(
+        try await api.readCached(
             request, isSummary: true, index: { $0.catalogIndex }, { $0.wholeCatalog }
         ) { catalog, mark in
             var lines: [NodeHealthLine] = []

@@ -27,7 +27,7 @@ struct HealthOverview {
         var states: [State: Int] = [:]
         /// The number of instances that only fail or warn because of their node.
         var byNode = 0
-        var says = Sayings()
+        var says = OutputSummary()
         /// The services whose sidecars have this one as an upstream. Only known for services that fail by themselves.
         var callers: Set<String> = []
 
@@ -39,7 +39,7 @@ struct HealthOverview {
     struct NodeLine {
         var name: String
         var state: State
-        var says = Sayings()
+        var says = OutputSummary()
         var services: Set<String> = []
     }
 
@@ -156,7 +156,7 @@ extension ServiceInstance {
 }
 
 /// The outputs of failing checks. Equal outputs are counted, and only the first few different ones are kept.
-struct Sayings {
+struct OutputSummary {
     struct Saying {
         var check: String
         var state: HealthOverview.State
@@ -200,7 +200,7 @@ struct HealthSummaries {
     /// With `?failing`, services whose instances all pass are left out, but still counted.
     func overview(_ api: HTTPAPI, _ request: APIRequest) async throws(APIError) -> APIResponse {
         let onlyFailing = try request.flag("failing") ?? false
-        return try await api.readKept(
+        return try await api.readCached(
             request, showsOutputs: true, isSummary: true, index: { $0.catalogIndex }, { $0.wholeCatalog }
         ) { catalog, mark in
             let overview = HealthOverview(catalog, self.digests) { api.newest($0) }
@@ -260,7 +260,7 @@ extension JSONWriter {
         }
     }
 
-    private mutating func says(_ says: Sayings, _ budget: inout Int) {
+    private mutating func says(_ says: OutputSummary, _ budget: inout Int) {
         self.key("Says")
         let shown = says.all.sorted { $0.state > $1.state }.prefix { saying in
             budget -= saying.output.utf8.count

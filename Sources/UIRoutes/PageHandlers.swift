@@ -13,7 +13,7 @@ enum PageHandlers {
 
     private struct File {
         var type: String
-        var body: KeptBody
+        var body: CachedBody
     }
 
     private static let files: [String: File] = {
@@ -24,7 +24,7 @@ enum PageHandlers {
             var bytes = ByteBuffer(bytes: UnsafeRawBufferPointer(start: file.bytes, count: file.size))
             // People on slow lines wait for these files.
             if name.hasSuffix(".js") { bytes = ByteBuffer(string: withoutComments(String(buffer: bytes))) }
-            let body = KeptBody(bytes, compressed: GzipEncoder.pack(bytes))
+            let body = CachedBody(bytes, compressed: GzipEncoder.pack(bytes))
             files[name] = File(type: String(cString: file.type), body: body)
             place += 1
         }
@@ -60,7 +60,7 @@ enum PageHandlers {
             // While servers are upgraded, a page may get its files from another version. Then they must not be kept.
             let isCurrent = parts[1] == self.version
             var response = self.response(file.type, file.body.plain)
-            response.kept = file.body
+            response.cached = file.body
             return response.with("Cache-Control", isCurrent ? "public, max-age=31536000, immutable" : "no-store")
         }
         var page = String(buffer: self.files["index.html"]?.body.plain ?? ByteBuffer())

@@ -135,14 +135,14 @@ struct TopologyHandlers {
                 self.answer(api, request, $0, $1)
             }
         }
-        return try await api.readKept(
+        return try await api.readCached(
             request, isCatalog: false, isSummary: true, index: { $0.topologyIndex(of: name) },
             { $0.topology(of: name, for: caller, fallback: fallback) }
         ) { self.answer(api, request, $0, $1) }
     }
 
     private func answer(
-        _ api: HTTPAPI, _ request: APIRequest, _ topology: ServiceTopology, _ mark: ReadMark
+        _ api: HTTPAPI, _ request: APIRequest, _ topology: ServiceTopology, _ mark: ReadHeaders
     ) -> APIResponse {
         let datacenter = api.cluster.identity.datacenter
         return .json(request, mark: mark, capacity: 4096) { writer in

@@ -28,7 +28,8 @@ package struct UIRoutes {
                 .get, "/v1/internal/ui/keys/*", UIHandlers.keys, of: .key, needs: .byContent, lists: .keysBeneath,
                 audit: .internalCall),
             Route(
-                .get, "/v1/internal/ui/nodes", UIHandlers.nodes, of: .node, needs: .byContent, lists: .all(.node, .service),
+                .get, "/v1/internal/ui/nodes", UIHandlers.nodes, of: .node, needs: .byContent,
+                lists: .all(.node, .service),
                 audit: .internalCall),
             Route(
                 .get, "/v1/internal/ui/node/*", UIHandlers.node, of: .node, needs: .byContent, lists: .onNode,

@@ -1,6 +1,6 @@
 import AccessPolicy
-import ClusterAPI
 import AllRoutes
+import ClusterAPI
 import HTTPAPI
 import Logging
 import Protocol

@@ -88,7 +88,7 @@ struct Desk {
         self.uses = [uses, usesHere]
         self.ownCallers = own
         self.api = HTTPAPI(
-            cluster: link, 
+            cluster: link,
             routes: .complete(agent: self.agent, snapshot: NoSnapshots(), process: self.process, mesh: self.mesh),
             settings: settings, callers: own, audit: audit, logger: logger)
     }

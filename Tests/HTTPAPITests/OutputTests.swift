@@ -1,5 +1,5 @@
-import ClusterAPI
 import AllRoutes
+import ClusterAPI
 import HTTPAPI
 import Logging
 import Protocol

@@ -39,7 +39,7 @@ struct TwinDesk {
     init(isFast: Bool, audit: AuditTrail? = nil, _ change: (inout HTTPAPISettings) -> Void = { _ in }) async {
         var settings = HTTPAPISettings()
         (settings.defaultPolicy, settings.takesFastWays, settings.fastWayCounts) = ("deny", isFast, self.counts)
-        if !isFast { settings.keptAnswers = ByteCount(0) }
+        if !isFast { settings.answerCacheSize = ByteCount(0) }
         change(&settings)
         var access = AccessSettings()
         (access.isEnabled, access.defaultPolicy, access.tokenTTL) = (true, .deny, .seconds(3600))

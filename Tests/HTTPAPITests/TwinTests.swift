@@ -45,11 +45,11 @@ import Units
 
         #expect(fast.counts[.plainRequest] > 400 && fast.counts[.key] > 200)
         if Role.current == .server {
-            #expect(fast.counts[.keptAnswer] > 10 && fast.counts[.parkedRead] > 10)
+            #expect(fast.counts[.cachedAnswer] > 10 && fast.counts[.parkedRead] > 10)
         } else {
             #expect(fast.forwardedOnLoop.value.load(ordering: .relaxed) > 100)
         }
-        for way in [.plainRequest, .key, .keptAnswer, .parkedRead] as [FastWayCounts.Way] {
+        for way in [.plainRequest, .key, .cachedAnswer, .parkedRead] as [FastWayCounts.Way] {
             #expect(usual.counts[way] == 0)
         }
     }

@@ -24,7 +24,7 @@ extension LogNode {
 }
 
 extension LogService {
-    package init(_ fields: JSONFields) throws(JSONError) {
+    init(_ fields: JSONFields) throws(JSONError) {
         self.init()
         try fields.refuseEnterpriseFields(tellingWhy: true)
         self.id = try fields.string("ID")

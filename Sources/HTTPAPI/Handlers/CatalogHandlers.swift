@@ -188,7 +188,7 @@ enum CatalogHandlers {
         }
         let isPlain = meta.isEmpty && filter == nil
         let index: @Sendable (Registry) -> UInt64 = { isPlain ? $0.servicesIndex : $0.servicesAndNodesIndex }
-        return try await api.readKept(request, index: index, query) { services, mark in
+        return try await api.readCached(request, index: index, query) { services, mark in
             .json(request, mark: mark, capacity: services.count * 48) { writer in
                 writer.object { writer in
                     for service in services {
@@ -214,7 +214,7 @@ enum CatalogHandlers {
             return near.sorted(
                 caller.narrowed(found, of: registry.instances(ofService: name)), in: registry, \.node.name)
         }
-        return try await api.readKept(request, index: { $0.serviceIndex(named: name) }, query) { instances, mark in
+        return try await api.readCached(request, index: { $0.serviceIndex(named: name) }, query) { instances, mark in
             .json(request, mark: mark, capacity: instances.count * 512) { writer in
                 writer.array(instances) { if meta.admits($1.node), filter.admits($1) { $0.catalogInstance($1) } }
             }

@@ -17,7 +17,7 @@ enum HealthHandlers {
             let found = registry.health(ofService: name, tags: tags, passingOnly: passing)
             return near.sorted(caller.narrowed(found, of: registry.health(ofService: name)), in: registry, \.node.name)
         }
-        return try await api.readKept(
+        return try await api.readCached(
             request, showsOutputs: true, index: { $0.serviceIndex(named: name) }, query
         ) { instances, mark in
             .json(request, mark: mark, capacity: instances.count * 1024) { writer in

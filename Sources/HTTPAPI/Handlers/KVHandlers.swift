@@ -30,7 +30,7 @@ enum KVHandlers {
         let quick: QuickAnswer = { view in
             let answer = view.reading { $0.kvEntry(key) }
             if answer.index <= asked { return nil }
-            return self.reply(request, answer.value, ReadMark(view, index: answer.index))
+            return self.reply(request, answer.value, ReadHeaders(view, index: answer.index))
         }
         return try await api.read(request, quick: quick, { $0.kvEntry(key) }) { self.reply(request, $0, $1) }
     }
@@ -45,7 +45,7 @@ enum KVHandlers {
             switch found {
             case .success(let view):
                 let answer = view.reading { $0.kvEntry(key) }
-                reply(self.reply(request, answer.value, ReadMark(view, index: answer.index)))
+                reply(self.reply(request, answer.value, ReadHeaders(view, index: answer.index)))
             case .failure(let error): reply(APIError(error).response)
             }
         }
@@ -61,7 +61,7 @@ enum KVHandlers {
         return try ReadOptions(request.query, api.settings)
     }
 
-    private static func reply(_ request: APIRequest, _ entry: KVEntry?, _ mark: ReadMark) -> APIResponse {
+    private static func reply(_ request: APIRequest, _ entry: KVEntry?, _ mark: ReadHeaders) -> APIResponse {
         guard let entry else { return APIResponse(status: 404, mark: mark) }
         if request.query.has("raw") { return self.raw(entry, mark) }
         return .json(request, mark: mark, capacity: entry.value.count * 4 / 3 + entry.key.count + 192) { writer in
@@ -69,7 +69,7 @@ enum KVHandlers {
         }
     }
 
-    private static func reply(_ request: APIRequest, _ entries: [KVEntry], _ mark: ReadMark) -> APIResponse {
+    private static func reply(_ request: APIRequest, _ entries: [KVEntry], _ mark: ReadHeaders) -> APIResponse {
         if entries.isEmpty { return APIResponse(status: 404, mark: mark) }
         // With room for all values, the limit for answers does not apply. This list repeats nothing.
         let capacity = entries.reduce(0) { $0 + $1.value.count * 4 / 3 + $1.key.count + 256 }
@@ -79,7 +79,7 @@ enum KVHandlers {
     }
 
     /// These headers prevent a browser from executing the content of a key.
-    private static func raw(_ entry: KVEntry, _ mark: ReadMark) -> APIResponse {
+    private static func raw(_ entry: KVEntry, _ mark: ReadHeaders) -> APIResponse {
         APIResponse(content: .plain, body: ByteBuffer(bytes: entry.value), mark: mark)
             .with("Content-Security-Policy", "sandbox").with("X-Content-Type-Options", "nosniff")
     }

@@ -180,11 +180,10 @@ enum SessionHandlers {
     }
 
     private static func list(
-        _ request: APIRequest, _ filter: RowFilter<Session>?, _ sessions: [Session], _ mark: ReadMark
+        _ request: APIRequest, _ filter: RowFilter<Session>?, _ sessions: [Session], _ mark: ReadHeaders
     ) -> APIResponse {
         .json(request, mark: mark, capacity: sessions.count * 200) { writer in
             writer.array(sessions.filtered(by: filter)) { $0.session($1) }
         }
     }
 }
-

@@ -14,7 +14,7 @@ enum TxnHandlers {
         if decoder.errors.isEmpty ? Registry.isReadOnly(txn) : !decoder.hasWrites {
             let options = try ReadOptions(request.query, api.settings)
             let view = try await api.view(options.consistency)
-            let mark = ReadMark(index: nil, knownLeader: view.knownLeader, lastContact: view.lastContact)
+            let mark = ReadHeaders(index: nil, knownLeader: view.knownLeader, lastContact: view.lastContact)
             let errors = decoder.errors + self.forbidden(txn, view.registry, request)
             if errors.isEmpty { api.note(AccessNeeds.of(txn, in: view.registry), request) }
             let result =
@@ -70,7 +70,7 @@ enum TxnHandlers {
 
     /// - Parameter mark: set for a transaction that only reads. It is also part of the body.
     private static func reply(
-        _ api: HTTPAPI, _ request: APIRequest, _ result: LogTxnResult, _ registry: Registry?, _ mark: ReadMark?
+        _ api: HTTPAPI, _ request: APIRequest, _ result: LogTxnResult, _ registry: Registry?, _ mark: ReadHeaders?
     ) -> APIResponse {
         if result.isTooLarge { return .text(413, LogTxnResult.tooLargeText) }
         return .json(request, status: result.errors.isEmpty ? 200 : 409, mark: mark) { writer in
@@ -112,7 +112,7 @@ extension JSONWriter {
     }
 
     /// Consul's QueryMeta. It does not contain the index and the consistency here.
-    fileprivate mutating func readMark(_ mark: ReadMark) {
+    fileprivate mutating func readMark(_ mark: ReadHeaders) {
         self.key("Index")
         self.number(0)
         self.key("LastContact")

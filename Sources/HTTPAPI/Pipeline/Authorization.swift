@@ -9,7 +9,7 @@ import Units
 extension HTTPAPI {
     /// Finds out who sends the request, and whether they may use the route at all.
     /// - Returns: false if a server must be asked who the caller is.
-    func admit(_ request: inout APIRequest, to route: Route) throws(APIError) -> Bool {
+    func authorize(_ request: inout APIRequest, to route: Route) throws(APIError) -> Bool {
         let question: AccessQuestion
         switch route.needs {
         case .free, .agents: return true

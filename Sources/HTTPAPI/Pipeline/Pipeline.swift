@@ -80,10 +80,10 @@ extension HTTPAPI {
         try request.checkCacheControl(for: route)
         if let forwarder = self.forwarder(for: route) {
             guard route.view != nil, request.asksForView else { return .forward(forwarder) }
-            return try self.admit(&request, to: route) ? .view(route, forwarder) : .identify
+            return try self.authorize(&request, to: route) ? .view(route, forwarder) : .identify
         }
         try self.checkDatacenter(request, route)
-        return try self.admit(&request, to: route) ? .handle(route) : .identify
+        return try self.authorize(&request, to: route) ? .handle(route) : .identify
     }
 
     private func page(_ request: APIRequest) throws(APIError) -> APIResponse? {

@@ -6,7 +6,7 @@ import NIOCore
 // Every wait and every stream ends with its token. All handlers run through `handle`, so they need no code for that. They
 // must only stop waiting when their task is cancelled.
 extension HTTPAPI {
-    /// Runs the handler of a request that the gate has admitted.
+    /// Runs the handler of a request that `authorize` has admitted.
     ///
     /// If the token ends or gets other rights during a wait, the request is answered like a new one that does not wait. So
     /// the client gets a refusal, or what it may see now. A stream is cut off, in either direction.
@@ -57,7 +57,7 @@ extension HTTPAPI {
             if case .byContent = route.needs { return false }
             var request = request
             request.identified = changed
-            return (try? self.admit(&request, to: route)) ?? false
+            return (try? self.authorize(&request, to: route)) ?? false
         }
         return BodyStream {
             let piece = await watch.run { () -> Result<ByteBuffer?, any Error> in

@@ -15,16 +15,16 @@ import Units
 /// Bodies count for the limit as they are. Those that were compressed, too, need a little more memory.
 ///
 /// Bodies don't depend on the caller. Callers that may not see a whole list must not use this cache.
-final class KeptAnswers: Sendable {
+final class AnswerCache: Sendable {
     private struct Entry {
         var index: UInt64
         var outputs: Outputs
         /// Nil when the body was too large for the cache.
-        var body: KeptBody?
+        var body: CachedBody?
         /// The size of the body in bytes.
         var size: Int
         var marking: Marking
-        var keptBytes: Int { self.body == nil ? 0 : self.size }
+        var cachedBytes: Int { self.body == nil ? 0 : self.size }
     }
 
     /// The version of all outputs when the body was written, and the time when that version was read. The version is 0
@@ -36,7 +36,7 @@ final class KeptAnswers: Sendable {
 
     /// The rules for the index and the headers of an answer whose body is cached.
     struct Marking: Sendable {
-        /// False if the answer has no headers of the catalog (see `ReadMark`).
+        /// False if the answer has no headers of the catalog (see `ReadHeaders`).
         var isCatalog: Bool
         /// True if the body contains outputs of checks.
         var showsOutputs: Bool
@@ -58,7 +58,7 @@ final class KeptAnswers: Sendable {
     init(limit: ByteCount) { self.limit = limit.rawValue }
 
     /// - Parameter outputs: the current version and time.
-    func body(_ key: [UInt8], index: UInt64, _ outputs: Outputs) -> KeptBody? {
+    func body(_ key: [UInt8], index: UInt64, _ outputs: Outputs) -> CachedBody? {
         self.state.withLock { state in
             guard let entry = state.entries[key], entry.index == index,
                 entry.outputs.version == outputs.version || outputs.time.since(entry.outputs.time) < Self.outputsAge
@@ -85,25 +85,26 @@ final class KeptAnswers: Sendable {
     /// In bytes.
     private static let smallBody = 32 << 10
 
-    /// Returns the body if it is kept.
-    func keep(
+    /// Returns the body if it is cached.
+    func store(
         _ body: ByteBuffer, as key: [UInt8], index: UInt64, _ outputs: Outputs, _ marking: Marking
-    ) -> KeptBody? {
+    ) -> CachedBody? {
         if self.limit <= 0 { return nil }
         // One very large body would displace all others.
-        let kept = body.readableBytes <= self.limit / 8 ? KeptBody(body) : nil
+        let cached = body.readableBytes <= self.limit / 8 ? CachedBody(body) : nil
         let entry = Entry(
-            index: kept == nil ? .max : index, outputs: outputs, body: kept, size: body.readableBytes, marking: marking)
-        let bytes = entry.keptBytes + key.count + 128
+            index: cached == nil ? .max : index, outputs: outputs, body: cached, size: body.readableBytes,
+            marking: marking)
+        let bytes = entry.cachedBytes + key.count + 128
         self.state.withLock { state in
             if let earlier = state.entries.removeValue(forKey: key) {
-                state.bytes -= earlier.keptBytes + key.count + 128
+                state.bytes -= earlier.cachedBytes + key.count + 128
             }
             if state.bytes + bytes > self.limit { state = State() }
             state.entries[key] = entry
             state.bytes += bytes
         }
-        return kept
+        return cached
     }
 
     /// In another history, the same index may stand for another body.
@@ -114,13 +115,13 @@ final class KeptAnswers: Sendable {
 
 extension APIRequest {
     /// Everything except the rows that determines a list's body. Nil when the body must not be cached.
-    var keptKey: [UInt8]? {
+    var cacheKey: [UInt8]? {
         // Indented bodies of `-dev` would reach agents, which have not asked for them.
-        if self.received.isAlwaysPretty { return self.keptKeyOfTarget.map { [UInt8.max] + $0 } }
-        return self.keptKeyOfTarget
+        if self.received.isAlwaysPretty { return self.cacheKeyOfTarget.map { [UInt8.max] + $0 } }
+        return self.cacheKeyOfTarget
     }
 
-    private var keptKeyOfTarget: [UInt8]? {
+    private var cacheKeyOfTarget: [UInt8]? {
         if self.query.isEmpty { return self.path }
         guard self.target.utf8.count <= 1024, !self.query.has("near") else { return nil }
         // Each part follows its length, so that none can look like another. The first byte differs from a path's.
@@ -151,63 +152,64 @@ extension [UInt8] {
 }
 
 extension HTTPAPI {
-    /// True if the answer is probably a kept body, which takes only microseconds.
-    func isKept(_ request: APIRequest) -> Bool {
-        request.method == .get && request.keptKey.flatMap { self.kept.marking(of: $0) } != nil
+    /// True if the answer is probably a cached body, which takes only microseconds.
+    func isCached(_ request: APIRequest) -> Bool {
+        request.method == .get && request.cacheKey.flatMap { self.answerCache.marking(of: $0) } != nil
     }
 
-    /// The answer with a kept body. Nil if none is valid in this state, or if the client waits for a later one.
-    func keptAnswer(
-        _ key: [UInt8], _ marking: KeptAnswers.Marking, _ request: APIRequest, _ options: ReadOptions, _ view: ReadView
+    /// The answer with a cached body. Nil if none is valid in this state, or if the client waits for a later one.
+    func cachedAnswer(
+        _ key: [UInt8], _ marking: AnswerCache.Marking, _ request: APIRequest, _ options: ReadOptions, _ view: ReadView
     ) -> APIResponse? {
         let index = view.reading { marking.index($0) }
-        guard index > options.index, let body = self.kept.body(key, index: index, self.outputs(for: marking)) else {
+        guard index > options.index, let body = self.answerCache.body(key, index: index, self.outputs(for: marking))
+        else {
             return nil
         }
-        return APIResponse(kept: body, mark: self.mark(marking, request, options, view, index))
+        return APIResponse(cached: body, mark: self.mark(marking, request, options, view, index))
     }
 
-    private func outputs(for marking: KeptAnswers.Marking) -> KeptAnswers.Outputs {
-        KeptAnswers.Outputs(
+    private func outputs(for marking: AnswerCache.Marking) -> AnswerCache.Outputs {
+        AnswerCache.Outputs(
             version: marking.showsOutputs ? self.outputs?.version ?? 0 : 0, time: self.surroundings.now())
     }
 
     private func mark(
-        _ marking: KeptAnswers.Marking, _ request: APIRequest, _ options: ReadOptions, _ view: ReadView, _ index: UInt64
-    ) -> ReadMark {
-        marking.isCatalog ? self.catalogMark(request, options, view, index: index) : ReadMark(view, index: index)
+        _ marking: AnswerCache.Marking, _ request: APIRequest, _ options: ReadOptions, _ view: ReadView, _ index: UInt64
+    ) -> ReadHeaders {
+        marking.isCatalog ? self.catalogMark(request, options, view, index: index) : ReadHeaders(view, index: index)
     }
 
     /// Like `read`, but with a cache for lists that are requested often.
     /// - Parameters:
-    /// - isCatalog: false if the answer has no headers of the catalog (see `ReadMark`).
+    /// - isCatalog: false if the answer has no headers of the catalog (see `ReadHeaders`).
     /// - showsOutputs: true if the answer contains outputs of checks.
     /// - isSummary: true if even a short answer needs every row.
     /// - index: returns the answer's index quickly. It must change with every change of the answer, except of outputs.
-    package func readKept<Value: AccessFiltered>(
+    package func readCached<Value: AccessFiltered>(
         _ request: APIRequest, isCatalog: Bool = true, showsOutputs: Bool = false, isSummary: Bool = false,
         index: @escaping @Sendable (Registry) -> UInt64,
         _ query: @escaping @Sendable (Registry) throws(APIError) -> Answer<Value>,
-        _ reply: @escaping @Sendable (Value, ReadMark) throws(APIError) -> APIResponse
+        _ reply: @escaping @Sendable (Value, ReadHeaders) throws(APIError) -> APIResponse
     ) async throws(APIError) -> APIResponse {
         // The bodies contain whole lists.
-        guard request.caller.seesCatalog, let key = request.keptKey else {
+        guard request.caller.seesCatalog, let key = request.cacheKey else {
             return try await withTaskExecutorPreference(self.elsewhere) { () async throws(APIError) -> APIResponse in
                 try await self.read(request, isCatalog: isCatalog, query, reply)
             }
         }
         let options = try ReadOptions(request.query, self.settings)
-        let marking = KeptAnswers.Marking(isCatalog: isCatalog, showsOutputs: showsOutputs, index: index)
-        let write: @Sendable (Value, ReadMark) throws(APIError) -> APIResponse = { value, mark throws(APIError) in
+        let marking = AnswerCache.Marking(isCatalog: isCatalog, showsOutputs: showsOutputs, index: index)
+        let write: @Sendable (Value, ReadHeaders) throws(APIError) -> APIResponse = { value, mark throws(APIError) in
             // The version is read before the body is written. So the body may contain newer outputs, but never older ones.
             let shown = self.outputs(for: marking)
             // Nothing has changed while the request waited.
-            if let index = mark.index, let body = self.kept.body(key, index: index, shown) {
-                return APIResponse(kept: body, mark: mark)
+            if let index = mark.index, let body = self.answerCache.body(key, index: index, shown) {
+                return APIResponse(cached: body, mark: mark)
             }
             var response = try reply(value, mark)
             if response.status == 200, case .json = response.content, let index = mark.index {
-                response.kept = self.kept.keep(response.body, as: key, index: index, shown, marking)
+                response.cached = self.answerCache.store(response.body, as: key, index: index, shown, marking)
             }
             return response
         }
@@ -215,8 +217,8 @@ extension HTTPAPI {
         let examinesAll = isSummary || request.query.has("filter")
         // If many requests wait for the same change, the first one writes the body and the others use it.
         let quick: QuickAnswer = { view in
-            if let response = self.keptAnswer(key, marking, request, options, view) { return response }
-            guard self.kept.isSmall(key), !examinesAll, let answer = try? query(view.registry),
+            if let response = self.cachedAnswer(key, marking, request, options, view) { return response }
+            guard self.answerCache.isSmall(key), !examinesAll, let answer = try? query(view.registry),
                 answer.index > options.index
             else {
                 return nil
@@ -224,11 +226,11 @@ extension HTTPAPI {
             return try? write(answer.value, self.mark(marking, request, options, view, answer.index))
         }
         if request.onlyParks {
-            if examinesAll || self.kept.isLarge(key) { return .undecided }
+            if examinesAll || self.answerCache.isLarge(key) { return .undecided }
             return try await self.read(request, isCatalog: isCatalog, quick: quick, query, write)
         }
         let view = try await self.firstView(request, options)
-        if let response = self.keptAnswer(key, marking, request, options, view) { return response }
+        if let response = self.cachedAnswer(key, marking, request, options, view) { return response }
         return try await withTaskExecutorPreference(self.elsewhere) { () async throws(APIError) -> APIResponse in
             try await self.read(request, isCatalog: isCatalog, from: view, quick: quick, query, write)
         }

@@ -1,8 +1,8 @@
 import NIOCore
 import Synchronization
 
-/// The body of a kept answer. It is compressed at most once, for all clients that accept gzip.
-package final class KeptBody: Sendable {
+/// The body of a cached answer. It is compressed at most once, for all clients that accept gzip.
+package final class CachedBody: Sendable {
     package let plain: ByteBuffer
     private let packed: Mutex<ByteBuffer?>
 

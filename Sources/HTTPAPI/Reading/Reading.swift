@@ -72,7 +72,7 @@ extension HTTPAPI {
     package func read<Value: AccessFiltered>(
         _ request: APIRequest, isCatalog: Bool = false, from first: ReadView? = nil,
         quick: QuickAnswer? = nil, _ query: (Registry) throws(APIError) -> Answer<Value>,
-        _ reply: (Value, ReadMark) throws(APIError) -> APIResponse
+        _ reply: (Value, ReadHeaders) throws(APIError) -> APIResponse
     ) async throws(APIError) -> APIResponse {
         let options = try ReadOptions(request.query, self.settings)
         if request.onlyParks { return try self.parked(request, options, quick, query) ?? .undecided }
@@ -82,7 +82,8 @@ extension HTTPAPI {
         if options.index > 0 && answer.index <= options.index {
             var pause =
                 request.pause
-                ?? Pause(first: answer.index, began: self.surroundings.now(), time: self.time(of: options, request))
+                ?? BlockingWait(
+                    first: answer.index, began: self.surroundings.now(), time: self.time(of: options, request))
             // A lower index than before means that the state was replaced by a backup, or that tombstones were
             // collected. The client then starts again from there.
             while answer.index <= options.index && answer.index >= pause.first {
@@ -101,7 +102,7 @@ extension HTTPAPI {
         }
         var mark =
             isCatalog
-            ? self.catalogMark(request, options, view, index: answer.index) : ReadMark(view, index: answer.index)
+            ? self.catalogMark(request, options, view, index: answer.index) : ReadHeaders(view, index: answer.index)
         if !request.caller.isUnlimited, answer.value.removeHidden(from: request.caller) {
             // Callers without a token are not told that there is more.
             mark.isFiltered = request.caller.kind == .token
@@ -121,7 +122,8 @@ extension HTTPAPI {
         else { return nil }
         let answer = try query(view.registry)
         guard answer.index <= options.index else { return nil }
-        var pause = Pause(first: answer.index, began: self.surroundings.now(), time: self.time(of: options, request))
+        var pause = BlockingWait(
+            first: answer.index, began: self.surroundings.now(), time: self.time(of: options, request))
         if options.index > answer.index, self.isFromOtherHistory(request, isAhead: true, pause) { return nil }
         pause.seen = view.registry.appliedIndex
         return APIResponse(parked: try ParkedRead(self, request, pause, answer.watch, quick, unconfirmed: options))
@@ -129,7 +131,7 @@ extension HTTPAPI {
 
     /// True if the client's index may be from an earlier history. It then gets the answer at once, and sees the new index.
     /// - Parameter isAhead: true if the client's index is higher than that of the answer.
-    private func isFromOtherHistory(_ request: APIRequest, isAhead: Bool, _ pause: Pause) -> Bool {
+    private func isFromOtherHistory(_ request: APIRequest, isAhead: Bool, _ pause: BlockingWait) -> Bool {
         if isAhead, request.received.agent.hasNewHistory { return true }
         guard let history = self.cluster.newHistory else { return false }
         return pause.began < history.noticed || (isAhead && history.doubtsIndexes(at: pause.began))
@@ -147,7 +149,7 @@ extension HTTPAPI {
     /// that wait for one change don't ask the leader. After a timeout the leader is asked again, so that an answer
     /// without news is at least certain.
     private func next(
-        after pause: Pause, _ request: APIRequest, _ options: ReadOptions
+        after pause: BlockingWait, _ request: APIRequest, _ options: ReadOptions
     ) async throws(APIError) -> ReadView {
         if request.topic == nil, self.surroundings.now() < pause.deadline, let newest = try self.server.currentView,
             newest.registry.appliedIndex > pause.seen
@@ -169,7 +171,7 @@ extension HTTPAPI {
 
     /// Finds a state that satisfies the options, for reads with and without a task. If the server's own state is older
     /// than the request allows, this asks the leader for a newer one. `completion` is called once on any thread.
-    package func view(
+    func view(
         _ options: ReadOptions, of server: any ServerAccess,
         _ completion: @escaping @Sendable (Result<ReadView, ClusterError>) -> Void
     ) {
@@ -186,8 +188,8 @@ extension HTTPAPI {
     /// - Parameter acceptsCached: true if only some requests of the route do.
     package func catalogMark(
         _ request: APIRequest, _ options: ReadOptions, _ view: ReadView, index: UInt64, acceptsCached: Bool = false
-    ) -> ReadMark {
-        var mark = ReadMark(view, index: index)
+    ) -> ReadHeaders {
+        var mark = ReadHeaders(view, index: index)
         mark.consistency = options.consistencyName
         if request.query.has("cached"), acceptsCached || request.has(.acceptsCached) {
             mark.cache = .init(isHit: request.topicWasThere, age: request.topic == nil ? .zero : view.lastContact)

@@ -2,7 +2,7 @@ import NIOCore
 import Units
 
 /// The facts about a client that stay the same for its whole connection.
-package struct ClientStanding: Sendable {
+package struct ClientInfo: Sendable {
     /// The address as text. Empty for a Unix socket.
     package var address = ""
     /// False when the address is allowed only to read.
@@ -13,16 +13,16 @@ package struct ClientStanding: Sendable {
 
 extension HTTPAPI {
     /// - Parameter isEncrypted: true on a listener for HTTPS.
-    func standing(of channel: any Channel, isEncrypted: Bool) -> ClientStanding {
-        self.standing(
+    func clientInfo(of channel: any Channel, isEncrypted: Bool) -> ClientInfo {
+        self.clientInfo(
             of: channel.remoteAddress?.clientText ?? "", at: channel.localAddress?.clientText, isEncrypted: isEncrypted)
     }
 
     /// - Parameters:
     ///   - address: the client's address; "" for a Unix socket.
     ///   - own: the address that the client has connected to.
-    func standing(of address: String, at own: String?, isEncrypted: Bool) -> ClientStanding {
-        var client = ClientStanding(address: address)
+    func clientInfo(of address: String, at own: String?, isEncrypted: Bool) -> ClientInfo {
+        var client = ClientInfo(address: address)
         if let mayWrite = self.settings.mayWrite { client.mayWrite = mayWrite(address) }
         if !isEncrypted, self.callers.isEnabled, Self.isElsewhere(address, from: own) {
             client.exposedAddress = address

@@ -23,7 +23,7 @@ extension HTTPAPI {
             write(self.refuseTooLarge(head, size: body.readableBytes))
             return nil
         }
-        let client = self.standing(of: client, at: nil, isEncrypted: false)
+        let client = self.clientInfo(of: client, at: nil, isEncrypted: false)
         if self.respondOnLoop(to: head, body: body, from: client, loop, write) { return nil }
         return Task(executorPreference: self.surroundings.executor) {
             write(await self.respond(to: head, body: body, stream: nil, connection: nil, from: client))

@@ -7,8 +7,8 @@ package final class FastWayCounts: Sendable {
         case plainRequest
         /// A request for one key was answered or forwarded without a task.
         case key
-        /// A list was answered with a kept body, without a task.
-        case keptAnswer
+        /// A list was answered with a cached body, without a task.
+        case cachedAnswer
         /// A blocking query waited without a task.
         case parkedRead
     }

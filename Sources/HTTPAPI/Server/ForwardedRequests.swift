@@ -56,7 +56,7 @@ extension HTTPAPI {
         let received = ReceivedRequest(
             APIMethod(peer.method), peer.target, target, headers, routes: self.routes,
             token: agent.isAgent ? self.callers.forwarded(token) : token,
-            client: ClientStanding(address: peer.last(ForwardedHeader.client) ?? ""), agent: agent,
+            client: ClientInfo(address: peer.last(ForwardedHeader.client) ?? ""), agent: agent,
             began: self.surroundings.now())
         var request = APIRequest(received, body: ByteBuffer(peer.body))
         request.number = RequestNumber(peer)

@@ -93,19 +93,19 @@ extension APIResponse {
 
     /// True if `compressed` may be used on an event loop.
     var isQuicklyCompressed: Bool {
-        self.body.readableBytes <= Self.compressedOnLoopMax || self.kept?.isCompressed ?? false
+        self.body.readableBytes <= Self.compressedOnLoopMax || self.cached?.isCompressed ?? false
     }
 
     /// The same answer with its body compressed by gzip.
     var compressed: APIResponse {
         guard self.stream == nil, !self.isArchive, self.body.readableBytes > 0,
-            let body = self.kept?.compressed ?? GzipEncoder.encode(self.body)
+            let body = self.cached?.compressed ?? GzipEncoder.encode(self.body)
         else {
             return self
         }
         var response = self
         response.body = body
-        response.kept = nil
+        response.cached = nil
         response.headers.append(("Content-Encoding", "gzip"))
         return response
     }

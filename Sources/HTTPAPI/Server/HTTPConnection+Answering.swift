@@ -47,7 +47,7 @@ extension HTTPConnection {
     private func begin(_ head: HTTPRequestHead, _ context: ChannelHandlerContext) {
         self.isAnswering = true
         if self.api.logger.logLevel <= .debug {
-            self.note = RequestNote(head, from: context.remoteAddress, routes: self.api.routes)
+            self.note = RequestLogEntry(head, from: context.remoteAddress, routes: self.api.routes)
         }
     }
 

@@ -64,14 +64,14 @@ final class HTTPConnection: ChannelInboundHandler, ChannelOutboundHandler {
     var state = State.idle
     /// True when the client has reached its limit of connections. This one gets an error and is closed.
     var isOneTooMany = false
-    var client = ClientStanding()
+    var client = ClientInfo()
     /// The number of requests that were received and not answered yet.
     var unanswered = 0
     /// True while the first request is being answered. Further ones wait, and they also wait while the client does not
     /// read its answers. The socket is not read while more than a few requests wait.
     var isAnswering = false
     /// The log entry for the request, if the log level requires one.
-    var note: RequestNote?
+    var note: RequestLogEntry?
     var isPassing = false
     var waiting: [Incoming] = []
     /// True while more pieces of a body will follow for the current or last answered request.

@@ -158,7 +158,7 @@ package struct HTTPPipeline: Sendable {
         let decoder = HTTPRequestDecoder(leftOverBytesStrategy: .dropBytes, limitConfiguration: decoderLimits)
         let connection = HTTPConnection(api: self.api, sweep: self.sweeps.sweep(of: channel.eventLoop))
         connection.isOneTooMany = !self.api.clients.admit(channel)
-        connection.client = self.api.standing(of: channel, isEncrypted: self.tls != nil)
+        connection.client = self.api.clientInfo(of: channel, isEncrypted: self.tls != nil)
         try self.tls?.addHandlers(to: channel)
         // This limits the data after a request for an upgrade, which the decoder would buffer without a limit. All
         // other data is consumed immediately.

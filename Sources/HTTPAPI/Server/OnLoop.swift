@@ -9,7 +9,7 @@ import Units
 extension HTTPAPI {
     /// `reply` is called once on `loop`. Returns false if nothing was done. Then the request must be processed normally.
     func respondOnLoop(
-        to head: HTTPRequestHead, body: ByteBuffer, from client: ClientStanding = .init(), _ loop: any EventLoop,
+        to head: HTTPRequestHead, body: ByteBuffer, from client: ClientInfo = .init(), _ loop: any EventLoop,
         _ reply: @escaping @Sendable (APIResponse) -> Void
     ) -> Bool {
         guard self.routes.mayAnswerOnLoop(isGet: head.method == .GET, target: head.uri),
@@ -29,7 +29,7 @@ extension HTTPAPI {
         to request: APIRequest, _ loop: any EventLoop, _ reply: @escaping @Sendable (APIResponse) -> Void
     ) -> Bool {
         if !self.settings.takesFastWays { return false }
-        guard request.isQuick else { return self.respondFromKept(to: request, loop, reply) }
+        guard request.isQuick else { return self.respondFromCache(to: request, loop, reply) }
         if self.isAudited(request) { return self.respondAudited(to: request, loop, reply) }
         return self.respondUnaudited(to: request, loop, reply)
     }
@@ -59,12 +59,12 @@ extension HTTPAPI {
         return true
     }
 
-    /// Answers with a kept body, see `KeptAnswers`. Returns false if nothing was done. Then the request must be processed
+    /// Answers with a cached body, see `AnswerCache`. Returns false if nothing was done. Then the request must be processed
     /// normally.
-    private func respondFromKept(
+    private func respondFromCache(
         to request: APIRequest, _ loop: any EventLoop, _ reply: @escaping @Sendable (APIResponse) -> Void
     ) -> Bool {
-        guard request.method == .get, let key = request.keptKey, let marking = self.kept.marking(of: key),
+        guard request.method == .get, let key = request.cacheKey, let marking = self.answerCache.marking(of: key),
             !request.query.has("stream"), self.callers.known(request.token)?.seesCatalog == true,
             let options = try? ReadOptions(request.query, self.settings), options.index == 0,
             let server = try? self.server
@@ -80,8 +80,8 @@ extension HTTPAPI {
             switch found {
             case .failure(let error): finish(APIError(error).response)
             case .success(let view):
-                if let response = self.keptAnswer(key, marking, request, options, view) {
-                    self.settings.fastWayCounts?.note(.keptAnswer)
+                if let response = self.cachedAnswer(key, marking, request, options, view) {
+                    self.settings.fastWayCounts?.note(.cachedAnswer)
                     return finish(response)
                 }
                 // The list has changed. Writing it may take longer.

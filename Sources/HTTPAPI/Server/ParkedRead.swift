@@ -5,7 +5,7 @@ import Registry
 import Units
 
 /// The state of a waiting blocking query.
-package struct Pause: Sendable {
+package struct BlockingWait: Sendable {
     /// The answer's index at the first attempt.
     package var first: UInt64
     var began: Instant
@@ -34,7 +34,7 @@ final class ParkedRead: Sendable {
     private let server: any ServerAccess
     private let waiting: APIRequest
     private let token: CallerWatch?
-    private let pause: Pause
+    private let pause: BlockingWait
     private let watch: [WatchKey]
     private let quick: QuickAnswer?
     /// The options of a read that has seen only this server's own state so far. Nil if it had a state that satisfies them.
@@ -42,7 +42,7 @@ final class ParkedRead: Sendable {
 
     /// - Throws: 429 when too many requests are waiting.
     init(
-        _ api: HTTPAPI, _ request: APIRequest, _ pause: Pause, _ watch: [WatchKey], _ quick: QuickAnswer?,
+        _ api: HTTPAPI, _ request: APIRequest, _ pause: BlockingWait, _ watch: [WatchKey], _ quick: QuickAnswer?,
         unconfirmed: ReadOptions? = nil
     ) throws(APIError) {
         let server = try api.server

@@ -4,7 +4,7 @@ import NIOHTTP1
 import Units
 
 /// The log entry for a request at level debug, in Consul's wording. It is created only if that level is active.
-struct RequestNote {
+struct RequestLogEntry {
     private let method: String
     private let target: String
     private let client: String

@@ -44,7 +44,7 @@ extension HTTPAPI {
 
     func respond(
         to head: HTTPRequestHead, body: ByteBuffer, stream: BodyStream?, connection: ConnectionSignal?,
-        from client: ClientStanding = .init()
+        from client: ClientInfo = .init()
     ) async -> APIResponse {
         switch self.request(head, body: body, stream: stream, connection: connection, from: client) {
         case .success(var request):
@@ -68,7 +68,7 @@ extension HTTPAPI {
             }
         }
         // A long list must not delay the other connections of this event loop.
-        if !request.isQuick, !self.isKept(request) {
+        if !request.isQuick, !self.isCached(request) {
             return await withTaskExecutorPreference(self.elsewhere) {
                 let response = await self.respond(to: request)
                 return request.acceptsGzip ? response.compressed : response
@@ -85,7 +85,7 @@ extension HTTPAPI {
 
     func request(
         _ head: HTTPRequestHead, body: ByteBuffer, stream: BodyStream?, connection: ConnectionSignal?,
-        from client: ClientStanding
+        from client: ClientInfo
     ) -> Result<APIRequest, APIError> {
         let target: RequestTarget
         do throws(RequestTarget.Malformed) {

@@ -1,5 +1,4 @@
 import ClusterAPI
-import Synchronization
 import Units
 
 // Helpers for answers that continue until the client disconnects.
@@ -10,10 +9,4 @@ extension APIRequest {
         guard let connection = self.connection else { return await sleep() }
         return await connection.run(sleep) && connection.ending == nil
     }
-}
-
-/// Returns true only for the first call.
-package final class OneTime: Sendable {
-    private let isTaken = Atomic(false)
-    package func take() -> Bool { !self.isTaken.exchange(true, ordering: .relaxed) }
 }

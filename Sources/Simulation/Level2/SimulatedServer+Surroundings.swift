@@ -14,4 +14,3 @@ final class NamedByToken: CallerDirectory {
         self.known(token) ?? .everybody
     }
 }
-

@@ -1,4 +1,5 @@
 import ACLRoutes
+import AccessPolicy
 import Authentication
 import Cluster
 import ClusterAPI

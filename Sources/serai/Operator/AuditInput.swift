@@ -1,6 +1,5 @@
 import Glibc
 import Gzip
-import HTTPAPI
 import Terminal
 
 /// The lines of one file or of standard input, which may be compressed with gzip.

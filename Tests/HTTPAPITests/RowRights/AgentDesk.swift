@@ -1,6 +1,6 @@
+import AllRoutes
 import Authentication
 import ClusterAPI
-import AllRoutes
 import HTTPAPI
 import LocalAgent
 import Logging
@@ -108,7 +108,8 @@ struct AgentDesk {
             facilities: Surroundings(),
             logger: logger)
         self.api = HTTPAPI(
-            cluster: desk.cluster, routes: .complete(agent: self.agent, snapshot: desk.snapshot), callers: desk.callers, logger: logger)
+            cluster: desk.cluster, routes: .complete(agent: self.agent, snapshot: desk.snapshot), callers: desk.callers,
+            logger: logger)
         self.root = await self.access.bootstrap()
         try await self.agent.start(holdsChecks: true)
         // Each of these waits until the catalog has the node.
