@@ -49,9 +49,9 @@ enum SnapshotFile {
         let input = try OpenFile(reading: path)
         let output = try OpenFile(writing: target, mustBeNew: false)
         let state = SnapshotPackage.unpacked {
-                let piece = try input.read(upTo: 256 * 1024)
-                return piece.isEmpty ? nil : ByteBuffer(bytes: piece)
-            }
+            let piece = try input.read(upTo: 256 * 1024)
+            return piece.isEmpty ? nil : ByteBuffer(bytes: piece)
+        }
         do {
             while let piece = try await state() { try output.write(Array(piece.readableBytesView)) }
             try output.synchronize()
