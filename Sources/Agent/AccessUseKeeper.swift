@@ -6,7 +6,6 @@ import ClusterAPI
 import FoundationEssentials
 import LocalAgent
 import Logging
-import Protocol
 import Synchronization
 import Units
 
@@ -28,7 +27,6 @@ final class AccessUseKeeper: Sendable {
     private static let interval = Nanoseconds.seconds(10)
     /// In intervals: a report of an agent that has nothing to tell, the file of a server, and what happens rarely.
     private static let (quiet, saving, rare) = (6, 30, 360)
-    private static let patience = Nanoseconds.seconds(3)
     private static let mostWaiting = 16_384
 
     /// Reads the file. This call blocks.
@@ -122,13 +120,7 @@ final class AccessUseKeeper: Sendable {
             return waiting
         }
         if report.uses.isEmpty, report.lost == 0, !evenNothing { return }
-        var request = PeerHTTPRequest()
-        request.method = "PUT"
-        request.target = "/v1/internal/acl/uses"
-        request.body = Data(report.bytes)
-        let answer = try? await link.forward(request, timeout: Self.patience)
-        // An older server does not know the route, and one that records nothing has no use for the report.
-        if let answer, answer.status != 503, answer.status != 429 { return }
+        if await link.send(.accessUses(report)) { return }
         self.waiting.withLock { waiting in
             let kept = report.uses.prefix(max(0, Self.mostWaiting - waiting.uses.count))
             waiting.uses += kept
@@ -157,10 +149,6 @@ final class AccessUseKeeper: Sendable {
         }
         var report = AccessUseReport()
         report.tokens = store.tokens
-        var request = PeerHTTPRequest()
-        request.method = "PUT"
-        request.target = "/v1/internal/acl/uses"
-        request.body = Data(report.bytes)
-        _ = await server.askOthers(request, timeout: Self.patience)
+        await server.share(.accessUses(report))
     }
 }

@@ -36,7 +36,7 @@ final class AgentMesh: Sendable {
             }
         let keeper = MeshKeeper(
             store: MeshDisk(directory: configuration.dataDirectory), isRegistered: { await names.contains($0) },
-            logger: logger, ask: Self.way(role, http))
+            logger: logger, servers: MeshQuestions(Self.way(role, http)))
         role.cluster.observeHistory { [weak keeper] in Task { [weak keeper] in await keeper?.startAnew() } }
         self.keeper = keeper
         self.authority = authority
@@ -48,7 +48,7 @@ final class AgentMesh: Sendable {
     }
 
     /// How certificates are requested: a client agent asks its server, and a server answers itself through the same route.
-    private static func way(_ role: Facilities.Role, _ http: HTTPAPI) -> MeshKeeper.Ask {
+    private static func way(_ role: Facilities.Role, _ http: HTTPAPI) -> MeshQuestions.Ask {
         switch role {
         case .agent(let link):
             return { request, timeout throws(ClusterError) in try await link.forward(request, timeout: timeout) }

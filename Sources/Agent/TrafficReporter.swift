@@ -5,7 +5,6 @@ import FoundationEssentials
 import LocalAgent
 import Logging
 import NIOPosix
-import Protocol
 import Synchronization
 import Units
 
@@ -23,7 +22,6 @@ final class TrafficReporter: Sendable {
     private static let interval = Nanoseconds.seconds(10)
     /// In intervals.
     private static let saving = 30
-    private static let patience = Nanoseconds.seconds(3)
 
     /// Reads the file. This call blocks.
     init(_ role: Facilities.Role, _ configuration: AgentConfiguration, _ logger: Logger) {
@@ -70,13 +68,7 @@ final class TrafficReporter: Sendable {
         switch self.role {
         case .server: self.book?.take(news, at: Self.now)
         case .agent(let link):
-            var request = PeerHTTPRequest()
-            request.method = "PUT"
-            request.target = "/v1/internal/traffic"
-            request.body = Data(TrafficReport(news).bytes)
-            let answer = try? await link.forward(request, timeout: Self.patience)
-            // An older server does not know the route.
-            if answer == nil || answer?.status == 503 || answer?.status == 429 { self.tally.putBack(news) }
+            if await !link.send(.traffic(TrafficReport(news).bytes)) { self.tally.putBack(news) }
         }
     }
 

@@ -8,8 +8,6 @@ import Foundation
 
 /// An agent's request for the leaf of one of its services.
 public struct MeshSignRequest: Sendable, Codable {
-    public static let path = "/v1/internal/connect/sign"
-
     public var service: String
     /// A PKCS #10 request in DER.
     public var request: Data
@@ -36,8 +34,6 @@ public struct MeshSignAnswer: Sendable, Codable {
 
 /// An agent's request for a certificate that one of its API gateways shows to clients.
 public struct GatewayCertificateRequest: Sendable, Codable {
-    public static let path = "/v1/internal/connect/certificate"
-
     /// The gateway's name in the catalog.
     public var gateway: String
     /// The name of the `inline-certificate`.
@@ -58,11 +54,6 @@ public struct GatewayCertificate: Sendable, Codable {
         self.chain = chain
         self.key = key
     }
-}
-
-extension MeshRoots {
-    /// Answers with `MeshRoots`. Accepts `?index` and `?wait`.
-    public static let path = "/v1/internal/connect/roots"
 }
 
 extension UnixSeconds: Codable {}

@@ -87,14 +87,14 @@ private final class MeshWorld: MeshStore {
         return MeshKeeper(
             store: self, isRegistered: { !$0.hasPrefix("stranger") }, clock: { self.state.withLock { $0.now } },
             surroundings: surroundings, mostLeaves: mostLeaves,
-            logger: Logger(label: "test", factory: { _ in Warnings.Handler(warnings: self.log) })
-        ) { request, _ throws(ClusterError) in try await self.answer(request) }
+            logger: Logger(label: "test", factory: { _ in Warnings.Handler(warnings: self.log) }),
+            servers: MeshQuestions { request, _ throws(ClusterError) in try await self.answer(request) })
     }
 
     private func answer(_ request: PeerHTTPRequest) async throws(ClusterError) -> PeerHTTPResponse {
         var response = PeerHTTPResponse()
         response.status = 200
-        if request.target.hasPrefix(MeshRoots.path) {
+        if request.target.hasPrefix(NodePath.meshRoots) {
             response.body = .init(MeshWire.encode(try await self.roots(after: request.target)))
             return response
         }

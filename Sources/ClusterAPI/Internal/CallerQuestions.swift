@@ -10,10 +10,7 @@ public enum CallerQuestions {
     /// Asks for the rights of a token.
     /// - Parameter client: the address of the client that has sent the token; "" for this node's own token.
     package static func rights(of secret: String, since index: UInt64, client: String = "") -> PeerHTTPRequest {
-        var request = PeerHTTPRequest()
-        request.method = "GET"
-        request.target = "/v1/internal/acl/caller?\(Self.since)=\(index)"
-        if !secret.isEmpty { request.headers = [PeerHeader("X-Consul-Token", secret)] }
+        var request = PeerHTTPRequest("GET", "\(NodePath.caller)?\(Self.since)=\(index)", token: secret)
         if !client.isEmpty { request.headers.append(PeerHeader(ForwardedHeader.client, client)) }
         return request
     }
@@ -33,20 +30,15 @@ public enum CallerQuestions {
 
     /// Asks which of these beliefs about tokens are wrong now. The answer lists them.
     package static func outdated(_ proofs: [TokenProof], since index: UInt64, rightAt: UInt64) -> PeerHTTPRequest {
-        var request = PeerHTTPRequest()
-        request.method = "PUT"
-        request.target = "/v1/internal/acl/outdated?\(Self.since)=\(index)&\(Self.rightAt)=\(rightAt)"
-        request.body = .init(TokenProof.bytes(proofs))
-        return request
+        PeerHTTPRequest(
+            "PUT", "\(NodePath.outdatedTokens)?\(Self.since)=\(index)&\(Self.rightAt)=\(rightAt)",
+            body: TokenProof.bytes(proofs))
     }
 
     /// Waits for a change of tokens, policies or roles.
     /// - Parameter index: of the last known change.
     package static func change(after index: UInt64, wait: Nanoseconds) -> PeerHTTPRequest {
-        var request = PeerHTTPRequest()
-        request.method = "GET"
-        request.target = "/v1/internal/acl/index?stale&index=\(index)&wait=\(wait.rawValue / 1_000_000_000)s"
-        return request
+        PeerHTTPRequest("GET", "\(NodePath.accessIndex)?stale&index=\(index)&wait=\(wait.rawValue / 1_000_000_000)s")
     }
 
     /// The index of the last change. Nil if the server has not answered the question.

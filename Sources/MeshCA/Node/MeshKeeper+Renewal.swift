@@ -1,14 +1,7 @@
 import Certificates
 import ClusterAPI
 import Logging
-import Protocol
 import Units
-
-#if canImport(FoundationEssentials)
-import FoundationEssentials
-#else
-import Foundation
-#endif
 
 extension MeshKeeper {
     /// Runs until it is cancelled or no entry is left.
@@ -117,12 +110,7 @@ extension MeshKeeper {
         let key = MeshKey()
         let csr: [UInt8]
         do throws(CertificatesError) { csr = try key.request() } catch { throw .refused(status: 500, text: "\(error)") }
-        var request = PeerHTTPRequest()
-        request.method = "PUT"
-        request.target = MeshSignRequest.path + (token == nil ? "" : "?by-token")
-        if let token, !token.isEmpty { request.headers = [PeerHeader("X-Consul-Token", token)] }
-        request.body = Data(MeshWire.encode(MeshSignRequest(service: name, request: csr)))
-        let answer = try await self.answer(request, MeshSignAnswer.self, timeout: .seconds(10))
+        let answer = try await self.servers.sign(MeshSignRequest(service: name, request: csr), token: token)
         guard key.fits(certificateChain: answer.leaf.certificateChain, uri: answer.identity) else {
             throw .refused(status: 500, text: "the server's certificate is not for this request")
         }
@@ -144,29 +132,10 @@ extension MeshKeeper {
         return half + Int64(self.surroundings.random(UInt64(max(0, life) / 5)))
     }
 
-    private func answer<Answer: Decodable>(
-        _ request: PeerHTTPRequest, _ type: Answer.Type, timeout: Nanoseconds
-    ) async throws(ClusterError) -> Answer {
-        let response = try await self.ask(request, timeout)
-        switch response.status {
-        case 200:
-            guard let answer = MeshWire.decode(type, response.body) else {
-                throw .refused(status: 500, text: "the server's answer can't be read")
-            }
-            return answer
-        case 429: throw .overloaded(leaderOnly: false)
-        default: throw .refused(status: Int(response.status), text: String(decoding: response.body, as: UTF8.self))
-        }
-    }
-
     public func certificate(
         _ name: String, ofGateway gateway: String
     ) async throws(ClusterError) -> GatewayCertificate {
-        var request = PeerHTTPRequest()
-        request.method = "PUT"
-        request.target = GatewayCertificateRequest.path
-        request.body = Data(MeshWire.encode(GatewayCertificateRequest(gateway: gateway, name: name)))
-        return try await self.answer(request, GatewayCertificate.self, timeout: .seconds(10))
+        try await self.servers.certificate(GatewayCertificateRequest(gateway: gateway, name: name))
     }
 
     // MARK: - Roots
@@ -177,12 +146,8 @@ extension MeshKeeper {
         // The index of the roots on the disk may be from another history.
         var index: UInt64?
         while !Task.isCancelled {
-            var request = PeerHTTPRequest()
-            request.method = "GET"
-            // Without an index, the server answers at once.
-            request.target = MeshRoots.path + (index.map { "?index=\($0)&wait=300s" } ?? "")
             do throws(ClusterError) {
-                let roots: MeshRoots = try await self.answer(request, MeshRoots.self, timeout: .seconds(340))
+                let roots: MeshRoots = try await self.servers.roots(after: index)
                 if Task.isCancelled { return }
                 self.take(roots)
                 (index, failures) = (roots.index, 0)

@@ -1,7 +1,6 @@
 import Certificates
 import ClusterAPI
 import Logging
-import Protocol
 import Threads
 import Units
 
@@ -9,9 +8,6 @@ import Units
 /// in time, and saves them on disk, so that they survive a restart without any server. It creates each leaf's private key
 /// itself and gives it only to the service's own proxy. It does nothing until someone asks for the first certificate.
 public actor MeshKeeper: MeshCredentials {
-    /// Sends a request to a server, together with this node's name.
-    public typealias Ask = @Sendable (PeerHTTPRequest, Nanoseconds) async throws(ClusterError) -> PeerHTTPResponse
-
     /// The state of one service.
     struct Entry {
         var kept: CachedLeaf?
@@ -32,7 +28,7 @@ public actor MeshKeeper: MeshCredentials {
         var isUnregistered = false
     }
 
-    let ask: Ask
+    let servers: MeshQuestions
     let store: any MeshStore
     /// Returns whether this agent has registered a service or a proxy for it.
     let isRegistered: @Sendable (String) async -> Bool
@@ -71,17 +67,17 @@ public actor MeshKeeper: MeshCredentials {
 
     public init(
         store: any MeshStore, isRegistered: @escaping @Sendable (String) async -> Bool, logger: Logger,
-        ask: @escaping Ask
+        servers: MeshQuestions
     ) {
         self.init(
             store: store, isRegistered: isRegistered, clock: { .now() }, surroundings: .process, logger: logger,
-            ask: ask)
+            servers: servers)
     }
 
     package init(
         store: any MeshStore, isRegistered: @escaping @Sendable (String) async -> Bool,
         clock: @escaping @Sendable () -> UnixSeconds, surroundings: ClusterSurroundings, mostLeaves: Int = 512,
-        logger: Logger, ask: @escaping Ask
+        logger: Logger, servers: MeshQuestions
     ) {
         self.store = store
         self.mostLeaves = mostLeaves
@@ -89,7 +85,7 @@ public actor MeshKeeper: MeshCredentials {
         self.clock = clock
         self.surroundings = surroundings
         self.logger = logger
-        self.ask = ask
+        self.servers = servers
     }
 
     /// Reads the saved certificates. If they can't be read, this is logged, and new ones are requested.

@@ -1,0 +1,48 @@
+import Certificates
+import Protocol
+import Units
+
+/// What a node asks the mesh's CA on a server.
+public struct MeshQuestions: Sendable {
+    /// Sends a request to a server, together with this node's name.
+    public typealias Ask = @Sendable (PeerHTTPRequest, Nanoseconds) async throws(ClusterError) -> PeerHTTPResponse
+
+    /// The parameter which says that the request's token entitles the node to a leaf, even without a registration.
+    public static let byToken = "by-token"
+
+    private static let timeout = Nanoseconds.seconds(10)
+    private let ask: Ask
+
+    public init(_ ask: @escaping Ask) { self.ask = ask }
+
+    /// - Parameter token: nil if only the registration entitles this node to the leaf.
+    public func sign(_ wanted: MeshSignRequest, token: String?) async throws(ClusterError) -> MeshSignAnswer {
+        let target = NodePath.meshSigning + (token == nil ? "" : "?\(Self.byToken)")
+        return try await self.answer(PeerHTTPRequest("PUT", target, token: token ?? "", body: MeshWire.encode(wanted)))
+    }
+
+    public func certificate(_ wanted: GatewayCertificateRequest) async throws(ClusterError) -> GatewayCertificate {
+        try await self.answer(PeerHTTPRequest("PUT", NodePath.gatewayCertificate, body: MeshWire.encode(wanted)))
+    }
+
+    /// - Parameter index: the server waits up to five minutes for roots with another index. Nil for an answer at once.
+    public func roots(after index: UInt64?) async throws(ClusterError) -> MeshRoots {
+        let target = NodePath.meshRoots + (index.map { "?index=\($0)&wait=300s" } ?? "")
+        return try await self.answer(PeerHTTPRequest("GET", target), timeout: .seconds(340))
+    }
+
+    private func answer<Value: Decodable>(
+        _ request: PeerHTTPRequest, timeout: Nanoseconds = MeshQuestions.timeout
+    ) async throws(ClusterError) -> Value {
+        let response = try await self.ask(request, timeout)
+        switch response.status {
+        case 200:
+            guard let value = MeshWire.decode(Value.self, response.body) else {
+                throw .refused(status: 500, text: "the server's answer can't be read")
+            }
+            return value
+        case 429: throw .overloaded(leaderOnly: false)
+        default: throw .refused(status: Int(response.status), text: String(decoding: response.body, as: UTF8.self))
+        }
+    }
+}

@@ -1,0 +1,36 @@
+import AccessPolicy
+import Protocol
+import Units
+
+/// What a node has counted, for a server.
+package enum NodeReport: Sendable {
+    case accessUses(AccessUseReport)
+    /// The encoded calls between services.
+    case traffic([UInt8])
+
+    fileprivate static let timeout = Nanoseconds.seconds(3)
+
+    fileprivate var request: PeerHTTPRequest {
+        switch self {
+        case .accessUses(let report): PeerHTTPRequest("PUT", NodePath.accessUses, body: report.bytes)
+        case .traffic(let bytes): PeerHTTPRequest("PUT", NodePath.traffic, body: bytes)
+        }
+    }
+}
+
+extension RequestForwarder {
+    /// Sends a report to the server of this client agent.
+    /// - Returns: false if it should be sent again later. A refusal is final: an older server does not know the route, and one
+    ///   that records nothing has no use for the report.
+    package func send(_ report: NodeReport) async -> Bool {
+        guard let answer = try? await self.forward(report.request, timeout: NodeReport.timeout) else { return false }
+        return answer.status != 503 && answer.status != 429
+    }
+}
+
+extension ServerAccess {
+    /// Sends a report to each other server, once.
+    package func share(_ report: NodeReport) async {
+        _ = await self.askOthers(report.request, timeout: NodeReport.timeout)
+    }
+}
