@@ -270,6 +270,10 @@ let rooms: [Room] = [
     Room(name: "Compatibility", optimized: .no),
     // Shared by the tests of several rooms.
     Room(name: "TestSupport", rooms: ["Units"], tested: false),
+    // For the tests of ClusterAPI and of all modules that import it.
+    Room(
+        name: "FakeServer", rooms: ["Units", "Protocol", "Registry", "Certificates", "ClusterAPI"], tested: false,
+        optimized: .no),
     Room(name: "Linearizability", rooms: ["JSON"], testsCompute: true),
     Room(
         name: "Simulation",
@@ -296,7 +300,7 @@ let wanted: Set<String>? = Context.environment["SERAI_ROOMS"].map { text in
             for other in room.rooms + room.testRooms where names.insert(other).inserted { open.append(other) }
         }
     }
-    return names
+    return names.contains("ClusterAPI") ? names.union(["FakeServer"]) : names
 }
 // A room that is only stood on keeps its tests to itself.
 let named = Context.environment["SERAI_ROOMS"].map { Set($0.split(separator: ",").map(String.init)) }
@@ -356,7 +360,8 @@ for room in rooms where wanted?.contains(room.name) ?? true {
     }
     if room.tested, named?.contains(room.name) ?? true {
         let own = Target.Dependency(stringLiteral: room.name)
-        let more = room.rooms + room.testRooms + ["TestSupport"]
+        let fakes = (room.rooms + [room.name]).contains("ClusterAPI") ? ["FakeServer"] : []
+        let more = room.rooms + room.testRooms + ["TestSupport"] + fakes
         targets.append(
             .testTarget(
                 name: "\(room.name)Tests",

@@ -1,4 +1,3 @@
-import Certificates
 import Protocol
 import Registry
 import Units
@@ -97,58 +96,5 @@ extension ServerAccess {
             }
         }
         return try result.get()
-    }
-}
-
-// Default implementations with tasks, for types without fast paths.
-extension ServerAccess {
-    /// Types without a state machine can't apply a command twice, so they ignore the number.
-    public func propose(
-        _ command: LogCommand, identity: String, timeout: Nanoseconds, number: RequestNumber
-    ) async throws(ClusterError) -> LogResult {
-        try await self.propose(command, identity: identity, timeout: timeout)
-    }
-
-    /// Types without a log have no writes under way, so they ignore the author.
-    public func propose(
-        _ command: LogCommand, identity: String, timeout: Nanoseconds, number: RequestNumber?, by author: WriteAuthor?,
-        completion: @escaping @Sendable (Result<LogResult, ClusterError>) -> Void
-    ) {
-        inTask(completion) { () async throws(ClusterError) in
-            guard let number else { return try await self.propose(command, identity: identity, timeout: timeout) }
-            return try await self.propose(command, identity: identity, timeout: timeout, number: number)
-        }
-    }
-
-    public func view(
-        _ consistency: Consistency, timeout: Nanoseconds,
-        completion: @escaping @Sendable (Result<ReadView, ClusterError>) -> Void
-    ) {
-        inTask(completion) { () async throws(ClusterError) in try await self.view(consistency, timeout: timeout) }
-    }
-
-    public var outputs: OutputStore? { nil }
-
-    public func askOthers(_ request: PeerHTTPRequest, timeout: Nanoseconds) async -> [OtherServer] { [] }
-    public func figures() async -> ServerFigures? { nil }
-    public func ask(
-        _ http: PeerHTTPRequest, ofServerAt address: String, timeout: Nanoseconds
-    ) async -> PeerHTTPResponse? { nil }
-
-    public func journal(_ query: JournalQuery) async throws(ClusterError) -> [JournalRow] {
-        throw .refused(status: 500, text: "this process keeps no journal")
-    }
-
-    /// Types without the cluster's key get a new one each time, so nothing can be opened again.
-    public var tokenSecrets: TokenSecrets { TokenSecrets(Sealer(.generate())) }
-
-    public func waitForChange(
-        of watches: [WatchKey], after index: LogIndex, timeout: Nanoseconds,
-        completion: @escaping @Sendable (Result<Void, ClusterError>) -> Void
-    ) -> @Sendable () -> Void {
-        let task = inTask(completion) { () async throws(ClusterError) in
-            try await self.waitForChange(of: watches, after: index, timeout: timeout)
-        }
-        return { task.cancel() }
     }
 }

@@ -1,4 +1,5 @@
 import ClusterAPI
+import FakeServer
 import Protocol
 import Registry
 import Synchronization
@@ -120,7 +121,7 @@ import Units
 }
 
 /// A cluster of one server that applies documents to a real registry.
-private final class DocumentCluster: ServerAccess {
+private final class DocumentCluster: FakeServer {
     private struct State {
         var registry = Registry()
         var steps: [String] = []
@@ -215,8 +216,4 @@ private final class DocumentCluster: ServerAccess {
     func waitForChange(
         of watches: [WatchKey], after index: LogIndex, timeout: Nanoseconds
     ) async throws(ClusterError) { throw .noLeader }
-    func renewSession(_ id: String) async throws(ClusterError) -> Bool { throw .noLeader }
-    func leaderAddress() async -> String { "" }
-    func peerAddresses() async -> [String] { [] }
-    func raftStatus() async throws(ClusterError) -> PeerRaftStatus { throw .noLeader }
 }

@@ -17,7 +17,9 @@ import Units
 
         var lines: [String] { self.requests.withLock { $0.map(NodeRequestTests.line) } }
 
-        func forward(_ request: PeerHTTPRequest, timeout: Nanoseconds) async throws(ClusterError) -> PeerHTTPResponse {
+        func forward(
+            _ request: PeerHTTPRequest, retry: ForwardRetry, timeout: Nanoseconds
+        ) async throws(ClusterError) -> PeerHTTPResponse {
             self.requests.withLock { $0.append(request) }
             guard let status = self.status else { throw .noServers }
             var response = PeerHTTPResponse()
@@ -82,7 +84,9 @@ import Units
     }
 
     @Test func aReportIsKeptOnlyWhileServersAreAwayOrBusy() async {
-        let cases: [(status: UInt32?, isDone: Bool)] = [(200, true), (404, true), (429, false), (503, false), (nil, false)]
+        let cases: [(status: UInt32?, isDone: Bool)] = [
+            (200, true), (404, true), (429, false), (503, false), (nil, false),
+        ]
         for (status, isDone) in cases {
             let server = Server(status: status)
             #expect(await server.send(.accessUses(AccessUseReport())) == isDone)

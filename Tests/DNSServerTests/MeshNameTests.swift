@@ -1,6 +1,7 @@
 import ClusterAPI
 import DNSCodec
 import DNSServer
+import FakeServer
 import MeshPolicy
 import Protocol
 import Registry
@@ -125,7 +126,7 @@ extension TestCatalog {
 }
 
 /// A server with a state that can be changed.
-private actor WritingCluster: ServerAccess {
+private actor WritingCluster: FakeServer {
     nonisolated let identity = LocalIdentity(
         nodeName: "s1", nodeUUID: "", datacenter: "dc1", role: .server, advertiseAddress: "127.0.0.1", serverPort: 0,
         httpPort: 0, dnsPort: 0)
@@ -163,9 +164,4 @@ private actor WritingCluster: ServerAccess {
 
     func waitForChange(of watches: [WatchKey], after index: LogIndex, timeout: Nanoseconds) async throws(ClusterError) {
     }
-    func renewSession(_ id: String) async throws(ClusterError) -> Bool { false }
-    func leaderAddress() async -> String { "" }
-    func peerAddresses() async -> [String] { [] }
-    func raftStatus() async throws(ClusterError) -> PeerRaftStatus { throw .notAServer }
-    func raftAdmin(_ request: PeerRaftAdmin) async throws(ClusterError) {}
 }

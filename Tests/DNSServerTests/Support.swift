@@ -1,6 +1,7 @@
 import ClusterAPI
 import DNSCodec
 import DNSServer
+import FakeServer
 import Logging
 import Protocol
 import Registry
@@ -149,7 +150,7 @@ extension DNSMessage {
 }
 
 /// The cluster behind the listeners: a server's state, or a client agent's views with a server behind them.
-final class TestCluster: ServerAccess, RequestForwarder {
+final class TestCluster: FakeServer, RequestForwarder {
     typealias Beyond = @Sendable (_ packet: [UInt8], _ overTCP: Bool, _ client: [UInt8]) async -> [UInt8]
 
     let identity: LocalIdentity
@@ -226,11 +227,6 @@ final class TestCluster: ServerAccess, RequestForwarder {
     }
     func waitForChange(of watches: [WatchKey], after index: LogIndex, timeout: Nanoseconds) async throws(ClusterError) {
     }
-    func renewSession(_ id: String) async throws(ClusterError) -> Bool { false }
-    func leaderAddress() async -> String { "" }
-    func peerAddresses() async -> [String] { [] }
-    func raftStatus() async throws(ClusterError) -> PeerRaftStatus { throw .notAServer }
-    func raftAdmin(_ request: PeerRaftAdmin) async throws(ClusterError) {}
     func forward(_ request: PeerHTTPRequest, retry: ForwardRetry, timeout: Nanoseconds) async throws(ClusterError)
         -> PeerHTTPResponse
     {

@@ -30,11 +30,12 @@ struct ConnectDesk {
         self.authority = MeshAuthorityService(
             cluster: cluster, clusterID: secret.clusterID, sealer: Sealer(secret), leads: { true }, logger: logger)
         let names = MeshNames(self.desk.agent)
-        self.keeper = MeshKeeper(store: Memory(), isRegistered: { await names.contains($0) }, logger: logger) {
-            [weak server] request, _ throws(ClusterError) in
+        let servers = MeshQuestions { [weak server] request, _ throws(ClusterError) in
             guard let server else { throw .shuttingDown }
             return await server.respond(to: Self.signed(request, cluster.identity.nodeUUID), origin: "s1")
         }
+        self.keeper = MeshKeeper(
+            store: Memory(), isRegistered: { await names.contains($0) }, logger: logger, servers: servers)
         self.desk.mesh.take(MeshAccess(credentials: self.keeper))
         self.desk.serverMesh.take(MeshAccess(authority: self.authority, credentials: self.keeper))
     }
@@ -63,7 +64,7 @@ struct ConnectDesk {
     ) async throws -> (Int, String) {
         var asked = PeerHTTPRequest()
         asked.method = "PUT"
-        asked.target = MeshSignRequest.path + (token == nil ? "" : "?by-token")
+        asked.target = "/v1/internal/connect/sign" + (token == nil ? "" : "?by-token")
         asked.headers = token.map { [PeerHeader("X-Consul-Token", $0)] } ?? []
         let csr = try request ?? MeshKey().request()
         asked.body = .init(MeshWire.encode(MeshSignRequest(service: service, request: csr)))

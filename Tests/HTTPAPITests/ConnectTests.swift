@@ -171,7 +171,7 @@ import Testing
     }
 
     @Test func clientsAskTheirAgentAndNotTheCA() async throws {
-        let reply = await ConnectDesk().desk.put(MeshSignRequest.path, "{}")
+        let reply = await ConnectDesk().desk.put("/v1/internal/connect/sign", "{}")
         #expect(
             reply.short
                 == "403 only agents can use this route: for the certificate of a service, use /v1/agent/connect/ca/leaf/"

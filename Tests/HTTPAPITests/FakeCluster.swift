@@ -1,5 +1,6 @@
 import Certificates
 import ClusterAPI
+import FakeServer
 import Foundation
 import Journal
 import Logging
@@ -9,7 +10,7 @@ import Synchronization
 import Units
 
 /// A cluster with one server in memory. Proposals are applied to a real registry at once, with increasing indexes.
-final class FakeCluster: ServerAccess, RequestForwarder {
+final class FakeCluster: FakeServer, RequestForwarder {
     private struct Waiter {
         var id: Int
         var watch: [WatchKey]

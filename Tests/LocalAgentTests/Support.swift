@@ -1,5 +1,6 @@
 import AccessPolicy
 import ClusterAPI
+import FakeServer
 import LocalAgent
 import Logging
 import Protocol
@@ -10,7 +11,7 @@ import Testing
 import Units
 
 /// A catalog in memory, with a real registry. Tests can make it fail or refuse writes.
-final class MemoryCluster: ServerAccess, CatalogReader {
+final class MemoryCluster: FakeServer, CatalogReader {
     private struct State {
         var registry = Registry()
         var commands: [LogCommand] = []
@@ -171,11 +172,6 @@ final class MemoryCluster: ServerAccess, CatalogReader {
 
     func waitForChange(of watches: [WatchKey], after index: LogIndex, timeout: Nanoseconds) async throws(ClusterError) {
     }
-    func renewSession(_ id: String) async throws(ClusterError) -> Bool { false }
-    func leaderAddress() async -> String { "" }
-    func peerAddresses() async -> [String] { [] }
-    func raftStatus() async throws(ClusterError) -> PeerRaftStatus { throw .notAServer }
-    func raftAdmin(_ request: PeerRaftAdmin) async throws(ClusterError) {}
 }
 
 /// An agent's disk in memory. Several agents can use it one after another.

@@ -1,6 +1,7 @@
 import Certificates
 import ClusterAPI
 import Cryptography
+import FakeServer
 import LocalAgent
 import MeshCA
 import Protocol
@@ -18,7 +19,7 @@ import Foundation
 
 /// A cluster with one server in memory, as a server or a client agent sees it. Waiting calls check every few
 /// milliseconds whether something they watch was changed.
-final class MemoryCluster: ServerAccess {
+final class MemoryCluster: FakeServer {
     private struct State {
         var registry = Registry()
         var touched: [(index: LogIndex, touch: Touch)] = []
@@ -86,11 +87,6 @@ final class MemoryCluster: ServerAccess {
     {
         throw .noLeader
     }
-    func renewSession(_ id: String) async throws(ClusterError) -> Bool { throw .noLeader }
-    func leaderAddress() async -> String { "" }
-    func peerAddresses() async -> [String] { [] }
-    func raftStatus() async throws(ClusterError) -> PeerRaftStatus { throw .noLeader }
-    func raftAdmin(_ request: PeerRaftAdmin) async throws(ClusterError) { throw .noLeader }
 }
 
 /// This machine's registrations, in memory.

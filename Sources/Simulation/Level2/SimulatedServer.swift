@@ -257,7 +257,24 @@ extension SimulatedServer: RouterPorts, ServerAccess {
 
     func renewSession(_ id: String) async throws(ClusterError) -> Bool { try await self.router.renewSession(id) }
 
+    func waitForChange(
+        of watches: [WatchKey], after index: LogIndex, timeout: Nanoseconds,
+        completion: @escaping @Sendable (Result<Void, ClusterError>) -> Void
+    ) -> @Sendable () -> Void {
+        let task = inTask(completion) { () async throws(ClusterError) in
+            try await self.waitForChange(of: watches, after: index, timeout: timeout)
+        }
+        return { task.cancel() }
+    }
+
     // The simulated workload does not use the following functions.
+    var outputs: OutputStore? { nil }
+    func journal(_ query: JournalQuery) async throws(ClusterError) -> [JournalRow] { throw .notAServer }
+    func askOthers(_ request: PeerHTTPRequest, timeout: Nanoseconds) async -> [OtherServer] { [] }
+    func figures() async -> ServerFigures? { nil }
+    func ask(_ http: PeerHTTPRequest, ofServerAt address: String, timeout: Nanoseconds) async -> PeerHTTPResponse? {
+        nil
+    }
     func leaderAddress() async -> String { self.leader?.member.address ?? "" }
     func peerAddresses() async -> [String] { [] }
     func raftStatus() async throws(ClusterError) -> PeerRaftStatus { PeerRaftStatus() }
