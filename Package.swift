@@ -225,7 +225,7 @@ let rooms: [Room] = [
         products: [nioCore, nioPosix, logging], testRooms: ["Compatibility"]),
     // A program of its own, beside the agent.
     Room(
-        name: "SidecarProxy", rooms: ["Units", "JSON", "MeshPolicy", "APIClient"],
+        name: "SidecarProxy", rooms: ["Units", "JSON", "APIModel", "MeshPolicy", "APIClient"],
         products: [nioCore, nioPosix, nioSSL, nioTLS, logging],
         testRooms: ["Certificates"]),
     // whole
@@ -253,7 +253,8 @@ let rooms: [Room] = [
     Room(
         name: "MeshCommands",
         rooms: [
-            "Units", "JSON", "HCL", "MeshPolicy", "Processes", "APIClient", "LocalAgent", "SidecarProxy", "AgentConfig",
+            "Units", "JSON", "APIModel", "HCL", "MeshPolicy", "Processes", "APIClient", "LocalAgent", "SidecarProxy",
+            "AgentConfig",
             "Terminal",
         ], products: [arguments, nioCore, nioPosix, logging], optimized: .no),
     Room(

@@ -76,7 +76,8 @@ struct ConnectEnvoy: AsyncParsableCommand {
         self.step("the proxy is \(proxy.ID), for the service \(proxy.source)")
         (settings.proxyID, settings.service) = (proxy.ID, proxy.source)
         let shared = self.isLocalOnly ? [:] : try await agent.sharedSettings()
-        settings.config = EnvoySetting.merged(proxy.Proxy?.Config ?? [:], over: shared)
+        settings.config = EnvoySetting.merged(
+            proxy.Proxy?.config.mapValues(EnvoySetting.init(json:)) ?? [:], over: shared)
         self.step("its Config has the keys [\(settings.config.keys.sorted().joined(separator: ", "))]")
         settings.ready = try await self.ready(proxy, addresses, agent)
         self.step(settings.ready.map { "/ready is served at \($0.text)" } ?? "/ready is not served")

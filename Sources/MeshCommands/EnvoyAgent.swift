@@ -1,4 +1,5 @@
 import APIClient
+import APIModel
 import FoundationEssentials
 import Terminal
 import Units
@@ -21,38 +22,18 @@ struct EnvoyAgent: Sendable {
     }
 
     struct Proxy: Decodable, Sendable {
-        struct Block: Decodable, Sendable {
-            var DestinationServiceName: String?
-            var DestinationServiceID: String?
-            var Config: [String: EnvoySetting]?
-            var Mode: String?
-            var MeshGateway: MeshGateway?
-            var Upstreams: [Upstream]?
-        }
-
-        struct MeshGateway: Decodable, Sendable {
-            var Mode: String?
-            var isWanted: Bool { !["", "none"].contains(self.Mode ?? "") }
-        }
-
-        struct Upstream: Decodable, Sendable {
-            var DestinationType: String?
-            var DestinationName: String?
-            var MeshGateway: MeshGateway?
-        }
-
         var ID: String
         var Service: String
         var Kind: String?
         var Port: Int?
-        var Proxy: Block?
+        var Proxy: ProxyBlock?
 
         /// Nil for a sidecar.
         var gateway: GatewayKind? { self.Kind.flatMap { GatewayKind(rawValue: $0) } }
 
         /// The service that this proxy represents.
         var source: String {
-            let destination = self.Proxy?.DestinationServiceName ?? ""
+            let destination = self.Proxy?.destinationServiceName ?? ""
             return destination.isEmpty ? self.Service : destination
         }
     }
@@ -82,9 +63,9 @@ struct EnvoyAgent: Sendable {
     func sidecar(of service: String) async throws -> Proxy {
         let all = try await self.services()
         let alike = all.values.filter {
-            $0.Kind == "connect-proxy" && $0.Proxy?.DestinationServiceID?.asciiLowercased == service.asciiLowercased
+            $0.Kind == "connect-proxy" && $0.Proxy?.destinationServiceID.asciiLowercased == service.asciiLowercased
         }
-        let same = alike.filter { $0.Proxy?.DestinationServiceID == service }
+        let same = alike.filter { $0.Proxy?.destinationServiceID == service }
         let found = same.isEmpty ? alike : same
         guard let proxy = found.first else {
             let why =

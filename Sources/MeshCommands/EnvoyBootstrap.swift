@@ -284,18 +284,17 @@ package enum EnvoySetting: Sendable, Equatable, Decodable {
     case list([String])
     case other
 
-    package init(from decoder: any Decoder) throws {
-        let container = try decoder.singleValueContainer()
-        if container.decodeNil() {
-            self = .text("")
-        } else if let text = try? container.decode(String.self) {
-            self = .text(text)
-        } else if let list = try? container.decode([String].self) {
-            self = .list(list)
-        } else {
-            self = .other
+    init(json: JSONValue) {
+        switch json {
+        case .null: self = .text("")
+        case .string(let text): self = .text(text)
+        case .array(let elements) where elements.allSatisfy { $0.text != nil }:
+            self = .list(elements.compactMap(\.text))
+        case .bool, .number, .array, .object: self = .other
         }
     }
+
+    package init(from decoder: any Decoder) throws { self.init(json: try JSONValue(from: decoder)) }
 
     /// Merges two blocks, and writes all keys in lower case. If a block has a key twice, the one in lower case counts.
     package static func merged(_ own: [String: Self], over shared: [String: Self]) -> [String: Self] {

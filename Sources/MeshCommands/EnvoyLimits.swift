@@ -8,12 +8,12 @@ extension EnvoyAgent.Proxy {
 
     func unheard(_ config: [String: EnvoySetting]) -> [String] {
         var found = Self.unread.filter { config[$0] != nil }.map { "Config.\($0) has no effect in this version" }
-        let gateways = [self.Proxy?.MeshGateway] + (self.Proxy?.Upstreams ?? []).map(\.MeshGateway)
+        let gateways = [self.Proxy?.meshGateway] + (self.Proxy?.upstreams ?? []).map(\.meshGateway)
         if gateways.contains(where: { $0?.isWanted == true }) {
             found.append("MeshGateway has no effect: there are no mesh gateways, and services are called directly")
         }
-        for upstream in self.Proxy?.Upstreams ?? [] where upstream.DestinationType == "prepared_query" {
-            let name = upstream.DestinationName ?? ""
+        for upstream in self.Proxy?.upstreams ?? [] where upstream.isPreparedQuery {
+            let name = upstream.destinationName
             found.append(
                 "the upstream \(name) is a prepared query. This version does not support that, so nothing listens for it"
             )

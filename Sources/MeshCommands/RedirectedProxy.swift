@@ -1,4 +1,4 @@
-import JSON
+import APIModel
 import MeshPolicy
 import Terminal
 import Units
@@ -6,29 +6,8 @@ import Units
 /// The ports that a proxy was registered with.
 struct RedirectedProxy: Sendable {
     private struct Registration: Decodable {
-        struct Block: Decodable {
-            struct Redirection: Decodable { var OutboundListenerPort: Int? }
-            struct Exposed: Decodable {
-                struct Path: Decodable { var ListenerPort: Int? }
-                var Paths: [Path]?
-            }
-
-            var DestinationServiceName: String?
-            var Mode: String?
-            var TransparentProxy: Redirection?
-            var Expose: Exposed?
-            var Config: [String: JSONValue]?
-        }
-
         var Port: Int?
-        var Proxy: Block?
-    }
-
-    private struct Entry: Decodable {
-        var Mode: String?
-        var TransparentProxy: Registration.Block.Redirection?
-        var Expose: Registration.Block.Exposed?
-        var Config: [String: JSONValue]?
+        var Proxy: ProxyBlock?
     }
 
     var inboundPort: Int
@@ -43,25 +22,24 @@ struct RedirectedProxy: Sendable {
             throw CommandFailure("Error! No proxy with the id \"\(id)\" is registered at the agent")
         }
         let proxy: Registration = try EnvoyAgent.read(answer, "the proxy")
-        guard let block = proxy.Proxy, let service = block.DestinationServiceName else {
+        guard let block = proxy.Proxy, case let service = block.destinationServiceName, !service.isEmpty else {
             throw CommandFailure("Error! \"\(id)\" is not the proxy of a service")
         }
-        let own: Entry? = try await Self.entry("service-defaults", service, agent)
-        let shared: Entry? = try await Self.entry("proxy-defaults", "global", agent)
-        let modes = [block.Mode, own?.Mode, shared?.Mode]
-        guard modes.lazy.compactMap({ $0 }).first(where: { !$0.isEmpty }) == "transparent" else {
+        let own = try await Self.entry("service-defaults", service, agent)
+        let shared = try await Self.entry("proxy-defaults", "global", agent)
+        let blocks = [block, own, shared].compactMap { $0 }
+        guard blocks.map(\.mode).first(where: { !$0.isEmpty }) == "transparent" else {
             throw CommandFailure(
                 "Error! The proxy \"\(id)\" does not expect redirected connections. Set its Mode to transparent, in its registration or in the service-defaults of \(service)"
             )
         }
-        let config = ProxyConfig(shared?.Config ?? [:], of: .defaults, at: "Config.").values
-            .merging(ProxyConfig(block.Config ?? [:], of: .sidecar, at: "Config.").values) { _, own in own }
+        let config = ProxyConfig(shared?.config ?? [:], of: .defaults, at: "Config.").values
+            .merging(ProxyConfig(block.config, of: .sidecar, at: "Config.").values) { _, own in own }
         let bound = Int(config["bind_port"]?.integer ?? 0)
         self.inboundPort = bound > 0 ? bound : proxy.Port ?? 0
-        let ports = [block.TransparentProxy, own?.TransparentProxy, shared?.TransparentProxy]
-        self.outboundPort = ports.lazy.compactMap { $0?.OutboundListenerPort }.first { $0 > 0 }
-        let exposed = [block.Expose, own?.Expose, shared?.Expose].lazy.compactMap { $0?.Paths }.first { !$0.isEmpty }
-        self.openPorts = (exposed ?? []).compactMap(\.ListenerPort)
+        self.outboundPort = blocks.map(\.transparentProxy.outboundListenerPort).first { $0 > 0 }
+        let exposed = blocks.map(\.expose.paths).first { !$0.isEmpty } ?? []
+        self.openPorts = exposed.map(\.listenerPort).filter { $0 != 0 }
         for key in ["envoy_prometheus_bind_addr", "envoy_stats_bind_addr"] {
             if let port = config[key]?.text.flatMap({ EnvoyBootstrap.Address($0) })?.port {
                 self.openPorts.append(port)
@@ -69,7 +47,8 @@ struct RedirectedProxy: Sendable {
         }
     }
 
-    private static func entry(_ kind: String, _ name: String, _ agent: EnvoyAgent) async throws -> Entry? {
+    /// The fields that a config entry has in common with a registration.
+    private static func entry(_ kind: String, _ name: String, _ agent: EnvoyAgent) async throws -> ProxyBlock? {
         let answer = try await agent.client.send(.GET, "/v1/config/\(kind)/" + PercentEncoding.of(name))
         return answer.status == 404 ? nil : try EnvoyAgent.read(answer, "the \(kind)")
     }

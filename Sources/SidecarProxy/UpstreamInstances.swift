@@ -1,3 +1,4 @@
+import APIModel
 import Synchronization
 import Units
 
@@ -8,10 +9,11 @@ struct AgentInstance: Decodable, Sendable {
         var Address: String
         var Port: Int
         /// Those of an instance that needs no proxy.
-        var Ports: [RegisteredProxy.LocalPort]?
+        var Ports: [ProxyBlock.NamedPort]?
         var Proxy: Proxy?
     }
-    struct Proxy: Decodable, Sendable { var LocalServicePorts: [RegisteredProxy.LocalPort]? }
+    /// Not the whole `ProxyBlock`, which would be decoded for each instance at each change.
+    struct Proxy: Decodable, Sendable { var LocalServicePorts: [ProxyBlock.NamedPort]? }
     struct Check: Decodable, Sendable { var Status: String }
     var Node: Node
     var Service: Service
@@ -24,9 +26,9 @@ struct AgentInstance: Decodable, Sendable {
 
     /// The instance as it is reached through this port. Nil if it has no such port. "" is the default port.
     func reaching(port name: String) -> AgentInstance? {
-        let isWanted = { (port: RegisteredProxy.LocalPort) in port.Name?.asciiLowercased == name }
+        let isWanted = { (port: ProxyBlock.NamedPort) in port.name.asciiLowercased == name }
         if name.isEmpty || self.Service.Proxy?.LocalServicePorts?.contains(where: isWanted) == true { return self }
-        guard let port = self.Service.Ports?.first(where: isWanted)?.Port else { return nil }
+        guard let port = self.Service.Ports?.first(where: isWanted)?.port else { return nil }
         var reached = self
         reached.Service.Port = port
         return reached
