@@ -1,4 +1,5 @@
 import AccessPolicy
+import ClusterAPI
 import HTTPAPI
 
 /// The routes of access control (see Consul's API documentation, "ACL").
@@ -102,11 +103,11 @@ package struct ACLRoutes {
     private var callerRoutes: [Route] {
         [
             Route(
-                .get, "/v1/internal/acl/caller", CallerHandlers.caller, of: .status, needs: .byContent,
+                .get, NodePath.caller, CallerHandlers.caller, of: .status, needs: .byContent,
                 audit: .internalCall
             ),
             Route(
-                .get, "/v1/internal/acl/index", CallerHandlers.index, of: .status, needs: .free, audit: .internalCall),
+                .get, NodePath.accessIndex, CallerHandlers.index, of: .status, needs: .free, audit: .internalCall),
             Route(
                 .get, "/v1/internal/acl/dry-run", AccessUseHandlers.dryRun, of: .status, needs: .byContent,
                 audit: .internalCall),
@@ -114,13 +115,13 @@ package struct ACLRoutes {
                 .get, "/v1/internal/acl/unused", AccessUseHandlers.unused, of: .status, needs: .byContent,
                 audit: .internalCall),
             Route(
-                .get, "/v1/internal/acl/uses", AccessUseHandlers.own, of: .status, needs: .byContent,
+                .get, NodePath.accessUses, AccessUseHandlers.own, of: .status, needs: .byContent,
                 audit: .internalCall),
             Route(
-                .put, "/v1/internal/acl/uses", AccessUseHandlers.report, of: .status, needs: .agents,
+                .put, NodePath.accessUses, AccessUseHandlers.report, of: .status, needs: .agents,
                 answeredBy: .thisNodeAlsoForAgents, audit: .internalCall),
             Route(
-                .put, "/v1/internal/acl/outdated", CallerHandlers.outdated, of: .status, needs: .agents,
+                .put, NodePath.outdatedTokens, CallerHandlers.outdated, of: .status, needs: .agents,
                 answeredBy: .thisNodeAlsoForAgents, audit: .internalCall),
         ]
     }

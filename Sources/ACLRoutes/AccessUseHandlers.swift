@@ -125,7 +125,7 @@ enum AccessUseHandlers {
     ) async throws(APIError) -> (all: AccessUseReport, missing: [String]) {
         var all = try self.store(api).report(since: try self.since(request))
         let question = api.question(
-            "/v1/internal/acl/uses?since=\(request.query.first("since") ?? "24h")", for: request)
+            "\(NodePath.accessUses)?since=\(request.query.first("since") ?? "24h")", for: request)
         var missing: [String] = []
         for other in try await api.server.askOthers(question, timeout: self.patience) {
             guard let body = other.answer?.body, let report = AccessUseReport(bytes: [UInt8](body)) else {

@@ -117,7 +117,7 @@ struct AuthorityHandlers {
         let unknown = APIError(403, "no service \"\(wanted.service)\" is registered on node \"\(node)\"")
         guard let found = registry.nodeServices(node).value, found.node.id == request.originID else { throw unknown }
         if !self.speaks(found.services, for: wanted.service, registry) {
-            guard request.query.has("by-token") else { throw unknown }
+            guard request.query.has(MeshQuestions.byToken) else { throw unknown }
             try await self.requireToken(for: wanted.service, api, request)
         }
         let datacenter = api.cluster.identity.datacenter

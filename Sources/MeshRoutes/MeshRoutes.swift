@@ -1,4 +1,5 @@
 import AccessPolicy
+import ClusterAPI
 import HTTPAPI
 import LocalAgent
 import Registry
@@ -72,13 +73,13 @@ package struct MeshRoutes {
                 .put, "/v1/connect/ca/configuration", self.authority.configure, of: .operator,
                 needs: .single(.write, .operator)),
             Route(
-                .get, "/v1/internal/connect/roots", self.authority.rootsForAgents, of: .status, needs: .free,
+                .get, NodePath.meshRoots, self.authority.rootsForAgents, of: .status, needs: .free,
                 audit: .internalCall),
             Route(
-                .put, "/v1/internal/connect/sign", self.authority.sign, of: .service, needs: .agents,
+                .put, NodePath.meshSigning, self.authority.sign, of: .service, needs: .agents,
                 answeredBy: .thisNodeAlsoForAgents, audit: .internalCall),
             Route(
-                .put, "/v1/internal/connect/certificate", GatewayCertificates.read, of: .service, needs: .agents,
+                .put, NodePath.gatewayCertificate, GatewayCertificates.read, of: .service, needs: .agents,
                 answeredBy: .thisNodeAlsoForAgents, audit: .internalCall),
         ]
     }
@@ -86,14 +87,14 @@ package struct MeshRoutes {
     private var proxyRoutes: [Route] {
         [
             Route(
-                .get, "/v1/internal/traffic", self.traffic.list, of: .service, needs: .byContent, lists: .all(.service),
+                .get, NodePath.traffic, self.traffic.list, of: .service, needs: .byContent, lists: .all(.service),
                 audit: .internalCall),
             Route(
                 .get, "/v1/agent/connect/proxies", self.proxies.list, of: .agent, needs: .byContent,
                 lists: .all(.service),
                 answeredBy: .thisNode),
             Route(
-                .put, "/v1/internal/traffic", self.traffic.report, of: .status, needs: .agents,
+                .put, NodePath.traffic, self.traffic.report, of: .status, needs: .agents,
                 answeredBy: .thisNodeAlsoForAgents, audit: .internalCall),
             Route(
                 .get, "/v1/agent/connect/ca/roots", self.connect.roots, of: .status, needs: .free,

@@ -69,7 +69,7 @@ package struct TrafficHandlers: Sendable {
     package func everywhere(
         _ api: HTTPAPI, _ request: APIRequest, seconds: UInt64
     ) async throws(APIError) -> (traffic: Traffic, missing: [String]) {
-        let question = api.question("/v1/internal/traffic?here&since=\(seconds)s", for: request)
+        let question = api.question("\(NodePath.traffic)?here&since=\(seconds)s", for: request)
         var traffic = try self.book().traffic(ofLast: seconds, at: Self.now)
         var missing: [String] = []
         for other in try await api.server.askOthers(question, timeout: .seconds(2)) {

@@ -94,7 +94,7 @@ private final class MeshWorld: MeshStore {
     private func answer(_ request: PeerHTTPRequest) async throws(ClusterError) -> PeerHTTPResponse {
         var response = PeerHTTPResponse()
         response.status = 200
-        if request.target.hasPrefix(NodePath.meshRoots) {
+        if request.target.hasPrefix(NodePath.meshRoots.description) {
             response.body = .init(MeshWire.encode(try await self.roots(after: request.target)))
             return response
         }

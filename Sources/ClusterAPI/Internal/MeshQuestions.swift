@@ -17,17 +17,18 @@ public struct MeshQuestions: Sendable {
 
     /// - Parameter token: nil if only the registration entitles this node to the leaf.
     public func sign(_ wanted: MeshSignRequest, token: String?) async throws(ClusterError) -> MeshSignAnswer {
-        let target = NodePath.meshSigning + (token == nil ? "" : "?\(Self.byToken)")
+        let target = NodePath.meshSigning.description + (token == nil ? "" : "?\(Self.byToken)")
         return try await self.answer(PeerHTTPRequest("PUT", target, token: token ?? "", body: MeshWire.encode(wanted)))
     }
 
     public func certificate(_ wanted: GatewayCertificateRequest) async throws(ClusterError) -> GatewayCertificate {
-        try await self.answer(PeerHTTPRequest("PUT", NodePath.gatewayCertificate, body: MeshWire.encode(wanted)))
+        try await self.answer(
+            PeerHTTPRequest("PUT", NodePath.gatewayCertificate.description, body: MeshWire.encode(wanted)))
     }
 
     /// - Parameter index: the server waits up to five minutes for roots with another index. Nil for an answer at once.
     public func roots(after index: UInt64?) async throws(ClusterError) -> MeshRoots {
-        let target = NodePath.meshRoots + (index.map { "?index=\($0)&wait=300s" } ?? "")
+        let target = NodePath.meshRoots.description + (index.map { "?index=\($0)&wait=300s" } ?? "")
         return try await self.answer(PeerHTTPRequest("GET", target), timeout: .seconds(340))
     }
 

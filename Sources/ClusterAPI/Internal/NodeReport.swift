@@ -12,8 +12,8 @@ package enum NodeReport: Sendable {
 
     fileprivate var request: PeerHTTPRequest {
         switch self {
-        case .accessUses(let report): PeerHTTPRequest("PUT", NodePath.accessUses, body: report.bytes)
-        case .traffic(let bytes): PeerHTTPRequest("PUT", NodePath.traffic, body: bytes)
+        case .accessUses(let report): PeerHTTPRequest("PUT", NodePath.accessUses.description, body: report.bytes)
+        case .traffic(let bytes): PeerHTTPRequest("PUT", NodePath.traffic.description, body: bytes)
         }
     }
 }
