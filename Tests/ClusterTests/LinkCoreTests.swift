@@ -57,6 +57,7 @@ private final class Link {
         self.answer(self.calls[address], .success(response))
     }
 
+    func show(_ index: UInt64) { self.core.shownIndex = LogIndex(index) }
     func fail(_ address: String) { self.answer(self.calls[address], .failure(.timedOut(sent: true))) }
     func cut(_ address: String) { self.obey(self.core.lost(address, reason: "reset", at: self.now)) }
 
@@ -272,6 +273,18 @@ private func position(_ history: UInt64, _ applied: UInt64) -> HistoryPosition {
         link.cut("b")
         link.accept("a", history: 2, applied: 120)
         #expect(link.take().contains("new history"))
+    }
+
+    @Test(arguments: [(119, true), (120, false)] as [(UInt64, Bool)])
+    func whatAViewHasShownSinceTheLastRenewalCountsAsSeen(applied: UInt64, isNew: Bool) {
+        let link = Link.using(history: 1, applied: 100)
+        link.show(120)
+        link.cut("a")
+        link.accept("b", history: 1, applied: applied)
+        #expect(link.take().contains("new history") == isNew)
+        link.cut("b")
+        link.accept("a", history: 1, applied: applied)
+        #expect(!link.take().contains("new history"))
     }
 
     @Test(arguments: [(1, 100, true), (1, 99, false), (2, 200, false)] as [(UInt64, UInt64, Bool)])

@@ -48,8 +48,8 @@ package struct LinkCore: Sendable {
         /// False for the server in use.
         let isOfSearch: Bool
         let sent: Instant
-        /// The agent's position when the request was sent.
-        let seen: HistoryPosition
+        /// The highest index that the agent had seen when the request was sent.
+        let seen: LogIndex
     }
 
     package static let leaseInterval: Nanoseconds = .seconds(2)
@@ -62,6 +62,9 @@ package struct LinkCore: Sendable {
     private static let farewell: Nanoseconds = .seconds(10)
 
     package var candidates: ServerCandidates
+    /// The newest state that a view has shown. It may be up to `leaseInterval` newer than what the lease has told. The shell
+    /// sets it before each input.
+    package var shownIndex: LogIndex = .zero
     /// True if the node was in the catalog according to the last answer to a lease.
     package private(set) var isInCatalog: Bool = true
     package private(set) var isAway: Bool = false
@@ -172,7 +175,8 @@ package struct LinkCore: Sendable {
     mutating func askLease(of address: String, isFirst: Bool, at now: Instant) {
         let number: UInt64 = self.nextNumber()
         self.calls[number] = Call(
-            address: address, isFirst: isFirst, isOfSearch: address != self.server, sent: now, seen: self.position)
+            address: address, isFirst: isFirst, isOfSearch: address != self.server, sent: now,
+            seen: max(self.position.applied, self.shownIndex))
         self.directives.append(.askLease(of: address, isFirst: isFirst, number: number))
     }
 
@@ -208,10 +212,11 @@ package struct LinkCore: Sendable {
         let told: HistoryPosition = HistoryPosition(history: HistoryID(ack.history), applied: LogIndex(ack.applied))
         let hasOtherID: Bool =
             told.history != nil && self.position.history != nil && told.history != self.position.history
-        if hasOtherID || (call.isFirst && told.applied > .zero && told.applied < call.seen.applied) {
+        if hasOtherID || (call.isFirst && told.applied > .zero && told.applied < call.seen) {
             self.directives += [.trace(.newHistory(from: self.position, to: told)), .announce(.newHistory)]
             // New servers may have no id yet. The old one stays, because a restore can come before the agent hears of theirs.
             (self.position.applied, self.newHistory) = (told.applied, NewHistory(noticed: now))
+            self.shownIndex = .zero
         }
         self.position.history = told.history ?? self.position.history
         self.position.applied = max(self.position.applied, told.applied)

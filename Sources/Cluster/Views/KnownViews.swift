@@ -81,6 +81,9 @@ package struct KnownViews: Sendable {
         (self.views.count, self.views.values.reduce(0) { $0 + $1.rows.bytes })
     }
 
+    /// The index of the newest state that any view has shown in this history.
+    package var shownIndex: LogIndex { self.position.applied }
+
     /// Returns what the shell must do after the calls since the last time.
     package mutating func takeDirectives() -> [Directive] {
         defer { self.directives = [] }

@@ -123,6 +123,6 @@ def test_the_disks_of_all_servers_are_set_back(folder, setting):
         shutil.move(folder / "copy", server.data)
         server.start()
         resolves_db(agent, "192.0.2.1")
-        assert agent.logged(NOTICE)
+        eventually(lambda: agent.logged(NOTICE), what="the agent says what has happened")
         for query in ("stale", "consistent"):
             answers_old_index(agent, f"/v1/catalog/service/db?{query}", old_index)
