@@ -1,31 +1,29 @@
 // swift-tools-version: 6.2
 import PackageDescription
 
-// The rooms, each a target with a folder of its own; a room imports only rooms that stand above it here.
-// SERAI_ROOMS=Raft,Registry narrows the package to some rooms, what they stand on and their tests: a short build.
+// Each module is a target with a folder of its own. It imports only modules that stand above it in the list.
+// SERAI_MODULES=Raft,Registry makes the build short: it keeps these modules, their tests, and what both import.
 
-struct Room {
+struct Module {
     var name: String
-    var rooms: [String] = []
+    var imports: [String] = []
     var products: [Target.Dependency] = []
     var tested = true
-    var testRooms: [String] = []
+    var testImports: [String] = []
     var testProducts: [Target.Dependency] = []
     /// Its tests run through millions of steps of their own, and are worth optimizing.
     var testsCompute = false
     /// No check at run time that two accesses to a property don't overlap. It would take a fifth of the simulator's time, which
     /// has one thread. Generated messages need none either, because their objects are never shared while they change.
     var skipsAccessChecks = false
-    var optimized = Optimized.together
+    /// False for a module that waits for others more than it computes. A release build then takes a quarter of the time.
+    var optimized = true
     var kind: Kind = .library
-    enum Kind { case library, executable, c, system }
-    enum Optimized {
-        /// All files as one: where a function's callers are in other files, and each instruction counts.
-        case together
-        /// A changed line costs one file's time, and a large room uses both processors.
-        case apart
-        /// Waits for others more than it computes, and is built in a quarter of the time.
-        case no
+
+    enum Kind {
+        case library, executable, c
+        /// A library of the system, with the Debian package that has its headers.
+        case system(package: String)
     }
 }
 
@@ -44,201 +42,201 @@ let arguments = product("ArgumentParser", "swift-argument-parser")
 let histogram = product("Histogram", "hdrhistogram-swift")
 let deque = product("DequeModule", "swift-collections")
 
-let rooms: [Room] = [
+let modules: [Module] = [
     // pure: no I/O, no clock, no random number
-    Room(name: "Units"),
-    Room(name: "JSON", rooms: ["Units"]),
-    Room(name: "APIModel", rooms: ["Units", "JSON"]),
-    Room(name: "PersistentMap", rooms: ["Units"], testsCompute: true),
-    Room(name: "Pattern"),
-    Room(name: "Filter", rooms: ["Pattern"]),
-    Room(name: "HCL", rooms: ["JSON"], optimized: .no),
-    Room(name: "Protocol", rooms: ["Units"], products: [protobuf], tested: false, skipsAccessChecks: true),
-    Room(name: "EnvoyProtocol", products: [protobuf], tested: false, optimized: .no),
-    Room(name: "DNSCodec", rooms: ["Units"]),
-    Room(name: "Raft", rooms: ["Units"], products: [deque], testsCompute: true),
-    Room(name: "Registry", rooms: ["Units", "JSON", "PersistentMap", "Protocol"]),
-    Room(name: "CatalogFilters", rooms: ["Units", "JSON", "APIModel", "Filter", "Registry"], tested: false),
-    Room(
-        name: "MeshPolicy", rooms: ["Units", "JSON", "Pattern", "Filter", "HCL", "Registry", "CatalogFilters"],
-        testRooms: ["Protocol"]),
-    Room(name: "PreparedQueries", rooms: ["Units", "Pattern", "Registry", "MeshPolicy"], testRooms: ["Protocol"]),
-    Room(
+    Module(name: "Units"),
+    Module(name: "JSON", imports: ["Units"]),
+    Module(name: "APIModel", imports: ["Units", "JSON"]),
+    Module(name: "PersistentMap", imports: ["Units"], testsCompute: true),
+    Module(name: "Pattern"),
+    Module(name: "Filter", imports: ["Pattern"]),
+    Module(name: "HCL", imports: ["JSON"], optimized: false),
+    Module(name: "Protocol", imports: ["Units"], products: [protobuf], tested: false, skipsAccessChecks: true),
+    Module(name: "EnvoyProtocol", products: [protobuf], tested: false, optimized: false),
+    Module(name: "DNSCodec", imports: ["Units"]),
+    Module(name: "Raft", imports: ["Units"], products: [deque], testsCompute: true),
+    Module(name: "Registry", imports: ["Units", "JSON", "PersistentMap", "Protocol"]),
+    Module(name: "CatalogFilters", imports: ["Units", "JSON", "APIModel", "Filter", "Registry"], tested: false),
+    Module(
+        name: "MeshPolicy", imports: ["Units", "JSON", "Pattern", "Filter", "HCL", "Registry", "CatalogFilters"],
+        testImports: ["Protocol"]),
+    Module(
+        name: "PreparedQueries", imports: ["Units", "Pattern", "Registry", "MeshPolicy"], testImports: ["Protocol"]),
+    Module(
         name: "AccessPolicy",
-        rooms: ["Units", "Filter", "HCL", "Protocol", "Registry", "PreparedQueries", "MeshPolicy"]),
-    Room(
-        name: "Replica", rooms: ["Units", "PersistentMap", "Protocol", "Raft", "Registry"],
+        imports: ["Units", "Filter", "HCL", "Protocol", "Registry", "PreparedQueries", "MeshPolicy"]),
+    Module(
+        name: "Replica", imports: ["Units", "PersistentMap", "Protocol", "Raft", "Registry"],
         products: [deque, protobuf], testsCompute: true),
     // I/O
-    Room(name: "Processes", rooms: ["Units"], optimized: .no),
-    Room(name: "Threads", rooms: ["Units"], products: [nioCore], testProducts: [nioPosix]),
-    Room(name: "Allocator", tested: false, kind: .c),
-    Room(name: "CFaultVFS", tested: false, kind: .c),
-    Room(name: "CZlib", tested: false, kind: .system),
-    Room(name: "Gzip", rooms: ["CZlib"], products: [nioCore], tested: false),
-    Room(name: "CSQLite", tested: false, kind: .system),
-    Room(name: "COpenSSL", tested: false, kind: .system),
-    Room(name: "Cryptography", rooms: ["COpenSSL", "Units"]),
-    Room(
-        name: "Storage", rooms: ["CSQLite", "Cryptography", "Units", "JSON", "Protocol", "Raft", "Registry"],
-        testRooms: ["FaultDisk"], testsCompute: true),
-    Room(name: "FaultDisk", rooms: ["Storage", "CFaultVFS"], tested: false),
-    Room(
-        name: "Certificates", rooms: ["Cryptography", "Units", "Protocol"], testRooms: ["Processes"], optimized: .no),
-    Room(
-        name: "Transport", rooms: ["Units", "Protocol", "Raft", "Threads", "Certificates"],
+    Module(name: "Processes", imports: ["Units"], optimized: false),
+    Module(name: "Threads", imports: ["Units"], products: [nioCore], testProducts: [nioPosix]),
+    Module(name: "Allocator", tested: false, kind: .c),
+    Module(name: "CFaultVFS", tested: false, kind: .c),
+    Module(name: "CZlib", tested: false, kind: .system(package: "zlib1g-dev")),
+    Module(name: "Gzip", imports: ["CZlib"], products: [nioCore], tested: false),
+    Module(name: "CSQLite", tested: false, kind: .system(package: "libsqlite3-dev")),
+    Module(name: "COpenSSL", tested: false, kind: .system(package: "libssl-dev")),
+    Module(name: "Cryptography", imports: ["COpenSSL", "Units"]),
+    Module(
+        name: "Storage", imports: ["CSQLite", "Cryptography", "Units", "JSON", "Protocol", "Raft", "Registry"],
+        testImports: ["FaultDisk"], testsCompute: true),
+    Module(name: "FaultDisk", imports: ["Storage", "CFaultVFS"], tested: false),
+    Module(
+        name: "Certificates", imports: ["Cryptography", "Units", "Protocol"], testImports: ["Processes"],
+        optimized: false),
+    Module(
+        name: "Transport", imports: ["Units", "Protocol", "Raft", "Threads", "Certificates"],
         products: [nioCore, nioPosix, nioSSL, nioTLS, logging]),
-    Room(name: "ServerNames", rooms: ["Units"], products: [nioCore, nioSSL]),
-    Room(name: "WebClient", rooms: ["Units", "ServerNames"], products: [nioCore, nioPosix, nioSSL, nioTLS]),
-    Room(name: "APIClient", rooms: ["Units", "WebClient"], products: [nioCore, nioPosix, nioSSL], optimized: .no),
-    Room(
-        name: "GRPC", rooms: ["Units", "ServerNames"],
+    Module(name: "ServerNames", imports: ["Units"], products: [nioCore, nioSSL]),
+    Module(name: "WebClient", imports: ["Units", "ServerNames"], products: [nioCore, nioPosix, nioSSL, nioTLS]),
+    Module(
+        name: "APIClient", imports: ["Units", "WebClient"], products: [nioCore, nioPosix, nioSSL], optimized: false),
+    Module(
+        name: "GRPC", imports: ["Units", "ServerNames"],
         products: [nioCore, nioPosix, nioHTTP2, hpack, nioSSL, nioTLS, logging]),
-    Room(
-        name: "HealthChecks", rooms: ["Units", "Protocol", "Processes", "ServerNames", "WebClient", "GRPC"],
+    Module(
+        name: "HealthChecks", imports: ["Units", "Protocol", "Processes", "ServerNames", "WebClient", "GRPC"],
         products: [nioCore, nioPosix, nioSSL, nioHTTP2, nioTLS, protobuf, logging],
-        testRooms: ["Cryptography"], testProducts: [nioHTTP1], optimized: .no),
-    Room(
+        testImports: ["Cryptography"], testProducts: [nioHTTP1], optimized: false),
+    Module(
         name: "IdentityProviders",
-        rooms: ["Cryptography", "Units", "JSON", "AccessPolicy", "Certificates", "Transport", "WebClient", "Gzip"],
+        imports: ["Cryptography", "Units", "JSON", "AccessPolicy", "Certificates", "Transport", "WebClient", "Gzip"],
         products: [nioCore, nioPosix, nioSSL, logging],
-        testRooms: ["Processes"]),
+        testImports: ["Processes"]),
     // interface
-    Room(
-        name: "ClusterAPI", rooms: ["Cryptography", "Units", "Protocol", "Registry", "AccessPolicy", "Certificates"]),
+    Module(
+        name: "ClusterAPI", imports: ["Cryptography", "Units", "Protocol", "Registry", "AccessPolicy", "Certificates"]),
     // features
-    Room(name: "Audit", rooms: ["Cryptography", "Units", "JSON", "Threads", "ClusterAPI"], products: [logging]),
-    Room(
+    Module(name: "Audit", imports: ["Cryptography", "Units", "JSON", "Threads", "ClusterAPI"], products: [logging]),
+    Module(
         name: "Journal",
-        rooms: [
+        imports: [
             "Units", "Registry", "PreparedQueries", "MeshPolicy", "AccessPolicy", "Threads", "Storage", "Certificates",
             "ClusterAPI",
         ],
-        products: [logging], testRooms: ["Protocol"]),
-    Room(
+        products: [logging], testImports: ["Protocol"]),
+    Module(
         name: "Authentication",
-        rooms: ["Cryptography", "Units", "Protocol", "Registry", "PreparedQueries", "AccessPolicy", "ClusterAPI"]),
-    Room(
-        name: "MeshCA", rooms: ["Units", "Protocol", "Registry", "Threads", "Certificates", "ClusterAPI"],
+        imports: ["Cryptography", "Units", "Protocol", "Registry", "PreparedQueries", "AccessPolicy", "ClusterAPI"]),
+    Module(
+        name: "MeshCA", imports: ["Units", "Protocol", "Registry", "Threads", "Certificates", "ClusterAPI"],
         products: [logging]),
-    Room(
+    Module(
         name: "Cluster",
-        rooms: [
+        imports: [
             "Cryptography", "Units", "Protocol", "Raft", "Registry", "AccessPolicy", "Replica", "Threads", "Storage",
             "Certificates", "Transport", "ClusterAPI", "Journal", "Authentication",
         ],
         products: [nioCore, nioPosix, logging, protobuf]),
-    Room(
+    Module(
         name: "LocalAgent",
-        rooms: [
+        imports: [
             "Units", "JSON", "APIModel", "PersistentMap", "Protocol", "Registry", "Storage", "Certificates",
-            "HealthChecks",
-            "AccessPolicy",
-            "Threads", "ClusterAPI",
+            "HealthChecks", "AccessPolicy", "Threads", "ClusterAPI",
         ],
         products: [logging, protobuf],
-        testRooms: ["Compatibility"], testProducts: [nioCore, nioPosix]),
-    Room(
+        testImports: ["Compatibility"], testProducts: [nioCore, nioPosix]),
+    Module(
         name: "Xds",
-        rooms: [
+        imports: [
             "Cryptography", "Units", "JSON", "APIModel", "Pattern", "Filter", "Protocol", "EnvoyProtocol", "Registry",
-            "CatalogFilters",
-            "MeshPolicy", "AccessPolicy", "Certificates", "GRPC", "ClusterAPI", "MeshCA", "LocalAgent",
+            "CatalogFilters", "MeshPolicy", "AccessPolicy", "Certificates", "GRPC", "ClusterAPI", "MeshCA",
+            "LocalAgent",
         ],
         products: [protobuf, nioCore, nioPosix, nioSSL, logging],
-        testRooms: ["HCL"]),
-    Room(
-        name: "SnapshotArchive", rooms: ["Units", "Gzip", "Cryptography", "ClusterAPI"],
-        products: [nioCore], testRooms: ["Processes"], optimized: .no),
+        testImports: ["HCL"]),
+    Module(
+        name: "SnapshotArchive", imports: ["Units", "Gzip", "Cryptography", "ClusterAPI"],
+        products: [nioCore], testImports: ["Processes"], optimized: false),
     // faces
-    Room(name: "WebUI", tested: false, kind: .c),
-    Room(
+    Module(name: "WebUI", tested: false, kind: .c),
+    Module(
         name: "HTTPAPI",
-        rooms: [
+        imports: [
             "Units", "JSON", "APIModel", "Filter", "Protocol", "Registry", "CatalogFilters", "MeshPolicy",
             "PreparedQueries", "AccessPolicy", "Threads", "CZlib", "Certificates", "ClusterAPI", "Audit",
             "Authentication", "LocalAgent",
         ],
         products: [nioCore, nioPosix, nioHTTP1, nioSSL, nioTLS, logging],
-        testRooms: [
+        testImports: [
             "Cryptography", "Journal", "MeshCA", "ACLRoutes", "AgentRoutes", "MeshRoutes", "OperatorRoutes",
             "AllRoutes", "Compatibility",
         ],
         testProducts: [product("NIOEmbedded", "swift-nio")]),
     // The other routes, by topic. The tests of HTTPAPI test all of them together.
-    Room(
+    Module(
         name: "ACLRoutes",
-        rooms: [
+        imports: [
             "Units", "JSON", "Protocol", "Registry", "AccessPolicy", "Cryptography", "WebClient", "ClusterAPI",
             "Authentication", "LocalAgent", "HTTPAPI",
         ],
-        products: [nioCore, logging], tested: false, optimized: .no),
-    Room(
+        products: [nioCore, logging], tested: false, optimized: false),
+    Module(
         name: "AgentRoutes",
-        rooms: [
+        imports: [
             "Units", "JSON", "APIModel", "Pattern", "Filter", "Protocol", "Registry", "MeshPolicy", "AccessPolicy",
             "ClusterAPI", "LocalAgent", "HTTPAPI",
         ],
-        products: [nioCore, nioPosix, logging], tested: false, optimized: .no),
-    Room(
+        products: [nioCore, nioPosix, logging], tested: false, optimized: false),
+    Module(
         name: "MeshRoutes",
-        rooms: [
+        imports: [
             "Units", "JSON", "Filter", "HCL", "Protocol", "Registry", "MeshPolicy", "AccessPolicy", "Cryptography",
             "Certificates", "ClusterAPI", "MeshCA", "LocalAgent", "HTTPAPI",
         ],
-        products: [nioCore, nioSSL], tested: false, optimized: .no),
-    Room(
+        products: [nioCore, nioSSL], tested: false, optimized: false),
+    Module(
         name: "OperatorRoutes",
-        rooms: [
+        imports: [
             "Units", "JSON", "Protocol", "Registry", "AccessPolicy", "ClusterAPI", "MeshCA", "LocalAgent", "HTTPAPI",
         ],
-        products: [nioCore], tested: false, optimized: .no),
+        products: [nioCore], tested: false, optimized: false),
     // Discovery runs through these all the time.
-    Room(
+    Module(
         name: "QueryRoutes",
-        rooms: [
+        imports: [
             "Units", "JSON", "Registry", "PreparedQueries", "AccessPolicy", "ClusterAPI", "Authentication",
             "LocalAgent", "HTTPAPI",
         ],
         tested: false),
     // These read the whole catalog.
-    Room(
+    Module(
         name: "UIRoutes",
-        rooms: [
+        imports: [
             "Units", "JSON", "APIModel", "Filter", "Registry", "MeshPolicy", "AccessPolicy", "ClusterAPI", "LocalAgent",
             "WebUI", "HTTPAPI", "MeshRoutes",
         ],
         products: [nioCore], tested: false),
-    Room(
+    Module(
         name: "AllRoutes",
-        rooms: [
+        imports: [
             "AccessPolicy", "LocalAgent", "HTTPAPI", "ACLRoutes", "AgentRoutes", "MeshRoutes", "OperatorRoutes",
             "QueryRoutes", "UIRoutes",
         ],
-        tested: false, optimized: .no),
-    Room(
+        tested: false, optimized: false),
+    Module(
         name: "DNSServer",
-        rooms: [
+        imports: [
             "Units", "Protocol", "DNSCodec", "Registry", "PreparedQueries", "MeshPolicy", "AccessPolicy", "Transport",
             "Threads", "ClusterAPI", "Audit", "Authentication",
         ],
-        products: [nioCore, nioPosix, logging], testRooms: ["Compatibility"]),
+        products: [nioCore, nioPosix, logging], testImports: ["Compatibility"]),
     // A program of its own, beside the agent.
-    Room(
-        name: "SidecarProxy", rooms: ["Units", "JSON", "APIModel", "MeshPolicy", "APIClient"],
+    Module(
+        name: "SidecarProxy", imports: ["Units", "JSON", "APIModel", "MeshPolicy", "APIClient"],
         products: [nioCore, nioPosix, nioSSL, nioTLS, logging],
-        testRooms: ["Certificates"]),
+        testImports: ["Certificates"]),
     // whole
-    Room(
+    Module(
         name: "AgentConfig",
-        rooms: [
+        imports: [
             "Units", "JSON", "APIModel", "Pattern", "HCL", "Registry", "MeshPolicy", "AccessPolicy", "Storage",
-            "Certificates",
-            "WebClient", "HealthChecks", "ClusterAPI", "Audit", "LocalAgent", "HTTPAPI", "DNSServer",
-        ], products: [nioCore, nioSSL], tested: false, optimized: .no),
-    Room(
+            "Certificates", "WebClient", "HealthChecks", "ClusterAPI", "Audit", "LocalAgent", "HTTPAPI", "DNSServer",
+        ], products: [nioCore, nioSSL], tested: false, optimized: false),
+    Module(
         name: "Agent",
-        rooms: [
+        imports: [
             "Units", "JSON", "Pattern", "HCL", "Protocol", "DNSCodec", "Raft", "Registry", "MeshPolicy", "AccessPolicy",
             "Replica", "Processes", "Threads", "Storage", "Certificates", "Transport", "WebClient", "APIClient",
             "HealthChecks", "IdentityProviders", "ClusterAPI", "Audit", "Authentication", "MeshCA", "Cluster",
@@ -246,106 +244,98 @@ let rooms: [Room] = [
             "AllRoutes", "DNSServer", "AgentConfig",
         ],
         products: [nioCore, nioPosix, nioHTTP1, nioSSL, logging],
-        testRooms: ["Compatibility"], optimized: .no),
-    Room(
-        name: "Terminal", rooms: ["Units", "JSON", "HCL", "Processes", "Storage", "WebClient", "APIClient"],
-        products: [arguments, nioSSL], tested: false, optimized: .no),
-    Room(
+        testImports: ["Compatibility"], optimized: false),
+    Module(
+        name: "Terminal", imports: ["Units", "JSON", "HCL", "Processes", "Storage", "WebClient", "APIClient"],
+        products: [arguments, nioSSL], tested: false, optimized: false),
+    Module(
         name: "MeshCommands",
-        rooms: [
+        imports: [
             "Units", "JSON", "APIModel", "HCL", "MeshPolicy", "Processes", "APIClient", "LocalAgent", "SidecarProxy",
-            "AgentConfig",
-            "Terminal",
-        ], products: [arguments, nioCore, nioPosix, logging], optimized: .no),
-    Room(
+            "AgentConfig", "Terminal",
+        ], products: [arguments, nioCore, nioPosix, logging], optimized: false),
+    Module(
         name: "serai",
-        rooms: [
+        imports: [
             "Units", "JSON", "Pattern", "HCL", "Protocol", "Raft", "Registry", "MeshPolicy", "AccessPolicy", "Replica",
             "Processes", "Allocator", "Gzip", "Storage", "Certificates", "WebClient", "APIClient", "ClusterAPI",
             "Audit", "Cluster", "LocalAgent", "SnapshotArchive", "HTTPAPI", "SidecarProxy", "AgentConfig", "Agent",
             "Terminal", "MeshCommands",
         ],
         products: [arguments, nioCore, nioPosix, nioHTTP1, nioSSL, protobuf, logging],
-        testRooms: ["Compatibility"], optimized: .no, kind: .executable),
+        testImports: ["Compatibility"], optimized: false, kind: .executable),
     // beside
-    Room(name: "Compatibility", optimized: .no),
-    // Shared by the tests of several rooms.
-    Room(name: "TestSupport", rooms: ["Units"], tested: false),
+    Module(name: "Compatibility", optimized: false),
+    // Shared by the tests of several modules.
+    Module(name: "TestSupport", imports: ["Units"], tested: false),
     // For the tests of ClusterAPI and of all modules that import it.
-    Room(
-        name: "FakeServer", rooms: ["Units", "Protocol", "Registry", "Certificates", "ClusterAPI"], tested: false,
-        optimized: .no),
-    Room(name: "Linearizability", rooms: ["JSON"], testsCompute: true),
-    Room(
+    Module(
+        name: "FakeServer", imports: ["Units", "Protocol", "Registry", "Certificates", "ClusterAPI"], tested: false,
+        optimized: false),
+    Module(name: "Linearizability", imports: ["JSON"], testsCompute: true),
+    Module(
         name: "Simulation",
-        rooms: [
+        imports: [
             "Units", "Protocol", "Raft", "Registry", "AccessPolicy", "Replica", "Storage", "FaultDisk", "Transport",
             "ClusterAPI", "Authentication", "Cluster", "LocalAgent", "HTTPAPI", "ACLRoutes", "Linearizability",
         ],
         products: [protobuf, nioCore, nioHTTP1, logging], testsCompute: true, skipsAccessChecks: true),
-    Room(name: "simulate", rooms: ["Simulation"], products: [arguments], tested: false, kind: .executable),
-    Room(name: "judge", rooms: ["Linearizability"], products: [arguments], tested: false, kind: .executable),
-    Room(
-        name: "rows", rooms: ["Units", "Protocol", "Registry"], products: [arguments], tested: false,
+    Module(name: "simulate", imports: ["Simulation"], products: [arguments], tested: false, kind: .executable),
+    Module(name: "judge", imports: ["Linearizability"], products: [arguments], tested: false, kind: .executable),
+    Module(
+        name: "rows", imports: ["Units", "Protocol", "Registry"], products: [arguments], tested: false,
         kind: .executable),
-    Room(
-        name: "load", rooms: ["EnvoyProtocol", "WebClient", "GRPC"],
+    Module(
+        name: "load", imports: ["EnvoyProtocol", "WebClient", "GRPC"],
         products: [nioCore, nioPosix, histogram, arguments, protobuf], tested: false, kind: .executable),
 ]
 
-let wanted: Set<String>? = Context.environment["SERAI_ROOMS"].map { text in
+let wanted: Set<String>? = Context.environment["SERAI_MODULES"].map { text in
     var names = Set(text.split(separator: ",").map(String.init)).union(["TestSupport"])
     var open = Array(names)
     while let name = open.popLast() {
-        for room in rooms where room.name == name {
-            for other in room.rooms + room.testRooms where names.insert(other).inserted { open.append(other) }
+        for module in modules where module.name == name {
+            for other in module.imports + module.testImports where names.insert(other).inserted { open.append(other) }
         }
     }
     return names.contains("ClusterAPI") ? names.union(["FakeServer"]) : names
 }
-// A room that is only stood on keeps its tests to itself.
-let named = Context.environment["SERAI_ROOMS"].map { Set($0.split(separator: ",").map(String.init)) }
+// Only the named modules get their tests.
+let named = Context.environment["SERAI_MODULES"].map { Set($0.split(separator: ",").map(String.init)) }
 
 let settings: [SwiftSetting] = [
     .swiftLanguageMode(.v6),
     .treatAllWarnings(as: .error),
 ]
 
-func optimization(of room: Room) -> [SwiftSetting] {
-    let flags =
-        switch room.optimized {
-        case .together: [String]()
-        case .apart: ["-no-whole-module-optimization", "-enable-batch-mode", "-incremental"]
-        // Assertions stay off, as in every other room of a release build.
-        case .no: ["-Onone", "-assert-config", "Release"]
-        }
-    return flags.isEmpty ? [] : [.unsafeFlags(flags, .when(configuration: .release))]
-}
-
-func settings(of room: Room) -> [SwiftSetting] {
-    settings + (room.skipsAccessChecks ? [.unsafeFlags(["-enforce-exclusivity=unchecked"])] : [])
-        + optimization(of: room)
+func settings(of module: Module) -> [SwiftSetting] {
+    // `assert` stays off, as in every other module of a release build.
+    let unoptimized: SwiftSetting = .unsafeFlags(
+        ["-Onone", "-assert-config", "Release"], .when(configuration: .release))
+    return settings + (module.skipsAccessChecks ? [.unsafeFlags(["-enforce-exclusivity=unchecked"])] : [])
+        + (module.optimized ? [] : [unoptimized])
 }
 
 var targets: [Target] = []
-for room in rooms where wanted?.contains(room.name) ?? true {
-    let below = room.rooms.map { Target.Dependency(stringLiteral: $0) } + room.products
+for module in modules where wanted?.contains(module.name) ?? true {
+    let below = module.imports.map { Target.Dependency(stringLiteral: $0) } + module.products
     let path =
-        room.name == "EnvoyProtocol"
+        module.name == "EnvoyProtocol"
         ? "Sources/Protocol/Generated/Envoy"
-        : ["load", "rows"].contains(room.name) ? "Benchmarks/\(room.name)" : "Sources/\(room.name)"
-    switch room.kind {
+        : ["load", "rows"].contains(module.name) ? "Benchmarks/\(module.name)" : "Sources/\(module.name)"
+    switch module.kind {
     case .library:
-        let excluded = room.name == "Protocol" ? ["Schemas", "generate", "Generated/Envoy"] : []
+        let excluded = module.name == "Protocol" ? ["Schemas", "generate", "Generated/Envoy"] : []
         targets.append(
             .target(
-                name: room.name, dependencies: below, path: path, exclude: excluded,
-                swiftSettings: settings(of: room)))
+                name: module.name, dependencies: below, path: path, exclude: excluded,
+                swiftSettings: settings(of: module)))
     case .executable:
-        let excluded = room.name == "rows" ? ["README.md", "instructions"] : []
+        let excluded = module.name == "rows" ? ["README.md", "instructions"] : []
         targets.append(
             .executableTarget(
-                name: room.name, dependencies: below, path: path, exclude: excluded, swiftSettings: settings(of: room)))
+                name: module.name, dependencies: below, path: path, exclude: excluded,
+                swiftSettings: settings(of: module)))
     case .c:
         let libraries: [String: LinkerSetting] = [
             "CFaultVFS": .linkedLibrary("sqlite3"),
@@ -354,29 +344,29 @@ for room in rooms where wanted?.contains(room.name) ?? true {
         ]
         targets.append(
             .target(
-                name: room.name, path: path, exclude: room.name == "WebUI" ? ["files"] : [],
-                linkerSettings: libraries[room.name].map { [$0] }))
-    case .system:
-        targets.append(.systemLibrary(name: room.name, path: path))
+                name: module.name, path: path, exclude: module.name == "WebUI" ? ["files"] : [],
+                linkerSettings: libraries[module.name].map { [$0] }))
+    case .system(let package):
+        targets.append(.systemLibrary(name: module.name, path: path, providers: [.apt([package])]))
     }
-    if room.tested, named?.contains(room.name) ?? true {
-        let own = Target.Dependency(stringLiteral: room.name)
-        let fakes = (room.rooms + [room.name]).contains("ClusterAPI") ? ["FakeServer"] : []
-        let more = room.rooms + room.testRooms + ["TestSupport"] + fakes
+    if module.tested, named?.contains(module.name) ?? true {
+        let own = Target.Dependency(stringLiteral: module.name)
+        let fakes = (module.imports + [module.name]).contains("ClusterAPI") ? ["FakeServer"] : []
+        let more = module.imports + module.testImports + ["TestSupport"] + fakes
         targets.append(
             .testTarget(
-                name: "\(room.name)Tests",
-                dependencies: [own] + more.map { Target.Dependency(stringLiteral: $0) } + room.products
-                    + room.testProducts,
-                path: "Tests/\(room.name)Tests", exclude: room.name == "Raft" ? ["README.md", "Scenarios"] : [],
-                swiftSettings: settings + (room.testsCompute ? [] : [.unsafeFlags(["-Onone"])])))
+                name: "\(module.name)Tests",
+                dependencies: [own] + more.map { Target.Dependency(stringLiteral: $0) } + module.products
+                    + module.testProducts,
+                path: "Tests/\(module.name)Tests", exclude: module.name == "Raft" ? ["README.md", "Scenarios"] : [],
+                swiftSettings: settings + (module.testsCompute ? [] : [.unsafeFlags(["-Onone"])])))
     }
 }
 
-// SERAI_FUZZ=1: the fuzzers of Tests/Integration/fuzzers and nothing else. The rooms are cut down to what reads bytes from outside, so
+// SERAI_FUZZ=1: the fuzzers of Tests/Integration/fuzzers and nothing else. The modules are cut down to what reads bytes from outside, so
 // that the build is short, and compiled to tell libFuzzer which code an input reaches.
 if Context.environment["SERAI_FUZZ"] != nil {
-    let parts: [(room: String, files: [String]?, needs: [Target.Dependency])] = [
+    let parts: [(module: String, files: [String]?, needs: [Target.Dependency])] = [
         ("Units", nil, []),
         ("JSON", nil, ["Units"]),
         ("APIModel", nil, ["Units", "JSON"]),
@@ -415,10 +405,10 @@ if Context.environment["SERAI_FUZZ"] != nil {
     let instrumented = settings + [.unsafeFlags(["-O", "-sanitize=fuzzer,address"])]
     targets = parts.map { part in
         .target(
-            name: part.room, dependencies: part.needs, path: "Sources/\(part.room)",
-            exclude: part.room == "Protocol"
+            name: part.module, dependencies: part.needs, path: "Sources/\(part.module)",
+            exclude: part.module == "Protocol"
                 ? ["Schemas", "generate", "Generated/Envoy"]
-                : part.room == "HTTPAPI"
+                : part.module == "HTTPAPI"
                     ? ["JSON/ModelJSON.swift"] : [],
             sources: part.files, swiftSettings: instrumented)
     }
@@ -448,7 +438,6 @@ if Context.environment["SERAI_FUZZ"] != nil {
 
 let package = Package(
     name: "serai",
-    platforms: [.macOS(.v15)],
     dependencies: [
         .package(url: "https://github.com/apple/swift-argument-parser", from: "1.8.0"),
         .package(url: "https://github.com/apple/swift-collections", from: "1.6.0"),

@@ -1,6 +1,6 @@
 import Units
 
-/// All errors of this room. `description` is meant for an operator's terminal and never contains key material.
+/// All errors of this module. `description` is meant for an operator's terminal and never contains key material.
 public enum CertificatesError: Error, Equatable, Sendable, CustomStringConvertible {
     /// A file could not be read, written or synced. `reason` is the system's error text.
     case file(path: String, reason: String)
@@ -8,7 +8,7 @@ public enum CertificatesError: Error, Equatable, Sendable, CustomStringConvertib
     case fileMissing(path: String)
     /// Other users can read a file that contains secrets. It is rejected until its mode is 0600 or stricter.
     case filePermissions(path: String, mode: String)
-    /// The content of a file differs from what this room wrote.
+    /// The content of a file differs from what this module wrote.
     case fileDamaged(path: String, reason: String)
     case malformedToken(String)
     /// The token's MAC was made with another key than this cluster's.
@@ -58,7 +58,7 @@ public enum CertificatesError: Error, Equatable, Sendable, CustomStringConvertib
     }
 }
 
-/// Runs `body` and converts errors of libraries to this room's error.
+/// Runs `body` and converts errors of libraries to this module's error.
 func rethrowing<Value>(
     _ wrap: (String) -> CertificatesError, _ body: () throws -> Value
 ) throws(CertificatesError) -> Value {

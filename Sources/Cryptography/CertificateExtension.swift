@@ -12,7 +12,7 @@ public struct CertificateExtension: Sendable, Equatable {
         self.value = value
     }
 
-    /// The extensions that this room can read.
+    /// The extensions that this module can read.
     public static let understood: Set<ObjectIdentifier> = [
         .basicConstraints, .keyUsage, .extendedKeyUsage, .alternativeNames, .subjectKeyIdentifier,
         .authorityKeyIdentifier,

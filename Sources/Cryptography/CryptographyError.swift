@@ -1,6 +1,6 @@
 internal import COpenSSL
 
-/// The errors of this room. No text contains key material.
+/// The errors of this module. No text contains key material.
 public enum CryptographyError: Error, Equatable, Sendable, CustomStringConvertible {
     /// Bytes or text from outside are invalid; the text names the problem.
     case malformed(String)

@@ -64,7 +64,7 @@ struct DERReader {
 
     mutating func next() throws(CryptographyError) -> DERElement {
         let start = self.rest
-        // Nothing that this room reads has tags of more than one byte. Tag 0 exists only in BER.
+        // Nothing that this module reads has tags of more than one byte. Tag 0 exists only in BER.
         guard let tag = self.rest.popFirst(), tag & 0x1F != 0x1F, tag != 0 else { throw .malformed("not DER: a tag") }
         let length = try self.readLength()
         guard length <= self.rest.count else { throw .malformed("not DER: an element is cut off") }

@@ -1,6 +1,6 @@
 /// The name of a certificate's subject or issuer (RFC 5280 §4.1.2.4). Names are equal when their bytes are equal.
 public struct DistinguishedName: Sendable, Equatable {
-    /// One attribute of a name. This room writes all values in UTF-8.
+    /// One attribute of a name. This module writes all values in UTF-8.
     public struct Attribute: Sendable, Equatable {
         let kind: ObjectIdentifier
         /// Nil for text in one of ASN.1's older character sets.

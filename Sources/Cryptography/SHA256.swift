@@ -6,7 +6,7 @@ public struct SHA256: Sendable {
         UInt64, UInt64, UInt64, UInt64, UInt64, UInt64, UInt64, UInt64, UInt64, UInt64, UInt64, UInt64, UInt64, UInt64
     )
 
-    /// The content of OpenSSL's SHA256_CTX as plain numbers. So rooms that store a hash in a property do not need
+    /// The content of OpenSSL's SHA256_CTX as plain numbers. So modules that store a hash in a property do not need
     /// OpenSSL's headers.
     private var words: Words = (0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0)
 

@@ -1,7 +1,7 @@
 import Units
 
 /// A small named JSON document that the cluster stores: a prepared query, a setting, a node's coordinate. The registry
-/// does not interpret the content. The room that owns the document's kind defines it.
+/// does not interpret the content. The module that owns the document's kind defines it.
 public struct Document: Sendable, Equatable {
     /// Letters, digits and hyphens; 64 bytes at most.
     public var kind: String

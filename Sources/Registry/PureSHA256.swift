@@ -1,4 +1,4 @@
-/// SHA-256 (FIPS 180-4), for keys that nobody must be able to make equal. A pure room can't use OpenSSL, and `RowHasher` does not
+/// SHA-256 (FIPS 180-4), for keys that nobody must be able to make equal. A pure module can't use OpenSSL, and `RowHasher` does not
 /// resist a search for collisions. Everything else uses the faster one in `Cryptography`.
 package func pureSHA256(_ message: [UInt8]) -> [UInt8] {
     func turned(_ word: UInt32, _ bits: UInt32) -> UInt32 { word >> bits | word << (32 - bits) }

@@ -1,4 +1,4 @@
-/// The file operations that this room needs besides SQLite. `PosixFileSystem` is the real implementation. The simulator
+/// The file operations that this module needs besides SQLite. `PosixFileSystem` is the real implementation. The simulator
 /// has its own disk, which loses, tears and fails writes on command. Implementations must be thread-safe.
 ///
 /// Errors: `.diskFull` when there is no space, `.locked` from `lock`, `.fatal` for everything else.

@@ -1,4 +1,4 @@
-/// All errors of this room.
+/// All errors of this module.
 public enum StorageError: Error, Equatable, Sendable, CustomStringConvertible {
     /// Another process, or another object in this process, uses the directory. `owner` names it as far as it is known.
     case locked(directory: String, owner: String)

@@ -1,7 +1,7 @@
 import FoundationEssentials
 import SwiftProtobuf
 
-/// Encodes the generated messages of this room to the same bytes as SwiftProtobuf.
+/// Encodes the generated messages of this module to the same bytes as SwiftProtobuf.
 ///
 /// SwiftProtobuf's encoder is in another module, so each field costs it several indirect calls, and it measures a nested
 /// message once for each level above it. This one is compiled together with the messages and visits each field once. It knows
