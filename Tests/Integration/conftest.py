@@ -15,6 +15,7 @@ import pytest
 
 sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[2] / "cluster/lib"))
 sys.path.insert(0, str(pathlib.Path(__file__).resolve().parent / "processes/lib"))
+sys.path.insert(0, str(pathlib.Path(__file__).resolve().parent / "upgrades/lib"))
 from harness import OPEN, PRODUCTION, Browser, Cluster, Mesh, Node, Setting, find_envoy
 
 NUMBERS = itertools.count(1)

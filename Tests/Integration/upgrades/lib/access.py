@@ -1,22 +1,18 @@
 """A cluster with access control: tokens, an auth method, routes, gateways, the journal and audit files."""
 
 import json
+import pathlib
 import sys
 from collections.abc import Iterator
 from typing import Any
 
+sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[4] / "cluster/lib"))
+sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[4] / "Tests/Integration/processes/lib"))
 from answers import KINDS
-from nodes import ROOT, Cluster, Failed, Node, eventually, run
-
-sys.path.insert(0, str(ROOT / "Tests/Integration/processes/lib"))
+from harness import Failed, Node, Token, eventually, run
+from stored import StoredCluster
 from workloads import Signer
 
-#: The path is relative to the folder of each node.
-CONFIG = json.dumps({
-    "acl": {"enable_token_persistence": True},
-    "audit": {"enabled": True, "sink": {"file": {"type": "file", "path": "audit.json"}}},
-    "raft": {"snapshot_threshold": 40, "trailing_logs": 10},
-})  # fmt: skip
 CENTURY = 100 * 365 * 86400
 AGENT_QUESTIONS = ["/v1/agent/services", "dns:shop.service.consul"]
 
@@ -49,10 +45,18 @@ ENTRIES: list[dict[str, Any]] = [
 ]  # fmt: skip
 
 
-def write_all(cluster: Cluster) -> None:
+def configure(cluster: StoredCluster) -> None:
+    cluster.deny_by_default()
+    for node in cluster.nodes:
+        sink = {"type": "file", "path": str(node.folder / "audit.json")}
+        node.config["audit"] = {"enabled": True, "sink": {"file": sink}}
+        node.config["raft"] = {"snapshot_threshold": 40, "trailing_logs": 10}
+
+
+def write_all(cluster: StoredCluster) -> None:
     """Leaves the secrets that `try_rights` needs in keys/secrets.json."""
-    server, agent, keys = cluster.servers[0], cluster.agents[0], cluster.folder / "keys"
-    eventually(30, lambda: server.ask("GET", "/v1/acl/token/self").status == 200, lambda: "no management token")
+    server, agent, keys = cluster.servers[0], cluster.agents[0], cluster.keys
+    eventually(lambda: server.get("/v1/acl/token/self"), what="the management token exists")
     rules = 'key_prefix "shop/" { policy = "write" }\nkey "shop/secret" { policy = "deny" }'
     server.put("/v1/acl/policy", {"Name": "shop-keys", "Description": "Schlüssel", "Rules": rules})
     server.put("/v1/acl/role", {"Name": "deploy", "Policies": [{"Name": "shop-keys"}]})
@@ -64,7 +68,7 @@ def write_all(cluster: Cluster) -> None:
         "deleted": {"Policies": [{"Name": "global-management"}]},
     }
     made = {name: server.put("/v1/acl/token", {"Description": name, **grant}) for name, grant in grants.items()}
-    server.put(f"/v1/acl/token/{made['deleted']['AccessorID']}", method="DELETE")
+    server.delete(f"/v1/acl/token/{made['deleted']['AccessorID']}")
     secrets = {name: token["SecretID"] for name, token in made.items()}
 
     signer = Signer(keys)
@@ -86,29 +90,30 @@ def write_all(cluster: Cluster) -> None:
         server.put("/v1/config", entry)
 
     agent.put("/v1/agent/token/dns", {"Token": secrets["dns"]})
-    agent.with_token(secrets["service"]).put("/v1/agent/service/register", {
-        "Name": "shop", "Port": 8080, "Address": "10.1.0.5", "Meta": {"version": "1"}})  # fmt: skip
+    agent.put("/v1/agent/service/register", {
+        "Name": "shop", "Port": 8080, "Address": "10.1.0.5", "Meta": {"version": "1"}},
+        token=Token(secrets["service"]))  # fmt: skip
     for value in ["red", "green"]:
-        agent.with_token(secrets["policy"]).put("/v1/kv/shop/colour", value)
+        agent.put("/v1/kv/shop/colour", value, token=Token(secrets["policy"]))
     try_rights(cluster)
 
 
 def log_in(node: Node, jwt: str) -> str:
-    return str(node.with_token("").put("/v1/acl/login", {"AuthMethod": "jobs", "BearerToken": jwt}, "POST")["SecretID"])
+    return str(node.post("/v1/acl/login", {"AuthMethod": "jobs", "BearerToken": jwt}, token=Token())["SecretID"])
 
 
-def try_rights(cluster: Cluster) -> None:
+def try_rights(cluster: StoredCluster) -> None:
     """Each token has its rights and no others, on every node. This changes only tokens of logins."""
     secrets = json.loads((cluster.folder / "keys/secrets.json").read_text())
     secrets |= {"new login": log_in(cluster.servers[0], secrets["jwt"]), "anonymous": ""}
-    for node in cluster.servers + cluster.agents:
+    for node in cluster.nodes:
         for name in ["policy", "role", "login", "new login", "service", "deleted", "anonymous"]:
             wanted = [403 if name in ("service", "deleted", "anonymous") else 200, 403]
-            caller = node.with_token(secrets[name])
-            found = [caller.ask("GET", f"/v1/kv/shop/{key}").status for key in ("colour", "secret")]
+            token = Token(secrets[name])
+            found = [node.ask(f"/v1/kv/shop/{key}", token=token).status for key in ("colour", "secret")]
             if found != wanted:
                 raise Failed(f"{node.name}: the token '{name}' gets {found}, not {wanted}")
-    cluster.servers[0].with_token(secrets["new login"]).put("/v1/acl/logout", method="POST")
+    cluster.servers[0].post("/v1/acl/logout", token=Token(secrets["new login"]))
 
 
 def questions(node: Node) -> Iterator[str]:
@@ -130,8 +135,8 @@ def journal_question(node: Node) -> str:
     return f"/v1/operator/journal?values&before={node.get('/v1/operator/journal')[0]['ID'] + 1}"
 
 
-def audit_lines(cluster: Cluster, node: Node) -> list[str]:
+def audit_lines(node: Node) -> list[str]:
     """The lines of a node's audit files, which must be complete and unchanged."""
-    files = sorted((cluster.folder / node.name).glob("audit*.json"))
-    run(cluster.program, "audit", "verify", *files)
+    files = sorted(node.folder.glob("audit*.json"))
+    run(*node.program, "audit", "verify", *files)
     return [line for file in files for line in file.read_text().splitlines()]

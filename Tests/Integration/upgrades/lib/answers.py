@@ -2,11 +2,13 @@
 import json
 import pathlib
 import re
+import sys
 from collections.abc import Iterable, Iterator
 from typing import Any, TypedDict
 from urllib.parse import quote
 
-from nodes import Answer, Node
+sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[4] / "cluster/lib"))
+from harness import Node
 
 KINDS = [
     "api-gateway", "exported-services", "file-system-certificate", "http-route", "ingress-gateway",
@@ -30,8 +32,11 @@ class Kept(TypedDict):
     body: Any
 
 
-def kept(path: str, answer: Answer) -> Kept:
-    """A body that is no JSON is kept as text."""
+def kept(node: Node, path: str) -> Kept:
+    """`dns:NAME` is a question for DNS. A body that is no JSON is kept as text."""
+    if path.startswith("dns:"):
+        return {"get": path, "status": 200, "index": 0, "body": node.dig(path.removeprefix("dns:"))}
+    answer = node.ask(path)
     try:
         body = answer.json()
     except ValueError:
@@ -40,9 +45,7 @@ def kept(path: str, answer: Answer) -> Kept:
 
 
 def ask(node: Node, paths: Iterable[str]) -> list[Kept]:
-    """`dns:NAME` is a question for DNS."""
-    return [
-        kept(path, node.resolve(path[4:]) if path.startswith("dns:") else node.ask("GET", path)) for path in paths]
+    return [kept(node, path) for path in paths]
 
 
 def questions(node: Node) -> Iterator[str]:

@@ -4,9 +4,12 @@ Whoever adds a kind of content to the product adds it here, too: the next releas
 """
 import base64
 import hashlib
+import pathlib
+import sys
 from typing import Any
 
-from nodes import Node, run
+sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[4] / "cluster/lib"))
+from harness import Node, run
 
 COORDINATE = {"Adjustment": 0.001, "Error": 0.25, "Height": 0.0002, "Vec": [0.01, -0.02, 0.03, 0, 0, 0, 0, 0.5]}
 #: Which key has which value, for those that a JSON list of keys can't show whole.
@@ -108,23 +111,23 @@ def write_keys(node: Node, session: str) -> None:
         for name in ["one", "two", "three"]])
     for name in ["gone/one", "gone/tree/two", "gone/tree/three"]:
         node.put(f"/v1/kv/{name}", "x")
-    node.put("/v1/kv/gone/one", method="DELETE")
-    node.put("/v1/kv/gone/tree/?recurse", method="DELETE")
+    node.delete("/v1/kv/gone/one")
+    node.delete("/v1/kv/gone/tree/?recurse")
     for how in ["acquire", "release", "acquire"]:
         node.put(f"/v1/kv/lock?{how}={session}&flags=7", "held")
 
 
 def write_queries(node: Node, session: str) -> None:
-    node.put("/v1/query", {
+    node.post("/v1/query", {
         "Name": "near-db", "Service": {
             "Service": "db", "Tags": ["v1", "!old"], "OnlyPassing": False, "Near": "db-1", "NodeMeta": {"rack": "7"},
             "ServiceMeta": {"version": "17"}, "IgnoreCheckIDs": ["disk"],
             "Failover": {"NearestN": 2, "Datacenters": ["dc2"]}},
-        "DNS": {"TTL": "10s"}}, "POST")
-    node.put("/v1/query", {"Name": "bound", "Session": session, "Service": {"Service": "db"}}, "POST")
-    node.put("/v1/query", {
+        "DNS": {"TTL": "10s"}})
+    node.post("/v1/query", {"Name": "bound", "Session": session, "Service": {"Service": "db"}})
+    node.post("/v1/query", {
         "Name": "any-", "Template": {"Type": "name_prefix_match", "Regexp": "^any-(.*)$", "RemoveEmptyTags": True},
-        "Service": {"Service": "${match(1)}", "Tags": ["${match(2)}"]}}, "POST")
+        "Service": {"Service": "${match(1)}", "Tags": ["${match(2)}"]}})
 
 
 # MARK: mesh
@@ -174,15 +177,15 @@ def write_mesh(node: Node) -> None:
     for entry in ENTRIES:
         node.put("/v1/config", entry)
     node.put("/v1/connect/intentions/exact?source=*&destination=*", {"Action": "deny", "Description": "nobody else"})
-    node.put("/v1/connect/intentions", {
+    node.post("/v1/connect/intentions", {
         "SourceName": "web", "DestinationName": "cache", "SourceType": "consul", "Action": "allow",
-        "Meta": {"a": "b"}}, "POST")
+        "Meta": {"a": "b"}})
 
 
 def write_authority(node: Node) -> None:
     """The root changes twice: to a key that is given, and back to one of the CA's own, which it renews by itself."""
     config = node.get("/v1/connect/ca/configuration")
-    key = run("openssl", "ecparam", "-name", "prime256v1", "-genkey", "-noout")
+    key = run("openssl", "ecparam", "-name", "prime256v1", "-genkey", "-noout").stdout
     config["Config"] |= {"PrivateKey": key, "LeafCertTTL": "48h", "CSRMaxPerSecond": 77}
     node.put("/v1/connect/ca/configuration", config)
     config["Config"]["PrivateKey"] = ""

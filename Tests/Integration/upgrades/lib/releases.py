@@ -1,0 +1,90 @@
+"""The stored data of each release, for the tests `test_released_*.py` in Tests/Integration/processes.
+
+Each release is tested at two times. The processes' clocks stand at the hour in which its data was made; and eleven
+years later, when every certificate and token in it has expired, but for the cluster's own CA.
+"""
+
+import json
+import pathlib
+import sys
+import time
+from collections.abc import Callable, Iterable, Iterator
+from typing import Any
+
+sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[4] / "cluster/lib"))
+from answers import Kept, aged, ask, differences
+from harness import ROOT, SERAI, Failed, Node, run
+from stored import RELEASED, StoredCluster
+
+Settle = Callable[[Iterable[Kept]], Iterator[Kept]]
+# Root certificates of the mesh live for ten years.
+LATER = 11 * 365 * 86400
+# Results that were wrong in a release. The index of a gateway's services did not count terminating gateways.
+CORRECTED = {"/v1/catalog/gateway-services/": ".index was ", "/v1/health/connect/": ".index was "}
+
+
+def is_corrected(path: str, difference: str) -> bool:
+    return any(path.startswith(start) and difference.startswith(what) for start, what in CORRECTED.items())
+
+
+def program_at(moment: int, folder: pathlib.Path) -> list[object]:
+    """The program, with a wall clock that stands at `moment` now."""
+    library, control = folder / "clock.so", folder / "clock"
+    run("cc", "-shared", "-fPIC", "-O2", "-o", library, ROOT / "chaos/shims/clock.c", "-ldl")
+    control.write_bytes((moment - int(time.time())).to_bytes(8, sys.byteorder, signed=True))
+    return ["env", f"CLOCK_CONTROL={control}", f"LD_PRELOAD={library}", SERAI]
+
+
+class Release:
+    """The data of one release, at one time."""
+
+    def __init__(self, archives: pathlib.Path, is_later: bool) -> None:
+        self.archives, self.is_later = archives, is_later
+        self.answers: dict[str, Any] = json.loads((archives / "answers.json").read_text())
+        self.moment: int = self.answers["made"] + (LATER if is_later else 0)
+
+    def __str__(self) -> str:
+        return f"{self.archives.name}-{'later' if self.is_later else 'then'}"
+
+    def cluster(self, folder: pathlib.Path, archive: str | None, servers: int, agents: int = 0) -> StoredCluster:
+        """The present program on a copy of the archive. Without one, the cluster is new."""
+        program, file = program_at(self.moment, folder), self.archives / f"{archive}.tar.xz" if archive else None
+        made = StoredCluster(folder / "cluster", servers, agents, archive=file, program=program)
+        if self.is_later and agents:
+            # An agent whose certificate has expired needs a token; those of the archive have expired, too.
+            for role in ("server", "agent"):
+                token = run(*program, "cluster", "token", "-role", role, "-key", made.keys / "cluster.key").stdout
+                (made.keys / f"{role}.token").write_text(token)
+        return made
+
+    def compare(self, node: Node, wanted: list[Kept], settle: Settle = iter) -> None:
+        """`settle` leaves out of answers what is right to be another here."""
+        now = ask(node, [was["get"] for was in wanted])
+        age: Settle = aged if self.is_later else iter
+        found = [
+            f"{was['get']}: {text}"
+            for was, found in zip(age(settle(wanted)), age(settle(now)), strict=True)
+            for text in differences(was, found)
+            if not is_corrected(was["get"], text)
+        ]
+        if found:
+            raise Failed("\n  ".join([f"{self}, {node}: {len(found)} differences", *found[:40]]))
+
+    def go_on(self, cluster: StoredCluster, answers: list[Kept], settle: Settle = iter) -> None:
+        """Writes are taken, and a restart finds them and all that was there before."""
+        for server in cluster.servers:
+            server.put(f"/v1/kv/afterwards/{server}", str(self))
+            server.put("/v1/catalog/register", {"Node": f"new-{server}", "Address": "10.2.0.1"})
+        before = ask(cluster.servers[0], [was["get"] for was in answers] + ["/v1/kv/afterwards/?recurse"])
+        if len(before[-1]["body"]) != len(cluster.servers):
+            raise Failed(f"{self}: written afterwards and not there: {before[-1]}")
+        for server in cluster.servers:
+            server.kill()
+        cluster.start()
+        for server in cluster.servers:
+            self.compare(server, before, settle)
+
+
+RELEASES = [
+    Release(file.parent, is_later) for file in sorted(RELEASED.glob("*/answers.json")) for is_later in (False, True)
+]
