@@ -6,11 +6,14 @@ import json
 import re
 import time
 
+import pages
 import pytest
 from failover import CLOSED, Failover
 from harness import OPEN, SERAI, Load, Token, Workload, eventually, free_port, run
+from terminal import Terminal
 
 SETTING = OPEN.sized(servers=3, agents=2)
+PAGE = pages.read("docs/guides/access.md")
 #: Agents report what was used every 10 s. A use gets the time of its report, in whole seconds. A report can be late.
 REPORTED = 15
 HEALTHY = re.compile(r"^Healthy: +true", re.MULTILINE)
@@ -111,7 +114,9 @@ def test_a_cluster_in_use_is_closed_without_a_failed_request(cluster, folder, ap
         names_everybody(cluster)
 
         # 2. Create the tokens, and hand them out.
-        apply(operator, plan)
+        with Terminal.at(operator, folder) as terminal:
+            assert "127.0.1.1" in terminal.run(PAGE.block("serai acl dry-run\n").code)
+            terminal.follow(PAGE.block("dry-run -write plan").replacing({"less ": "cat "}))
         keys.token, locks.token = planned("client-127-0-1-1"), planned("client-127-0-1-2")
         programs |= {node: planned(f"programs-on-{node}") for node in cluster.nodes}
         for agent in cluster.agents:

@@ -32,7 +32,7 @@ def cluster(tmp_path_factory):
     """One server with the page's configuration."""
     made = Bare(tmp_path_factory.mktemp("cluster"), OPEN)
     file = made.folder / "acl.hcl"
-    file.write_text(NEW.block("acl {").code)
+    file.write_text(NEW.block("acl {").code + PAGE.block("https = 8501").code)
     made.servers[0].program = ["sh", "-c", 'exec "$@" -config-file "$0"', file, SERAI]
     with made:
         yield made
@@ -42,11 +42,11 @@ def cluster(tmp_path_factory):
 def terminal(cluster):
     """It has the management token, and has made the tokens of "Give rights": web.token and deploys.token."""
     with Terminal(cluster.folder / "home") as made:
-        secret = field("SecretID", made.run(NEW.block("acl bootstrap").code))
+        secret = field("SecretID", made.run(PAGE.block("acl bootstrap").code))
         (made.folder / "management.token").write_text(secret)
-        made.follow(NEW.block("export "))
+        made.follow(PAGE.block("export CONSUL_HTTP_TOKEN_FILE"))
         cluster.operate_with(Token(secret))
-        for name, block in zip(("web", "deploys"), RIGHTS.blocks, strict=True):
+        for name, block in {"web": PAGE.block("-service-identity"), "deploys": PAGE.block("acl policy create")}.items():
             (made.folder / f"{name}.token").write_text(field("SecretID", made.run(block.code)))
         yield made
 
@@ -84,15 +84,19 @@ def test_a_leaked_token_is_deleted(terminal, server):
     assert "ACL not found" in server.ask("/v1/acl/token/self", token=token(terminal, "leaked")).text
 
 
+def test_commands_use_https_with_the_ca_of_the_cluster(terminal, server):
+    """../packages tests that the package needs no variable for the CA."""
+    block = PAGE.block("export CONSUL_HTTP_ADDR").replacing({"10.0.0.1": server.host})
+    assert " alive " in terminal.run(f"(export CONSUL_CACERT={server.ca_file}\n{block.code})")
+
+
 def test_a_job_logs_in(terminal, server, folder):
-    method, rule, job = PAGE["Log in with another system"].blocks
     with IdentityProvider(folder) as gitlab:
         own = f'"{gitlab.url}", "OIDCDiscoveryCACert": "{gitlab.authority}"'.replace("\n", "\\n")
-        assert '"https://gitlab.example"' in method.code
-        terminal.run(method.code.replace('"https://gitlab.example"', own))
-        terminal.follow(rule)
+        terminal.follow(PAGE.block("auth-method create").replacing({'"https://gitlab.example"': own}))
+        terminal.follow(PAGE.block("binding-rule create"))
         (terminal.folder / "job.jwt").write_text(gitlab.token("serai", project_path="shop/web", ref_protected="true"))
-        terminal.follow(job)
+        terminal.follow(PAGE.block("serai login"))
     assert server.get("/v1/kv/web/version?raw") == 42
     assert server.ask("/v1/acl/token/self", token=token(terminal, "serai")).status == 403
 

@@ -29,7 +29,7 @@ def set_up(node, role, terminal):
     (node.folder / "etc/serai.d").mkdir(parents=True)
     for name, text in (files | {"name.hcl": f'node_name = "{node}"'}).items():
         (node.folder / "etc/serai.d" / name).write_text(on(node, text))
-    install = START.block("install ").code.splitlines()[0]
+    install = PAGE.block("install -D").lines[0]
     terminal.run(on(node, install).replace("-o serai ", "").replace("server.token", f"keys/{role}.token"))
     terminal.run(on(node, PAGE.span("serai validate /etc")))
     node.program = ["sh", "-c", on(node, START.span("serai agent -config-dir")).replace("serai", 'exec "$0"', 1), SERAI]
@@ -39,7 +39,7 @@ def set_up(node, role, terminal):
 def cluster(tmp_path_factory):
     made = Machines(tmp_path_factory.mktemp("machines"), OPEN.sized(servers=3, agents=1))
     with Terminal(made.folder / "anywhere") as terminal:
-        terminal.follow(START.block("cluster init"))
+        terminal.follow(PAGE.block("cluster init"))
         for role, nodes in (("server", made.servers), ("agent", made.agents)):
             for node in nodes:
                 set_up(node, role, terminal)
@@ -66,7 +66,7 @@ def test_the_cluster_has_all_nodes_and_they_restart_without_their_tokens(cluster
 
 
 def test_a_backup_brings_back_what_was_deleted(cluster, terminal):
-    save, *others = PAGE["Back up and restore"].block("snapshot save").code.splitlines()
+    save, *others = PAGE.block("snapshot save").lines
     agent = cluster.agent()
     agent.put("/v1/kv/kept", 1)
     terminal.run(save)

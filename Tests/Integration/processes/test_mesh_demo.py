@@ -3,13 +3,23 @@
 """Each step of `make mesh-demo` holds, and the demo leaves nothing behind. The runner looks for left processes."""
 
 import pathlib
+import re
 import signal
 import socket
 
+import pages
 import pytest
 from harness import ROOT, Process, eventually, run
 
 DEMO = ROOT / "cluster/mesh-demo"
+FIRST_STEPS = pages.read("docs/guides/first-steps.md")
+BUILT_IN = pages.read("docs/guides/mesh/built-in-proxy.md")
+
+
+def flags_of(command):
+    """What a page's `make` would pass to the demo. A real `make` would build the program first."""
+    recipe = run("env", "-u", "MAKEFLAGS", *command.split(), "--dry-run", "-C", ROOT).stdout
+    return re.search(r"cluster/mesh-demo(.*)", recipe)[1].split()
 
 
 @pytest.fixture
@@ -33,14 +43,16 @@ def files(folder):
 
 
 def test_all_steps_hold_with_envoy(start, folder):
-    demo = start(until="All of it holds.")
+    demo = start(*flags_of(FIRST_STEPS.span("make mesh-demo")), until="All of it holds.")
     assert demo.child.wait(60) == 0
     assert "web → api" in demo.output
     assert not files(folder)
 
 
 def test_the_commands_that_keep_prints_work(start, folder):
-    demo = start("--proxy=builtin", "--keep", until="Press Enter")
+    _, keep = FIRST_STEPS.span("cluster/mesh-demo").split()
+    demo = start(*flags_of(BUILT_IN.span("make mesh-demo")), keep, until="Press Enter")
+    assert "through the built-in proxy" in demo.output
     commands = demo.output.partition("another terminal:")[2].partition("Press Enter")[0]
     said = run("bash", "-e", "-c", commands).stdout
     assert "api-sidecar-proxy" in said

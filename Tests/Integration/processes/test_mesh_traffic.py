@@ -3,11 +3,15 @@
 """Sidecars at client agents and at servers count who calls whom. Every node knows the sums, also after a restart."""
 
 import json
+import re
 
+import pages
 import pytest
 from harness import Mesh, eventually
+from terminal import Terminal
 
 ENVOY_VERSION = "1.36.4"
+PAGE = pages.read("docs/guides/mesh/intentions.md")
 GOOD, BAD = 40, 5
 #: Requests and failures. The counts have names in lower case.
 COUNTS = {("web", "api"): (GOOD + BAD, BAD), ("cron", "api"): (1, 0)}
@@ -70,6 +74,13 @@ def test_a_plan_names_the_calls_that_an_intention_would_change(cluster):
     plan = json.loads(cluster.agent().serai("intention", "plan", "-deny", "-format=json", "web", "api").stdout)
     assert [(row["Source"], row["Now"], row["Then"]) for row in plan] == [("web", "allowed", "denied")]
     assert "No call" in cluster.agent().serai("intention", "plan", "web", "api").stdout
+
+
+def test_a_plan_looks_as_the_guide_shows_but_for_the_counts(cluster, folder):
+    (example,) = PAGE.block("$ serai intention plan").steps
+    with Terminal.at(cluster.agent(), folder) as terminal:
+        found, shown = (re.sub(r"\d+", "N", text).split() for text in (terminal.run(example.command), example.output))
+    assert found == shown
 
 
 def test_the_counts_survive_a_restart_of_every_server(cluster):

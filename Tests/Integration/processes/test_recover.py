@@ -11,9 +11,12 @@ import json
 import re
 import shutil
 
+import pages
 from harness import OPEN, SERAI, eventually, request, run, stays
+from terminal import Terminal
 
 SETTING = OPEN.sized(servers=3, agents=1)
+PAGE = pages.read("docs/guides/operations.md")
 
 
 def recover(*words):
@@ -86,8 +89,11 @@ def try_what_could_lose_data(cluster, folder, one, two, behind):
 
 
 def make_new_cluster(survivor, old):
-    code, text = recover("-data-dir", survivor.data, "-allow-data-loss")
-    assert code == 0, text
+    """With the command of the page, and then with the one that this prints. The data belongs to the test's user."""
+    ask = PAGE.block("raft recover").replacing({"runuser -u serai -- ": "", "/var/lib/serai": survivor.data})
+    with Terminal(survivor.folder / "recover") as terminal:
+        printed = re.search(r"(?m)serai operator raft recover .*-allow-data-loss$", terminal.run(ask.code))[0]
+        text = terminal.run(printed)
     new = re.search(r"only server of cluster ([0-9a-f-]+)", text)[1]
     assert new != old and cluster_of(survivor.data) == new
     # With its old token it does not start, and says why.
@@ -102,11 +108,11 @@ def make_new_cluster(survivor, old):
 
 def grow_back(cluster):
     first, second, survivor = cluster.servers
+    with Terminal(survivor.folder / "tokens") as terminal:
+        terminal.follow(PAGE.block("serai cluster token").replacing({"/var/lib/serai": survivor.data}))
 
     def join(node, role):
-        token = node.folder / "join.token"
-        token.write_text(run(SERAI, "cluster", "token", "-role", role, "-key", survivor.data / "cluster.key").stdout)
-        node.config["join_token_file"] = str(token)
+        node.config["join_token_file"] = str(terminal.folder / f"{role}.token")
         node.wipe()
         node.start(wait=False)
 

@@ -22,7 +22,7 @@ from .clusters import Cluster
 from .meshes import Instance, Mesh
 from .nodes import Node, Token
 from .processes import SERAI, Process, run
-from .proxies import Envoy
+from .proxies import Envoy, Proxy
 from .waiting import Failed
 from .web import Answer, request
 from .workloads import Responder, Workload
@@ -127,7 +127,7 @@ class Machines(Cluster):
 
 
 class MachineMesh(Mesh):
-    """Services and Envoys run on the machine of their node."""
+    """Services and proxies run on the machine of their node."""
 
     def workload(
         self, respond: Responder, host: str = "0.0.0.0", tls: ssl.SSLContext | None = None, port: int = 0
@@ -138,6 +138,10 @@ class MachineMesh(Mesh):
     def register(self, name: str, node: Node | None = None, **options: Any) -> Instance:
         with (node or self.cluster.agent()).inside():
             return super().register(name, node, **options)
+
+    def sidecar(self, instance: Instance, *flags: object, **options: Any) -> Proxy:
+        with instance.node.inside():
+            return super().sidecar(instance, *flags, **options)
 
     def start_envoy(self, node: Node, id: str, token: Token, flags: Sequence[object], program: str = "") -> Envoy:
         with node.inside():

@@ -1,12 +1,14 @@
 """Reads the code of a page of the manual, so that a test can run it. `terminal.Terminal` runs commands.
 
 A block's language says what it is: `sh` has commands, and `console` has lines that begin with `$ ` and their output.
+A test takes such a block with `PAGE.block("phrase")`. test_guide_blocks.py looks for these calls.
 """
 
 import dataclasses
 import pathlib
 import re
 import textwrap
+from collections.abc import Mapping
 
 ROOT = pathlib.Path(__file__).resolve().parents[4]
 BLOCK = re.compile(r"^( *)```(\w*)\n(.*?)^\1```$", re.MULTILINE | re.DOTALL)
@@ -24,6 +26,19 @@ class Example:
 class Block:
     language: str
     code: str
+
+    def replacing(self, values: Mapping[str, object]) -> "Block":
+        """With the test's own addresses, paths and names. The block must contain each text that is replaced."""
+        code = self.code
+        for shown, own in values.items():
+            if shown not in code:
+                raise LookupError(f"this block does not contain {shown!r}; change the page or its test:\n{self.code}")
+            code = code.replace(shown, str(own))
+        return Block(self.language, code)
+
+    @property
+    def lines(self) -> list[str]:
+        return self.code.splitlines()
 
     @property
     def file(self) -> str:

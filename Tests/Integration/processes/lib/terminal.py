@@ -12,7 +12,7 @@ from typing import Self
 
 sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[4] / "cluster/lib"))
 
-from harness import SERAI, Failed, eventually
+from harness import SERAI, Failed, Node, Token, eventually
 from harness.processes import environment
 from pages import Block, Example, Text
 
@@ -42,12 +42,27 @@ class Terminal:
         )
         self.count = 0
 
+    @classmethod
+    def at(cls, node: Node, folder: pathlib.Path, token: Token | None = None) -> Self:
+        """On the node's machine. Commands ask this node, with this token or the operator's."""
+        with node.inside():
+            return cls(folder, {**node.environment(token), "HOME": str(folder)})
+
     def __enter__(self) -> Self:
         return self
 
     def __exit__(self, *_: object) -> None:
         os.killpg(self.shell.pid, signal.SIGKILL)
         self.shell.wait()
+        # The next test may need the ports of the jobs.
+        eventually(self.has_ended, what="the jobs of the terminal have ended", pause=0.02)
+
+    def has_ended(self) -> bool:
+        try:
+            os.killpg(self.shell.pid, 0)
+        except ProcessLookupError:
+            return True
+        return False
 
     def run(self, commands: str) -> str:
         """Each command must succeed. Returns their standard output."""
@@ -63,6 +78,12 @@ class Terminal:
         if status != "0":
             raise Failed(f"{commands}\nexit status {status}: {out.read_text()}{errors.read_text()}")
         return out.read_text()
+
+    def start(self, command: str) -> pathlib.Path:
+        """For a command that keeps running. Returns the file with its output and errors."""
+        log = self.own / f"{self.count + 1}.log"
+        self.run(f": >{shlex.quote(str(log))}; {{ {command}\n}} >>{shlex.quote(str(log))} 2>&1 &")
+        return log
 
     def show(self, example: Example) -> None:
         """A command with an output is repeated until it prints that. A test is faster than a reader."""
