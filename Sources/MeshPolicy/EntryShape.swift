@@ -20,8 +20,19 @@ indirect enum EntryShape: Sendable {
     case list([EntryField])
     /// Objects whose keys are data.
     case map([EntryField])
+
+    /// The fields of the objects that the value consists of. Nil for other values.
+    var fields: [EntryField]? {
+        switch self {
+        case .object(let fields), .list(let fields), .map(let fields): fields
+        case .text, .flag, .integer, .decimal, .duration, .signedDuration, .texts, .integers, .textMap, .anything,
+            .settings:
+            nil
+        }
+    }
 }
 
+/// A field of a config entry. The folder `Fields` lists those of each kind.
 struct EntryField: Sendable {
     /// The name in the API.
     var name: String
@@ -32,6 +43,8 @@ struct EntryField: Sendable {
     var isKeptEmpty = false
     /// True when `false` or 0 differs from a missing value.
     var isKeptZero = false
+    var rules: [FieldRule] = []
+    var ignoredBy: IgnoringGateways?
 
     init(_ name: String, _ shape: EntryShape, isAlwaysShown: Bool = false) {
         self.name = name
@@ -63,42 +76,29 @@ struct EntryField: Sendable {
 }
 
 extension [EntryField] {
+    /// The same fields, but shown even if they are empty.
+    var always: [EntryField] { self.each { $0.isAlwaysShown = true } }
+
     /// The same fields, but an empty object is kept.
-    var keptEmpty: [EntryField] {
-        self.map { field in
-            var field = field
-            field.isKeptEmpty = true
-            return field
-        }
-    }
+    var keptEmpty: [EntryField] { self.each { $0.isKeptEmpty = true } }
 
     /// The same fields, but `false` and 0 are kept.
-    var keptZero: [EntryField] {
-        self.map { field in
-            var field = field
-            field.isKeptZero = true
-            return field
-        }
-    }
+    var keptZero: [EntryField] { self.each { $0.isKeptZero = true } }
+
+    /// The same fields, but an entry is refused if one of them breaks a rule.
+    func checked(_ rules: FieldRule...) -> [EntryField] { self.each { $0.rules += rules } }
+
+    /// The same fields of `service-defaults`, but these gateways warn that they have no effect.
+    func ignored(by gateways: IgnoringGateways) -> [EntryField] { self.each { $0.ignoredBy = gateways } }
 
     /// The paths of all single values, such as `Routes.Match.HTTP.PathExact`.
     var paths: [String] {
-        self.flatMap { field in
-            switch field.shape {
-            case .object(let inner), .list(let inner), .map(let inner): inner.paths.map { "\(field.name).\($0)" }
-            case .text, .flag, .integer, .decimal, .duration, .signedDuration, .texts, .integers, .textMap, .anything,
-                .settings:
-                [field.name]
-            }
-        }
+        self.flatMap { field in field.shape.fields?.paths.map { "\(field.name).\($0)" } ?? [field.name] }
     }
 
-    /// The same fields, but shown even if they are empty.
-    var always: [EntryField] {
-        self.map { field in
-            var field = field
-            field.isAlwaysShown = true
-            return field
-        }
+    private func each(_ change: (inout EntryField) -> Void) -> [EntryField] {
+        var fields = self
+        for place in fields.indices { change(&fields[place]) }
+        return fields
     }
 }

@@ -41,20 +41,3 @@ extension RateLimits.Limit {
         self.init(perSecond: rate, burst: max(rate, fields.integer("RequestsMaxBurst") ?? 0))
     }
 }
-
-extension EntryChecks {
-    mutating func rateLimits(_ fields: EntryFields, at path: String) {
-        self.notNegative("RequestsPerSecond", "RequestsMaxBurst", of: fields, at: path)
-        for (place, route) in fields.list("Routes").enumerated() {
-            let path = "\(path)Routes[\(place)]"
-            let kinds = ["PathExact", "PathPrefix", "PathRegex"].filter { route.has($0) }
-            self.demand(kinds.count == 1, path, "exactly one of PathExact, PathPrefix and PathRegex must be set")
-            for kind in kinds where kind != "PathRegex" {
-                self.demand(route.text(kind).hasPrefix("/"), "\(path).\(kind)", "must begin with '/'")
-            }
-            if route.has("PathRegex") { self.expression("PathRegex", of: route, at: path + ".") }
-            self.demand((route.integer("RequestsPerSecond") ?? 0) > 0, path + ".RequestsPerSecond", "is required")
-            self.notNegative("RequestsMaxBurst", of: route, at: path + ".")
-        }
-    }
-}

@@ -74,9 +74,7 @@ extension Registry {
         let proxies = self.configEntry(.proxyDefaults, "global")
         let own = self.configEntry(.serviceDefaults, service)
         let mesh = self.meshSettings()
-        var settings = ServiceSettings()
-        if let entry = proxies.value { settings.take(proxyDefaults: entry.fields) }
-        if let entry = own.value { settings.take(serviceDefaults: entry.fields) }
+        var settings = ServiceSettings(proxyDefaults: proxies.value?.fields, serviceDefaults: own.value?.fields)
         settings.mesh = mesh.value
         return Answer(
             value: settings, index: max(proxies.index, own.index, mesh.index),

@@ -96,10 +96,8 @@ struct ServiceGraph {
     }
 
     private func `protocol`(of service: String) -> ServiceProtocol {
-        var settings = ServiceSettings()
-        if let entry = self.find(.proxyDefaults, "global") { settings.take(proxyDefaults: entry.fields) }
-        if let entry = self.find(.serviceDefaults, service) { settings.take(serviceDefaults: entry.fields) }
-        return settings.protocol
+        let (shared, own) = (self.find(.proxyDefaults, "global"), self.find(.serviceDefaults, service))
+        return ServiceSettings(proxyDefaults: shared?.fields, serviceDefaults: own?.fields).protocol
     }
 
     private func find(_ kind: ConfigEntry.Kind, _ name: String) -> ConfigEntry? {

@@ -41,8 +41,59 @@ public struct ServiceSettings: Sendable, Equatable {
 
     public init() {}
 
+    init(proxyDefaults: EntryFields?, serviceDefaults: EntryFields?) {
+        if let proxyDefaults { self.take(proxyDefaults: proxyDefaults) }
+        if let serviceDefaults { self.take(serviceDefaults: serviceDefaults) }
+    }
+
     public func upstream(_ service: String) -> UpstreamSettings {
         self.upstreams[service.asciiLowercased] ?? self.upstreamDefaults
+    }
+
+    /// Applies the lowest layer. `Config` has its own names for settings that are fields in `service-defaults`.
+    private mutating func take(proxyDefaults fields: EntryFields) {
+        let written = fields.proxyConfig
+        let config = EntryFields(written)
+        if let known = ServiceProtocol(rawValue: config.text("protocol").asciiLowercased) { self.protocol = known }
+        if let timeout = config.milliseconds("local_connect_timeout_ms") { self.localConnectTimeout = timeout }
+        if config.has("local_request_timeout_ms") {
+            self.localRequestTimeout = config.milliseconds("local_request_timeout_ms") ?? .zero
+        }
+        if config.has("local_idle_timeout_ms") {
+            self.localIdleTimeout = config.milliseconds("local_idle_timeout_ms") ?? .zero
+        }
+        self.maxInboundConnections = config.integer("max_inbound_connections") ?? 0
+        self.balancesInboundConnections = config.text("balance_inbound_connections") == "exact_balance"
+        if let timeout = config.milliseconds("connect_timeout_ms") { self.upstreamDefaults.connectTimeout = timeout }
+        self.tracing = Tracing(config)
+        self.proxyConfig = written.values
+        self.expose = ExposedPaths(fields.object("Expose"))
+        self.redirection.take(fields)
+        self.accessLogs = AccessLogs(fields.object("AccessLogs"))
+    }
+
+    private mutating func take(serviceDefaults fields: EntryFields) {
+        if let known = ServiceProtocol(rawValue: fields.text("Protocol").asciiLowercased) { self.protocol = known }
+        if let timeout = fields.milliseconds("LocalConnectTimeoutMs") { self.localConnectTimeout = timeout }
+        if let timeout = fields.milliseconds("LocalRequestTimeoutMs") { self.localRequestTimeout = timeout }
+        if let limit = fields.integer("MaxInboundConnections") { self.maxInboundConnections = limit }
+        if fields.has("BalanceInboundConnections") {
+            self.balancesInboundConnections = fields.text("BalanceInboundConnections") == "exact_balance"
+        }
+        if !fields.object("Expose").isEmpty { self.expose = ExposedPaths(fields.object("Expose")) }
+        self.redirection.take(fields)
+        self.rateLimits = RateLimits(fields.object("RateLimits").object("InstanceLevel"))
+        let outside = fields.object("Destination")
+        if let port = outside.integer("Port") {
+            self.destination = OutsideDestination(addresses: outside.texts("Addresses"), port: port)
+        }
+        let upstreams = fields.object("UpstreamConfig")
+        self.upstreamDefaults.take(upstreams.object("Defaults"))
+        for override in upstreams.list("Overrides") {
+            var settings = self.upstreamDefaults
+            settings.take(override)
+            self.upstreams[override.text("Name").asciiLowercased] = settings
+        }
     }
 }
 
@@ -63,42 +114,13 @@ public struct Redirection: Sendable, Equatable {
     public var isDialedDirectly = false
 
     public init() {}
-}
 
-/// How a service's proxy connects to another service.
-public struct UpstreamSettings: Sendable, Equatable {
-    /// Nil for the protocol that the other service declares.
-    public var `protocol`: ServiceProtocol?
-    public var connectTimeout = Nanoseconds.seconds(5)
-    public var limits = ConnectionLimits()
-    /// Nil for Envoy's defaults.
-    public var passiveHealthCheck: PassiveHealthCheck?
-    public var balancesConnections = false
-
-    public init() {}
-}
-
-/// The limits of one proxy for one service (Envoy's circuit breakers); nil for the proxy's default.
-public struct ConnectionLimits: Sendable, Equatable {
-    public var maxConnections: Int?
-    public var maxPendingRequests: Int?
-    public var maxConcurrentRequests: Int?
-
-    public init() {}
-}
-
-/// When an instance is excluded because of its failures (Envoy's outlier detection); nil for the proxy's default.
-public struct PassiveHealthCheck: Sendable, Equatable {
-    public var interval: Nanoseconds?
-    /// The number of consecutive failures.
-    public var maxFailures: Int?
-    /// In percent.
-    public var enforcingConsecutive5xx: Int?
-    /// In percent of the instances.
-    public var maxEjectionPercent: Int?
-    public var baseEjectionTime: Nanoseconds?
-
-    public init() {}
+    fileprivate mutating func take(_ fields: EntryFields) {
+        if fields.has("Mode") { self.isOn = fields.text("Mode") == "transparent" }
+        let details = fields.object("TransparentProxy")
+        if let port = details.integer("OutboundListenerPort"), port > 0 { self.outboundPort = port }
+        if details.has("DialedDirectly") { self.isDialedDirectly = details.flag("DialedDirectly") }
+    }
 }
 
 /// The paths that are reachable without the mesh and without a certificate.
@@ -115,6 +137,16 @@ public struct ExposedPaths: Sendable, Equatable {
     public var paths: [Path] = []
 
     public init() {}
+
+    fileprivate init(_ fields: EntryFields) {
+        self.checks = fields.flag("Checks")
+        self.paths = fields.list("Paths").map { path in
+            Path(
+                path: path.text("Path"), localPathPort: path.integer("LocalPathPort") ?? 0,
+                listenerPort: path.integer("ListenerPort") ?? 0,
+                protocol: ServiceProtocol(rawValue: path.text("Protocol").asciiLowercased) ?? .http)
+        }
+    }
 }
 
 public struct AccessLogs: Sendable, Equatable {
@@ -134,34 +166,17 @@ public struct AccessLogs: Sendable, Equatable {
     public var textFormat = ""
 
     public init() {}
-}
 
-/// The `mesh` entry, which applies to every proxy.
-public struct MeshSettings: Sendable, Equatable {
-    public var incomingTLS = TLSParameters()
-    public var outgoingTLS = TLSParameters()
-    public var normalization = RequestNormalization()
-    /// True closes redirected connections to addresses outside of the mesh.
-    public var closesOtherDestinations = false
-    /// True removes `X-Forwarded-Client-Cert` instead of appending to it.
-    public var sanitizesForwardedClientCertificate = false
-
-    public init() {}
-}
-
-/// Empty values mean the proxy's defaults.
-public struct TLSParameters: Sendable, Equatable {
-    public enum Version: String, Sendable, Comparable, CaseIterable {
-        case v1_2 = "TLSv1_2"
-        case v1_3 = "TLSv1_3"
-
-        public static func < (left: Version, right: Version) -> Bool { left.rawValue < right.rawValue }
+    fileprivate init(_ fields: EntryFields) {
+        self.isEnabled = fields.flag("Enabled")
+        self.leavesOutListener = fields.flag("DisableListenerLogs")
+        self.sink =
+            switch fields.text("Type") {
+            case "stderr": .standardError
+            case "file": .file(fields.text("Path"))
+            default: .standardOutput
+            }
+        self.jsonFormat = fields.text("JSONFormat")
+        self.textFormat = fields.text("TextFormat")
     }
-
-    public var minimum: Version?
-    public var maximum: Version?
-    /// For TLS 1.2, with Envoy's names.
-    public var cipherSuites: [CipherSuite] = []
-
-    public init() {}
 }

@@ -58,7 +58,7 @@ extension ProxySnapshot {
         case .api: self.note(reader.registry.apiGateway(self.registration.service)?.problems ?? [])
         case .ingress(let listeners): for listener in listeners { self.noteSharedHosts(listener) }
         }
-        if self.registration.kind != .sidecar { self.noteSettingsOfSidecars() }
+        if self.registration.kind != .sidecar { self.noteSettingsOfSidecars(reader) }
         for upstream in self.upstreams { self.noteUnusedParts(of: upstream, reader, facts) }
         if self.settings.accessLogs.isEnabled, !self.settings.accessLogs.hasReadableFormat {
             self.note(["AccessLogs.JSONFormat of the proxy-defaults is no JSON object: the default format is used"])
@@ -152,21 +152,10 @@ extension ProxySnapshot {
     }
 
     /// A `service-defaults` entry does not say whether its name is that of a gateway, so only the proxy can tell.
-    private mutating func noteSettingsOfSidecars() {
-        let settings = self.settings
-        // The proxy-defaults are for all proxies, so their limit is no mistake.
-        let shared = settings.proxyConfig["max_inbound_connections"]?.count ?? 0
-        var unused = [
-            "MaxInboundConnections": settings.maxInboundConnections != shared,
-            "RateLimits": !settings.rateLimits.isEmpty,
-        ]
-        if case .ingress = self.role {
-            let upstreams = [settings.upstreamDefaults] + settings.upstreams.values
-            unused["UpstreamConfig's Limits"] = upstreams.contains { $0.limits != ConnectionLimits() }
-            unused["UpstreamConfig's PassiveHealthCheck"] = upstreams.contains { $0.passiveHealthCheck != nil }
-        }
-        self.note(
-            unused.filter(\.value).keys.sorted().map { "\($0) has no effect on this gateway: it is for sidecars" })
+    private mutating func noteSettingsOfSidecars(_ reader: PolicyReader) {
+        let isIngress = if case .ingress = self.role { true } else { false }
+        let ignored = reader.registry.ignoredSettings(ofGateway: self.registration.service, isIngress: isIngress)
+        self.note(ignored.map { "\($0) has no effect on this gateway: it is for sidecars" })
     }
 
     private mutating func noteSharedHosts(_ listener: IngressGateway.Listener) {

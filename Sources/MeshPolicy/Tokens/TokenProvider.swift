@@ -86,12 +86,13 @@ extension TokenProvider.Keys {
     init?(_ fields: EntryFields) {
         let (local, remote) = (fields.object("Local"), fields.object("Remote"))
         if local.has("JWKS") {
-            self = .written(decodedText(local.text("JWKS")).flatMap { TokenProvider.keySet(Array($0.utf8)) } ?? "")
+            self = .written(
+                TokenProvider.decodedText(local.text("JWKS")).flatMap { TokenProvider.keySet(Array($0.utf8)) } ?? "")
         } else if local.has("Filename") {
             self = .file(local.text("Filename"))
         } else if remote.has("URI") {
             let trusted = remote.object("JWKSCluster").object("TLSCertificates").object("TrustedCA")
-            let bytes = trusted.has("InlineBytes") ? decodedText(trusted.text("InlineBytes")) : nil
+            let bytes = trusted.has("InlineBytes") ? TokenProvider.decodedText(trusted.text("InlineBytes")) : nil
             let renewal = (remote.duration("CacheDuration") ?? .seconds(300)).rawValue / 1_000_000_000
             self = .published(
                 TokenProvider.Publisher(
@@ -103,16 +104,16 @@ extension TokenProvider.Keys {
     }
 }
 
-/// Nil if the text is not in Base64, or means no text.
-private func decodedText(_ text: String) -> String? {
-    (try? Base64.decode(text)).flatMap { String(validating: $0, as: UTF8.self) }
-}
-
 // MARK: - Key sets
 
 extension TokenProvider {
     /// The largest number of keys of a provider. A token without a key id is checked with each of them.
     private static let mostKeys = 100
+
+    /// Nil if the text is not in Base64, or means no text.
+    static func decodedText(_ text: String) -> String? {
+        (try? Base64.decode(text)).flatMap { String(validating: $0, as: UTF8.self) }
+    }
 
     /// The text of a JSON Web Key Set as it is. Nil for anything else.
     public static func keySet(_ bytes: [UInt8]) -> String? {
@@ -143,7 +144,7 @@ extension TokenProvider {
     }
 }
 
-// MARK: - Finding and checking
+// MARK: - Finding
 
 extension Registry {
     /// Those that exist, each once.
@@ -152,59 +153,5 @@ extension Registry {
         Set(names).sorted().compactMap { name in
             self.configEntry(.jwtProvider, name).value.flatMap { TokenProvider($0) }
         }
-    }
-}
-
-extension EntryChecks {
-    mutating func tokenProvider(_ fields: EntryFields) {
-        let set = fields.object("JSONWebKeySet")
-        let (local, remote) = (set.object("Local"), set.object("Remote"))
-        self.demand(
-            local.isEmpty != remote.isEmpty, "JSONWebKeySet", "exactly one of Local and Remote must be set")
-        if !local.isEmpty {
-            let path = "JSONWebKeySet.Local"
-            self.demand(
-                local.has("JWKS") != local.has("Filename"), path, "exactly one of JWKS and Filename must be set")
-            if local.has("JWKS") {
-                let keys = decodedText(local.text("JWKS")).flatMap {
-                    try? HCLDocument.parse(Array($0.utf8), syntax: .json, file: "JWKS").fields
-                }
-                self.demand(keys != nil, path + ".JWKS", "must be a JSON Web Key Set in Base64")
-            }
-        }
-        if !remote.isEmpty { self.publisher(remote, at: "JSONWebKeySet.Remote.") }
-        for (place, location) in fields.list("Locations").enumerated() {
-            let path = "Locations[\(place)]"
-            let kinds = ["Header", "QueryParam", "Cookie"].filter { location.has($0) }
-            self.demand(kinds.count == 1, path, "exactly one of Header, QueryParam and Cookie must be set")
-            for kind in kinds {
-                let name = location.object(kind).text("Name")
-                self.demand(!name.isEmpty, "\(path).\(kind).Name", "is required")
-                self.demand(
-                    kind != "Header" || isHeaderName(name), "\(path).\(kind).Name", "\(quote(name)) is no header's name"
-                )
-            }
-        }
-        let header = fields.object("Forwarding").text("HeaderName")
-        self.demand(
-            header.isEmpty || isHeaderName(header), "Forwarding.HeaderName", "\(quote(header)) is no header's name")
-        self.notNegative("ClockSkewSeconds", of: fields)
-        self.notNegative("Size", of: fields.object("CacheConfig"), at: "CacheConfig.")
-    }
-
-    private mutating func publisher(_ fields: EntryFields, at path: String) {
-        let url = fields.text("URI").asciiLowercased
-        self.demand(
-            url.hasPrefix("https://") || url.hasPrefix("http://"), path + "URI",
-            "must begin with https:// or http://")
-        let certificates = fields.object("JWKSCluster").object("TLSCertificates")
-        let tls = path + "JWKSCluster.TLSCertificates."
-        self.notOffered("CaCertificateProviderInstance", of: certificates, at: tls, "use TrustedCA")
-        self.notOffered(
-            "EnvironmentVariable", of: certificates.object("TrustedCA"), at: tls + "TrustedCA.",
-            "agents ask the provider, not proxies. Use Filename or InlineString")
-        self.demand(
-            decodedText(certificates.object("TrustedCA").text("InlineBytes")) != nil, tls + "TrustedCA.InlineBytes",
-            "must be certificates in PEM, in Base64")
     }
 }

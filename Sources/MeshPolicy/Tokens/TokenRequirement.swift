@@ -65,22 +65,3 @@ extension TokenRequirement {
         }
     }
 }
-
-extension EntryChecks {
-    /// Checks a `JWT` block.
-    mutating func tokens(of fields: EntryFields, at path: String) {
-        guard fields.has("JWT") else { return }
-        let providers = fields.object("JWT").list("Providers")
-        self.demand(!providers.isEmpty, path + "JWT.Providers", "at least one provider is required")
-        for (place, provider) in providers.enumerated() {
-            let path = "\(path)JWT.Providers[\(place)]."
-            self.demand(!provider.text("Name").isEmpty, path + "Name", "is required")
-            for (place, claim) in provider.list("VerifyClaims").enumerated() {
-                let path = "\(path)VerifyClaims[\(place)]."
-                let keys = claim.texts("Path")
-                self.demand(!keys.isEmpty && !keys.contains(""), path + "Path", "must name a claim")
-                self.demand(!claim.text("Value").isEmpty, path + "Value", "is required")
-            }
-        }
-    }
-}

@@ -119,6 +119,31 @@ struct SettingValueTests {
         #expect(try self.resources(scene, of: "web")[.cluster].keys.sorted() == ["local_app"])
     }
 
+    /// `gate` is an ingress gateway, `front` and `exit` are other gateways, and `web` has a sidecar.
+    @Test(arguments: [
+        ("gate", #""MaxInboundConnections":5"#, ["MaxInboundConnections"]),
+        ("web", #""MaxInboundConnections":5"#, []),
+        ("gate", #""MaxInboundConnections":9"#, []),
+        (
+            "exit", #""RateLimits":{"InstanceLevel":{"RequestsPerSecond":1}},"MaxInboundConnections":5"#,
+            ["MaxInboundConnections", "RateLimits"]
+        ),
+        ("front", #""RateLimits":{"InstanceLevel":{"RequestsMaxBurst":1}}"#, []),
+        ("front", #""UpstreamConfig":{"Defaults":{"Limits":{"MaxConnections":5}}}"#, []),
+        ("gate", #""UpstreamConfig":{"Defaults":{"ConnectTimeoutMs":5}}"#, []),
+        (
+            "gate",
+            #""UpstreamConfig":{"Defaults":{"Limits":{"MaxConnections":5}},"Overrides":[{"Name":"a","Limits":{"MaxConnections":6},"PassiveHealthCheck":{"MaxFailures":1}}]}"#,
+            ["UpstreamConfig's Limits", "UpstreamConfig's PassiveHealthCheck"]
+        ),
+    ])
+    func aGatewayNamesTheSettingsThatItIgnores(proxy: String, fields: String, expected: [String]) throws {
+        let scene = SettingsScene(
+            #"{"Kind":"proxy-defaults","Config":{"protocol":"http","max_inbound_connections":9}}"#,
+            #"{"Kind":"service-defaults","Name":"\#(proxy)",\#(fields)}"#)
+        #expect(try scene.problems() == expected.map { "\($0) has no effect on this gateway: it is for sidecars" })
+    }
+
     @Test func whatKeepsAGatewayFromWorkingIsAProblem() throws {
         let scene = SettingsScene(
             #"""

@@ -68,38 +68,3 @@ extension ResolverEntry.Turn {
             datacenter: fields.text("Datacenter"))
     }
 }
-
-extension LoadBalancer {
-    fileprivate init(_ fields: EntryFields) {
-        let ring = fields.object("RingHashConfig")
-        let policy: Policy? =
-            switch fields.text("Policy") {
-            case "random": .random
-            case "round_robin": .roundRobin
-            case "least_request": .leastRequest(choices: fields.object("LeastRequestConfig").integer("ChoiceCount"))
-            case "ring_hash":
-                .ringHash(minimumSize: ring.integer("MinimumRingSize"), maximumSize: ring.integer("MaximumRingSize"))
-            case "maglev": .maglev
-            default: nil
-            }
-        self.init(policy: policy, hashPolicies: fields.list("HashPolicies").compactMap { HashPolicy($0) })
-    }
-}
-
-extension LoadBalancer.HashPolicy {
-    /// Nil for a source that this version does not know.
-    fileprivate init?(_ fields: EntryFields) {
-        let (name, cookie) = (fields.text("FieldValue"), fields.object("CookieConfig"))
-        let source: Source
-        switch fields.text("Field") {
-        case _ where fields.flag("SourceIP"): source = .sourceAddress
-        case "header": source = .header(name)
-        case "query_parameter": source = .queryParameter(name)
-        case "cookie":
-            let lifetime = cookie.flag("Session") ? Nanoseconds.zero : cookie.duration("TTL")
-            source = .cookie(name: name, path: cookie.text("Path"), lifetime: lifetime)
-        default: return nil
-        }
-        self.init(source, isTerminal: fields.flag("Terminal"))
-    }
-}

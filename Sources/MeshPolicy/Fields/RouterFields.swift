@@ -1,6 +1,92 @@
+import HCL
 import Units
 
-// The validation of routers and splitters. The error texts are Consul's, if it has one.
+// What a `service-router` and a `service-splitter` may contain. `RouterEntry`, `RouteMatch`, `RouteAction` and `SplitterEntry` read
+// them. The error texts are Consul's, if it has one.
+
+extension ConfigEntry.Kind {
+    private static let headerTest =
+        EntryField.text("Name").always + EntryField.flags("Present")
+        + EntryField.text("Exact", "Prefix", "Suffix", "Regex") + EntryField.flags("Invert")
+
+    private static let routeMatch = EntryField.object(
+        "Match",
+        EntryField.object(
+            "HTTP", EntryField.text("PathExact", "PathPrefix", "PathRegex"), EntryField.flags("CaseInsensitive"),
+            EntryField.list("Header", headerTest),
+            EntryField.list(
+                "QueryParam", EntryField.text("Name").always, EntryField.flags("Present"),
+                EntryField.text("Exact", "Regex")),
+            EntryField.texts("Methods")
+        ).keptEmpty
+    ).keptEmpty
+
+    private static let routeDestination = EntryField.object(
+        "Destination", EntryField.text("Service", "ServiceSubset", "PrefixRewrite"),
+        EntryField.signedDurations("RequestTimeout", "IdleTimeout"), EntryField.integers("NumRetries"),
+        EntryField.flags("RetryOnConnectFailure"), EntryField.texts("RetryOn"),
+        EntryField.integerList("RetryOnStatusCodes"), headerChanges("RequestHeaders"), headerChanges("ResponseHeaders")
+    ).keptEmpty
+
+    static let routerFields = EntryField.list("Routes", routeMatch, routeDestination).always
+
+    static let splitterFields = EntryField.list(
+        "Splits", [EntryField("Weight", .decimal, isAlwaysShown: true)], EntryField.text("Service", "ServiceSubset"),
+        headerChanges("RequestHeaders"), headerChanges("ResponseHeaders"))
+
+    static func headerChanges(_ name: String) -> [EntryField] {
+        EntryField.object(name, EntryField.textMap("Add"), EntryField.textMap("Set"), EntryField.texts("Remove"))
+    }
+
+    /// Methods are stored in upper case.
+    static func completedRouter(_ fields: [HCLField]) -> [HCLField] {
+        fields.changing("Routes") { routes in
+            routes.forEachItem { route in
+                route.changing("Match") { match in
+                    match.changing("HTTP") { http in
+                        http.changing("Methods") { methods in
+                            methods.forEachItem { method in
+                                guard case .text(let text) = method.content else { return method }
+                                return HCLValue(.text(text.uppercased()))
+                            }
+                        }
+                    }
+                }
+            }
+        }
+    }
+
+    /// Weights are stored in hundredths of a percent.
+    static func completedSplitter(_ fields: [HCLField]) -> [HCLField] {
+        fields.changing("Splits") { splits in
+            splits.forEachItem { split in
+                let weight = SplitWeight(percent: EntryFields(split).decimal("Weight"))
+                let isWhole = weight.hundredthsOfPercent.isMultiple(of: 100)
+                return split.changing("Weight") { _ in
+                    HCLValue(isWhole ? .integer(Int64(weight.hundredthsOfPercent / 100)) : .number(weight.percent))
+                }
+            }
+        }
+    }
+}
+
+extension [HCLField] {
+    fileprivate func changing(_ name: String, _ change: (HCLValue) -> HCLValue) -> [HCLField] {
+        self.map { $0.name == name ? HCLField($0.name, change($0.value)) : $0 }
+    }
+}
+
+extension HCLValue {
+    fileprivate func changing(_ name: String, _ change: (HCLValue) -> HCLValue) -> HCLValue {
+        self.fields.map { HCLValue(.object($0.changing(name, change))) } ?? self
+    }
+
+    fileprivate func forEachItem(_ change: (HCLValue) -> HCLValue) -> HCLValue {
+        if case .list(let items) = self.content { HCLValue(.list(items.map(change))) } else { self }
+    }
+}
+
+// MARK: - Further checks
 
 extension EntryChecks {
     private static let retryConditions = [
@@ -25,7 +111,7 @@ extension EntryChecks {
         self.demand(
             ["PathExact", "PathPrefix", "PathRegex"].filter { http.has($0) }.count <= 1, "",
             "\(route) should only contain at most one of PathExact, PathPrefix, or PathRegex")
-        if http.has("PathRegex") { self.expression("PathRegex", of: http, at: route + " ") }
+        self.check(.expression, "PathRegex", of: http, at: route + " ")
         for (place, header) in http.list("Header").enumerated() {
             let at = "\(route) Header[\(place)]"
             self.test(header, ["Present", "Exact", "Prefix", "Suffix", "Regex"], at: at)
@@ -53,7 +139,7 @@ extension EntryChecks {
         self.demand(
             kinds.filter { fields.has($0) }.count == 1, "",
             "\(path) should only contain one of \(choices), or \(kinds.last ?? "")")
-        if fields.has("Regex") { self.expression("Regex", of: fields, at: path + " ") }
+        self.check(.expression, "Regex", of: fields, at: path + " ")
         for kind in ["Exact", "Prefix", "Suffix"] {
             self.demand(Self.isLine(fields.text(kind)), "", "\(path) \(kind) contains a control character")
         }
@@ -128,5 +214,19 @@ extension EntryChecks {
         let digits = String(millionths.magnitude % 1_000_000)
         let fraction = String(repeating: "0", count: 6 - digits.count) + digits
         return "\(millionths < 0 ? "-" : "")\(millionths.magnitude / 1_000_000).\(fraction)"
+    }
+}
+
+// MARK: - Settings without effect
+
+extension UnusedSettings {
+    mutating func router(_ fields: EntryFields) {
+        for (place, route) in fields.list("Routes").enumerated() {
+            let match = route.object("Match").object("HTTP")
+            self.note(
+                match.has("CaseInsensitive") && !match.has("PathExact") && !match.has("PathPrefix"),
+                "Routes[\(place)].Match.HTTP.CaseInsensitive",
+                "it is for PathExact and PathPrefix. Begin an expression with (?i) instead")
+        }
     }
 }

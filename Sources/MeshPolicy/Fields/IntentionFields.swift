@@ -1,60 +1,97 @@
 import Units
 
-// The validation of intentions.
+// What `service-intentions` may contain. `ConfigEntry+Intentions.swift` reads and writes them.
+
+extension ConfigEntry.Kind {
+    static let intentionFields: [EntryField] = [
+        EntryField.list("Sources", source).always.checked(.required("at least one source is required")), jwt,
+    ].flatMap { $0 }
+
+    private static let source: [EntryField] = [
+        EntryField.text("Name").always.checked(.required, .wholeWildcard),
+        EntryField.text("Peer").checked(.noPeers),
+        EntryField.text("Action"),
+        EntryField.list("Permissions", EntryField.text("Action").always.checked(.action), requests, jwt),
+        EntryField.integers("Precedence").always,
+        EntryField.text("LegacyID"),
+        EntryField.text("Type").always.checked(.text { $0 == "consul" ? nil : "must be set to 'consul'" }),
+        EntryField.text("Description").checked(.text { $0.utf8.count <= 512 ? nil : "exceeds 512 bytes" }),
+        EntryField.textMap("LegacyMeta")
+            .checked(.that("has more than 64 pairs") { name, source in source.textMap(name).count <= 64 }),
+        EntryField.text("LegacyCreateTime", "LegacyUpdateTime"),
+    ].flatMap { $0 }
+
+    private static let requests = EntryField.object(
+        "HTTP", EntryField.text("PathExact", "PathPrefix").checked(.requestPath),
+        EntryField.text("PathRegex").checked(.expression),
+        EntryField.list(
+            "Header", EntryField.text("Name").always.checked(.required), EntryField.flags("Present"),
+            EntryField.text("Exact", "Prefix", "Suffix", "Contains"), EntryField.text("Regex").checked(.expression),
+            EntryField.flags("IgnoreCase", "Invert")),
+        EntryField.texts("Methods")
+    ).checked(.required)
+
+    static let jwt = EntryField.object(
+        "JWT",
+        EntryField.list(
+            "Providers", EntryField.text("Name").always.checked(.required),
+            EntryField.list(
+                "VerifyClaims", EntryField.texts("Path").checked(.claim), EntryField.text("Value").checked(.required))
+        ).checked(.required("at least one provider is required"))
+    ).keptEmpty
+}
+
+extension FieldRule {
+    fileprivate static let wholeWildcard = FieldRule.text {
+        $0 == "*" || !$0.contains("*") ? nil : "wildcard character '*' cannot be used with partial values"
+    }
+
+    fileprivate static let action = FieldRule.that("must be set to 'allow' or 'deny'") { name, object in
+        ["allow", "deny"].contains(object.text(name))
+    }
+
+    fileprivate static let requestPath = FieldRule.text {
+        $0.hasPrefix("/") ? nil : "doesn't start with '/': \(quote($0))"
+    }
+
+    fileprivate static let claim = FieldRule.that("must name a claim") { name, claim in
+        !claim.texts(name).isEmpty && !claim.texts(name).contains("")
+    }
+}
+
+// MARK: - Further checks
 
 extension EntryChecks {
     static let methods = ["CONNECT", "DELETE", "GET", "HEAD", "OPTIONS", "PATCH", "POST", "PUT", "TRACE"]
 
     mutating func intentions(_ fields: EntryFields) {
         let destination = fields.text("Name")
-        self.wildcard(destination, at: "Name")
-        self.tokens(of: fields, at: "")
+        self.check(.wholeWildcard, "Name", of: fields)
         self.demand(
             destination != "*" || !fields.has("JWT"), "JWT",
             "cannot be specified on intentions with wildcarded destinations")
-        let sources = fields.list("Sources")
-        self.demand(!sources.isEmpty, "Sources", "at least one source is required")
         var names: Set<String> = []
-        for (place, source) in sources.enumerated() {
+        for (place, source) in fields.list("Sources").enumerated() {
             let path = "Sources[\(place)]."
             let name = source.text("Name")
-            self.demand(!name.isEmpty, path + "Name", "is required")
-            self.wildcard(name, at: path + "Name")
             self.demand(names.insert(name.asciiLowercased).inserted, path + "Name", "\(quote(name)) is there twice")
-            self.notOffered("Peer", of: source, at: path, "there are no peers yet")
-            self.demand(source.text("Type") == "consul", path + "Type", "must be set to 'consul'")
-            self.demand(source.text("Description").utf8.count <= 512, path + "Description", "exceeds 512 bytes")
-            self.demand(source.textMap("LegacyMeta").count <= 64, path + "LegacyMeta", "has more than 64 pairs")
             self.rule(of: source, destination, at: path)
         }
     }
 
-    private mutating func wildcard(_ name: String, at path: String) {
-        self.demand(
-            name == "*" || !name.contains("*"), path, "wildcard character '*' cannot be used with partial values")
-    }
-
     private mutating func rule(of source: EntryFields, _ destination: String, at path: String) {
         let permissions = source.list("Permissions")
-        if permissions.isEmpty {
-            return self.demand(
-                ["allow", "deny"].contains(source.text("Action")), path + "Action", "must be set to 'allow' or 'deny'")
-        }
+        if permissions.isEmpty { return self.check(.action, "Action", of: source, at: path) }
         self.demand(!source.has("Action"), path + "Action", "must be omitted if Permissions are specified")
         self.demand(
             destination != "*", path + "Permissions", "cannot be specified on intentions with wildcarded destinations")
         for (place, permission) in permissions.enumerated() {
             let path = "\(path)Permissions[\(place)]."
-            self.demand(
-                ["allow", "deny"].contains(permission.text("Action")), path + "Action",
-                "must be set to 'allow' or 'deny'")
-            self.tokens(of: permission, at: path)
             if permission.text("Action") == "deny" {
-                self.notOffered(
-                    "JWT", of: permission, at: path,
-                    "a caller could leave its token out. Allow the tokens that you want instead")
+                self.check(
+                    .notOffered("a caller could leave its token out. Allow the tokens that you want instead"), "JWT",
+                    of: permission, at: path)
             }
-            self.demand(!permission.object("HTTP").isEmpty, path + "HTTP", "is required")
             self.http(permission.object("HTTP"), at: path + "HTTP.")
             // Only the first problem is reported. A problem of the field itself has been found before this check.
             self.demand(
@@ -69,11 +106,6 @@ extension EntryChecks {
         self.demand(
             paths.count <= 1, path + (paths.last ?? ""),
             "should only contain at most one of PathExact, PathPrefix, or PathRegex")
-        for name in ["PathExact", "PathPrefix"] where fields.has(name) {
-            self.demand(
-                fields.text(name).hasPrefix("/"), path + name, "doesn't start with '/': \(quote(fields.text(name)))")
-        }
-        if fields.has("PathRegex") { self.expression("PathRegex", of: fields, at: path) }
         for (place, header) in fields.list("Header").enumerated() {
             self.header(header, at: "\(path)Header[\(place)].")
         }
@@ -86,12 +118,10 @@ extension EntryChecks {
     }
 
     private mutating func header(_ fields: EntryFields, at path: String) {
-        self.demand(!fields.text("Name").isEmpty, path + "Name", "is required")
         let tests = ["Present", "Exact", "Prefix", "Suffix", "Contains", "Regex"].filter { fields.has($0) }
         self.demand(
             tests.count == 1, path + (tests.last ?? "Present"),
             "exactly one of Present, Exact, Prefix, Suffix, Contains, or Regex must be set")
-        if fields.has("Regex") { self.expression("Regex", of: fields, at: path) }
         self.demand(
             !fields.has("IgnoreCase") || !(fields.has("Present") || fields.has("Regex")), path + "IgnoreCase",
             "has no meaning with Present or Regex")

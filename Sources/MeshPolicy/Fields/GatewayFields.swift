@@ -1,4 +1,54 @@
+import HCL
 import Units
+
+// What an `ingress-gateway` and a `terminating-gateway` may contain. `IngressGateway` and `TerminatingGateway` read them.
+
+extension ConfigEntry.Kind {
+    static let sds = EntryField.object("SDS", EntryField.text("ClusterName", "CertResource"))
+
+    private static let ownCertificate = FieldRule.notOffered("gateways show their own certificate")
+
+    private static let ingressTLS = EntryField.object(
+        "TLS", EntryField.flags("Enabled").always, sds.checked(ownCertificate), tlsRange)
+
+    static let ingressFields: [EntryField] = [
+        ingressTLS.always,
+        EntryField.object("Defaults", limits, passiveHealthCheck),
+        EntryField.list(
+            "Listeners", EntryField.integers("Port").always.checked(.port), EntryField.text("Protocol").always,
+            ingressTLS,
+            EntryField.list(
+                "Services", EntryField.text("Name").always, EntryField.texts("Hosts").always,
+                EntryField.object("TLS", sds).checked(ownCertificate), headerChanges("RequestHeaders"),
+                headerChanges("ResponseHeaders"),
+                limits, passiveHealthCheck
+            ).always
+        ).always,
+    ].flatMap { $0 }
+
+    static let terminatingFields = EntryField.list(
+        "Services", EntryField.text("Name").always, EntryField.text("CAFile", "CertFile", "KeyFile", "SNI"),
+        EntryField.flags("DisableAutoHostRewrite"))
+
+    /// The default protocol of a listener is TCP.
+    static func completedIngress(_ fields: [HCLField]) -> [HCLField] {
+        fields.map { field in
+            guard field.name == "Listeners", case .list(let listeners) = field.value.content else { return field }
+            let completed = listeners.map { listener in
+                HCLValue(
+                    .object(
+                        (listener.fields ?? []).map { part in
+                            guard part.name == "Protocol" else { return part }
+                            let text = EntryFields(listener).text("Protocol").asciiLowercased
+                            return HCLField(part.name, HCLValue(.text(text.isEmpty ? "tcp" : text)))
+                        }))
+            }
+            return HCLField(field.name, HCLValue(.list(completed)))
+        }
+    }
+}
+
+// MARK: - Further checks
 
 extension EntryChecks {
     /// The error texts are Consul's.
@@ -17,47 +67,20 @@ extension EntryChecks {
         }
     }
 
-    /// The hosts of a service outside of the catalog.
-    mutating func destination(_ fields: EntryFields) {
-        let addresses = fields.texts("Addresses")
-        self.demand(!addresses.isEmpty, "Destination.Addresses", "must have at least one address")
-        var known: Set<String> = []
-        for (place, address) in addresses.enumerated() {
-            let path = "Destination.Addresses[\(place)]"
-            let isHost = !address.hasPrefix("*") && !address.contains(":") && Self.isHost(address)
-            self.demand(
-                isHost || IPAddress(address) != nil, path, "\(quote(address)) is neither a host name nor an IP address")
-            self.demand(known.insert(address.asciiLowercased).inserted, path, "\(quote(address)) is there twice")
-        }
-        self.port("Port", of: fields, at: "Destination.")
-    }
-
     mutating func ingress(_ fields: EntryFields) {
-        self.gatewayTLS(fields.object("TLS"), at: "TLS.")
-        self.limitsAndHealth(fields.object("Defaults"), at: "Defaults.")
+        self.tls(fields.object("TLS"), at: "TLS.")
         var ports: Set<Int> = []
         for (place, listener) in fields.list("Listeners").enumerated() {
             let path = "Listeners[\(place)]."
             let port = listener.integer("Port") ?? 0
-            self.port("Port", of: listener, at: path)
             self.demand(ports.insert(port).inserted, path + "Port", "port \(port) declared on two listeners")
             let text = listener.text("Protocol")
             self.demand(
                 ServiceProtocol(rawValue: text) != nil, path + "Protocol",
                 "protocol must be 'tcp', 'http', 'http2', or 'grpc'. '\(text)' is an unsupported protocol")
-            self.gatewayTLS(listener.object("TLS"), at: path + "TLS.")
+            self.tls(listener.object("TLS"), at: path + "TLS.")
             self.services(of: listener, isHTTP: text != "tcp", port, at: path)
         }
-    }
-
-    private mutating func limitsAndHealth(_ fields: EntryFields, at path: String) {
-        self.limits(fields, at: path)
-        self.health(fields.object("PassiveHealthCheck"), at: path + "PassiveHealthCheck.")
-    }
-
-    private mutating func gatewayTLS(_ fields: EntryFields, at path: String) {
-        self.notOffered("SDS", of: fields, at: path, "gateways show their own certificate")
-        self.tls(fields, at: path)
     }
 
     private mutating func services(of listener: EntryFields, isHTTP: Bool, _ port: Int, at path: String) {
@@ -78,9 +101,7 @@ extension EntryChecks {
                 names.insert(name.asciiLowercased).inserted, path + "Name",
                 "Service \(name) cannot be added multiple times (listener on port \(port))")
             self.hosts(of: service, isHTTP: isHTTP, port, &hosts, at: path)
-            self.notOffered("TLS", of: service, at: path, "gateways show their own certificate")
             self.headerChanges(service, isHTTP: isHTTP, at: path)
-            self.limitsAndHealth(service, at: path)
         }
     }
 
@@ -147,5 +168,41 @@ extension EntryChecks {
         self.demand(
             !["host", "x-forwarded-client-cert"].contains(name.asciiLowercased), path, "\(quote(name)) can't be changed"
         )
+    }
+}
+
+// MARK: - Settings without effect
+
+extension UnusedSettings {
+    mutating func ingress(_ fields: EntryFields) {
+        let (tls, listeners) = (fields.object("TLS"), fields.list("Listeners"))
+        let (range, noTLS) = (["TLSMinVersion", "TLSMaxVersion", "CipherSuites"], "TLS is not Enabled")
+        if !tls.flag("Enabled"), !listeners.contains(where: { $0.object("TLS").flag("Enabled") }) {
+            self.note(range, of: tls, at: "TLS.", noTLS)
+        }
+        let limits = ["MaxConnections", "MaxPendingRequests", "MaxConcurrentRequests", "PassiveHealthCheck"]
+        var first: [String: EntryFields] = [:]
+        for (place, listener) in listeners.enumerated() {
+            let path = "Listeners[\(place)]."
+            if !tls.flag("Enabled"), !listener.object("TLS").flag("Enabled") {
+                self.note(range, of: listener.object("TLS"), at: path + "TLS.", noTLS)
+            }
+            for (place, service) in listener.list("Services").enumerated() {
+                let name = service.text("Name").asciiLowercased
+                guard let earlier = first[name] else {
+                    first[name] = service
+                    continue
+                }
+                self.note(
+                    limits.filter { service.value[$0] != earlier.value[$0] }, of: service,
+                    at: "\(path)Services[\(place)].", "the first listener that names \(quote(name)) decides")
+            }
+        }
+    }
+
+    mutating func terminating(_ fields: EntryFields) {
+        for (place, service) in fields.list("Services").enumerated() where !service.has("CAFile") {
+            self.note(["SNI"], of: service, at: "Services[\(place)].", "without a CAFile, the gateway speaks no TLS")
+        }
     }
 }

@@ -2,12 +2,37 @@ import CatalogFilters
 import Filter
 import Units
 
-// The validation of resolvers. The error texts are Consul's, if it has one.
+// What a `service-resolver` may contain. `ResolverEntry` and `LoadBalancer` read it. The error texts are Consul's, if it has one.
+
+extension ConfigEntry.Kind {
+    static let resolverFields: [EntryField] = [
+        EntryField.text("DefaultSubset"),
+        EntryField.map("Subsets", EntryField.text("Filter"), EntryField.flags("OnlyPassing")),
+        EntryField.object(
+            "Redirect", EntryField.text("Service", "ServiceSubset", "Datacenter"),
+            EntryField.text("Peer").checked(.noPeers)
+        ).keptEmpty,
+        EntryField.map(
+            "Failover", EntryField.text("Service", "ServiceSubset"), EntryField.texts("Datacenters"),
+            EntryField.list("Targets", EntryField.text("Service", "ServiceSubset", "Datacenter", "Peer")),
+            EntryField.object("Policy", EntryField.text("Mode"), EntryField.texts("Regions"))),
+        EntryField.signedDurations("ConnectTimeout", "RequestTimeout"),
+        EntryField.object("PrioritizeByLocality", EntryField.text("Mode")).checked(.noLocality),
+        EntryField.object(
+            "LoadBalancer", EntryField.text("Policy"),
+            EntryField.object("RingHashConfig", EntryField.integers("MinimumRingSize", "MaximumRingSize")),
+            EntryField.object("LeastRequestConfig", EntryField.integers("ChoiceCount")),
+            EntryField.list(
+                "HashPolicies", EntryField.text("Field", "FieldValue"),
+                EntryField.object(
+                    "CookieConfig", EntryField.flags("Session"), EntryField.durations("TTL"), EntryField.text("Path")),
+                EntryField.flags("SourceIP", "Terminal"))),
+    ].flatMap { $0 }
+}
+
+// MARK: - Further checks
 
 extension EntryChecks {
-    private static let noLocality = "services have no locality yet"
-    private static let noPeers = "there are no peers yet"
-
     mutating func resolver(_ fields: EntryFields) {
         let subsets = fields.entries("Subsets")
         for (name, subset) in subsets { self.subset(name, subset) }
@@ -24,7 +49,6 @@ extension EntryChecks {
             let text = fields.text(name)
             self.demand(!text.hasPrefix("-"), "", "Bad \(name) '\(text)', must be >= 0")
         }
-        self.notOffered("PrioritizeByLocality", of: fields, Self.noLocality)
         self.loadBalancer(fields.object("LoadBalancer"))
     }
 
@@ -57,7 +81,6 @@ extension EntryChecks {
         let (service, subset) = (redirect.text("Service"), redirect.text("ServiceSubset"))
         self.demand(fields.object("Failover").isEmpty, "", "Redirect and Failover cannot both be set")
         self.demand(!redirect.isEmpty, "", "Redirect is empty")
-        self.notOffered("Peer", of: redirect, at: "Redirect.", Self.noPeers)
         self.demand(
             subset.isEmpty || !service.isEmpty, "", "Redirect.ServiceSubset defined without Redirect.Service")
         self.demand(
@@ -84,13 +107,12 @@ extension EntryChecks {
         for (place, target) in targets.enumerated() {
             let path = "\(path).Targets[\(place)]"
             self.demand(!target.isEmpty, "", path + " is empty")
-            self.notOffered("Peer", of: target, at: path + ".", Self.noPeers)
+            self.check(.noPeers, "Peer", of: target, at: path + ".")
             self.spare(target, subsets, of: service, at: path)
         }
         let policy = fields.object("Policy")
-        self.demand(
-            ["", "sequential"].contains(policy.text("Mode")), path + ".Policy.Mode", "not offered: \(Self.noLocality)")
-        self.notOffered("Regions", of: policy, at: path + ".Policy.", Self.noLocality)
+        if policy.text("Mode") != "sequential" { self.check(.noLocality, "Mode", of: policy, at: path + ".Policy.") }
+        self.check(.noLocality, "Regions", of: policy, at: path + ".Policy.")
     }
 
     /// The subsets of other services may be written later.
@@ -164,5 +186,17 @@ extension EntryChecks {
         self.demand(
             !cookie.text("Path").utf8.contains { $0 < 0x20 || $0 == 0x7F || $0 == 0x3B }, "",
             path + "CookieConfig.Path contains a semicolon or a control character")
+    }
+}
+
+// MARK: - Settings without effect
+
+extension UnusedSettings {
+    mutating func resolver(_ fields: EntryFields) {
+        let target = fields.object("Redirect").text("Service").asciiLowercased
+        if target.isEmpty || target == fields.text("Name").asciiLowercased { return }
+        self.note(
+            ["DefaultSubset", "Subsets", "ConnectTimeout", "RequestTimeout", "LoadBalancer"], of: fields,
+            "after the Redirect, the service-resolver of \(quote(target)) counts")
     }
 }

@@ -1,0 +1,222 @@
+import HCL
+import Units
+
+// What `service-defaults` and `proxy-defaults` may contain. `ServiceSettings` reads them. `ProxyConfig` has the keys of `Config`.
+
+extension ConfigEntry.Kind {
+    static let serviceDefaultsFields: [EntryField] = [
+        EntryField.text("Protocol").always,
+        mode, transparentProxy, mutualTLSMode, meshGateway.always, expose.always,
+        EntryField.text("ExternalSNI"),
+        EntryField.object(
+            "UpstreamConfig", EntryField.list("Overrides", EntryField.text("Name").checked(.required), upstream),
+            EntryField.object(
+                "Defaults", EntryField.text("Name").checked(.text { _ in "must be empty: it is for all" }), upstream)),
+        EntryField.object(
+            "Destination", EntryField.texts("Addresses").checked(.required("must have at least one address")),
+            EntryField.integers("Port").checked(.port)),
+        EntryField.integers("MaxInboundConnections").checked(.notNegative).ignored(by: .allGateways),
+        EntryField.integers("LocalConnectTimeoutMs", "LocalRequestTimeoutMs").checked(.notNegative),
+        EntryField.integers("MaxRequestHeadersKB").checked(.notNegative, .notOffered("proxies keep their own limit")),
+        EntryField.text("BalanceInboundConnections").checked(.oneOf(["exact_balance"])),
+        rateLimits.ignored(by: .allGateways),
+        extensions,
+    ].flatMap { $0 }
+
+    static let proxyDefaultsFields: [EntryField] = [
+        EntryField.settings("Config").always,
+        mode, transparentProxy, mutualTLSMode, meshGateway.always, expose.always,
+        EntryField.object(
+            "AccessLogs", EntryField.flags("Enabled", "DisableListenerLogs"),
+            EntryField.text("Type").checked(.oneOf(["stdout", "stderr", "file"])), EntryField.text("Path"),
+            EntryField.text("JSONFormat").checked(.jsonObject, .format), EntryField.text("TextFormat").checked(.format)),
+        extensions,
+        EntryField.object("FailoverPolicy", EntryField.text("Mode"), EntryField.texts("Regions"))
+            .checked(.notOffered("there is one datacenter")),
+        EntryField.object("PrioritizeByLocality", EntryField.text("Mode")).checked(.noLocality),
+    ].flatMap { $0 }
+
+    private static let mode = EntryField.text("Mode").checked(.oneOf(["direct", "transparent"]))
+
+    private static let transparentProxy = EntryField.object(
+        "TransparentProxy", EntryField.integers("OutboundListenerPort").checked(.optionalPort),
+        EntryField.flags("DialedDirectly").keptZero)
+
+    private static let mutualTLSMode = EntryField.text("MutualTLSMode").checked(
+        .oneOf(["strict", "permissive"]),
+        .text { $0 == "permissive" ? "not offered: mutual TLS is always demanded" : nil })
+
+    private static let meshGateway = EntryField.object(
+        "MeshGateway", EntryField.text("Mode").checked(.oneOf(["none", "local", "remote"])))
+
+    private static let expose = EntryField.object(
+        "Expose", EntryField.flags("Checks"),
+        EntryField.list(
+            "Paths", EntryField.integers("ListenerPort").checked(.port),
+            EntryField.text("Path").always.checked(.absolutePath),
+            EntryField.integers("LocalPathPort").always.checked(.port),
+            EntryField.text("Protocol").checked(.oneOf(["http", "http2"])), EntryField.flags("ParsedFromCheck").always))
+
+    private static let extensions = EntryField.list(
+        "EnvoyExtensions", EntryField.text("Name").always, EntryField.flags("Required"),
+        EntryField.settings("Arguments"), EntryField.text("ConsulVersion", "EnvoyVersion")
+    ).checked(.notOffered("proxies get no extensions yet"))
+
+    /// An ingress gateway has its own limits and health checks for each service.
+    private static let upstream: [EntryField] = [
+        EntryField.text("Peer").checked(.noPeers),
+        EntryField.text("EnvoyListenerJSON", "EnvoyClusterJSON").checked(.noReplacementByText),
+        EntryField.text("Protocol"),
+        EntryField.integers("ConnectTimeoutMs").checked(.notNegative),
+        EntryField.object("Limits", limits).ignored(by: .ingressGateways),
+        passiveHealthCheck.ignored(by: .ingressGateways),
+        EntryField.object("MeshGateway", EntryField.text("Mode")),
+        EntryField.text("BalanceOutboundConnections").checked(.oneOf(["exact_balance"])),
+    ].flatMap { $0 }
+
+    static let limits = EntryField.integers("MaxConnections", "MaxPendingRequests", "MaxConcurrentRequests")
+        .checked(.notNegative)
+
+    static let passiveHealthCheck = EntryField.object(
+        "PassiveHealthCheck", EntryField.durations("Interval"),
+        EntryField.integers("MaxFailures").checked(.notNegative),
+        EntryField.integers("EnforcingConsecutive5xx", "MaxEjectionPercent").keptZero.checked(.percentage),
+        EntryField.durations("BaseEjectionTime"))
+
+    private static let rateLimits = EntryField.object(
+        "RateLimits",
+        EntryField.object(
+            "InstanceLevel", EntryField.integers("RequestsPerSecond", "RequestsMaxBurst").checked(.notNegative),
+            EntryField.list(
+                "Routes", EntryField.text("PathExact", "PathPrefix").checked(.absolutePath),
+                EntryField.text("PathRegex").checked(.expression),
+                EntryField.integers("RequestsPerSecond").checked(.range(1...Int.max, "is required")),
+                EntryField.integers("RequestsMaxBurst").checked(.notNegative))))
+}
+
+extension FieldRule {
+    /// A text in which Envoy replaces commands.
+    fileprivate static let format = FieldRule.text { FormatString.problem(in: $0) }
+
+    fileprivate static let jsonObject = FieldRule.text { text in
+        let json = try? HCLDocument.parse(Array(text.utf8), syntax: .json, file: "JSONFormat")
+        return json?.fields == nil ? "must be a JSON object" : nil
+    }
+}
+
+// MARK: - Further checks
+
+extension EntryChecks {
+    mutating func serviceDefaults(_ fields: EntryFields) {
+        self.exposedPaths(fields)
+        for (place, route) in fields.object("RateLimits").object("InstanceLevel").list("Routes").enumerated() {
+            self.demand(
+                ["PathExact", "PathPrefix", "PathRegex"].count { route.has($0) } == 1,
+                "RateLimits.InstanceLevel.Routes[\(place)]",
+                "exactly one of PathExact, PathPrefix and PathRegex must be set")
+        }
+        self.outsideAddresses(fields.object("Destination").texts("Addresses"))
+    }
+
+    mutating func proxyDefaults(_ fields: EntryFields) {
+        let config = fields.object("Config")
+        for name in ["envoy_public_listener_json", "envoy_local_cluster_json", "envoy_listener_tracing_json"] {
+            self.check(.noReplacementByText, name, of: config, at: "Config.")
+        }
+        self.tracing(config, at: "Config.")
+        let read = EntryFields(fields.proxyConfig)
+        self.tracing(read, at: "Config.")
+        let address = read.text("bind_address")
+        self.demand(
+            ["", "localhost"].contains(address) || IPAddress(address) != nil, "Config.bind_address",
+            "must be an IP address, not \(quote(address))")
+        self.exposedPaths(fields)
+        let logs = fields.object("AccessLogs")
+        self.demand(
+            (logs.text("Type") == "file") == logs.has("Path"), "AccessLogs.Path", "is required for Type 'file' alone")
+        self.demand(
+            !logs.has("JSONFormat") || !logs.has("TextFormat"), "AccessLogs.TextFormat", "excludes JSONFormat")
+    }
+
+    private mutating func exposedPaths(_ fields: EntryFields) {
+        var ports: Set<Int?> = []
+        for (place, path) in fields.object("Expose").list("Paths").enumerated() {
+            self.demand(
+                ports.insert(path.integer("ListenerPort")).inserted, "Expose.Paths[\(place)].ListenerPort",
+                "another path has the same port")
+        }
+    }
+
+    /// The hosts of a service outside of the catalog.
+    private mutating func outsideAddresses(_ addresses: [String]) {
+        var known: Set<String> = []
+        for (place, address) in addresses.enumerated() {
+            let path = "Destination.Addresses[\(place)]"
+            let isHost = !address.hasPrefix("*") && !address.contains(":") && Self.isHost(address)
+            self.demand(
+                isHost || IPAddress(address) != nil, path, "\(quote(address)) is neither a host name nor an IP address")
+            self.demand(known.insert(address.asciiLowercased).inserted, path, "\(quote(address)) is there twice")
+        }
+    }
+}
+
+// MARK: - Settings without effect
+
+extension UnusedSettings {
+    mutating func proxyDefaults(_ fields: EntryFields) {
+        self.shared(fields)
+        self.found += fields.proxyConfig.withoutEffect
+    }
+
+    mutating func serviceDefaults(_ fields: EntryFields) {
+        self.shared(fields)
+        self.spoken(fields, at: "")
+        let upstreams = fields.object("UpstreamConfig")
+        self.meshGateway(upstreams.object("Defaults"), at: "UpstreamConfig.Defaults.")
+        self.spoken(upstreams.object("Defaults"), at: "UpstreamConfig.Defaults.")
+        let overrides = upstreams.list("Overrides")
+        for (place, upstream) in overrides.enumerated() {
+            let (path, name) = ("UpstreamConfig.Overrides[\(place)]", upstream.text("Name").asciiLowercased)
+            self.meshGateway(upstream, at: path + ".")
+            self.spoken(upstream, at: path + ".")
+            self.note(name == Intention.anyone, path, "settings for all upstreams belong into UpstreamConfig.Defaults")
+            self.note(
+                overrides[(place + 1)...].contains { $0.text("Name").asciiLowercased == name }, path,
+                "a later one has the same Name")
+        }
+        self.note(["ExternalSNI"], of: fields, "services outside of the mesh need a terminating gateway")
+        if fields.text("Protocol") == ServiceProtocol.tcp.rawValue {
+            self.note(["LocalRequestTimeoutMs"], of: fields, "proxies read no requests if the protocol is tcp")
+        }
+        let limits = fields.object("RateLimits").object("InstanceLevel")
+        self.burst(limits, at: "RateLimits.InstanceLevel.")
+        for (place, route) in limits.list("Routes").enumerated() {
+            self.burst(route, at: "RateLimits.InstanceLevel.Routes[\(place)].")
+        }
+    }
+
+    private mutating func shared(_ fields: EntryFields) {
+        self.meshGateway(fields, at: "")
+        self.note(["Checks"], of: fields.object("Expose"), at: "Expose.", "agents check services directly")
+    }
+
+    private mutating func meshGateway(_ fields: EntryFields, at path: String) {
+        self.note(
+            !["", "none"].contains(fields.object("MeshGateway").text("Mode")), path + "MeshGateway.Mode",
+            ConfigEntry.noMeshGateways)
+    }
+
+    private mutating func spoken(_ fields: EntryFields, at path: String) {
+        let text = fields.text("Protocol")
+        self.note(
+            !text.isEmpty && ServiceProtocol(rawValue: text.asciiLowercased) == nil, path + "Protocol",
+            "\(quote(text)) is none of \(ServiceProtocol.allCases.map(\.rawValue).joined(separator: ", "))")
+    }
+
+    private mutating func burst(_ fields: EntryFields, at path: String) {
+        guard let burst = fields.integer("RequestsMaxBurst") else { return }
+        self.note(
+            fields.integer("RequestsPerSecond").map { $0 > burst } ?? true, path + "RequestsMaxBurst",
+            "it needs a RequestsPerSecond that is not larger")
+    }
+}

@@ -1,0 +1,63 @@
+import Units
+
+/// How a service's proxy connects to another service.
+public struct UpstreamSettings: Sendable, Equatable {
+    /// Nil for the protocol that the other service declares.
+    public var `protocol`: ServiceProtocol?
+    public var connectTimeout = Nanoseconds.seconds(5)
+    public var limits = ConnectionLimits()
+    /// Nil for Envoy's defaults.
+    public var passiveHealthCheck: PassiveHealthCheck?
+    public var balancesConnections = false
+
+    public init() {}
+
+    mutating func take(_ fields: EntryFields) {
+        if let known = ServiceProtocol(rawValue: fields.text("Protocol").asciiLowercased) { self.protocol = known }
+        if let timeout = fields.milliseconds("ConnectTimeoutMs") { self.connectTimeout = timeout }
+        self.limits.take(fields.object("Limits"))
+        if fields.has("PassiveHealthCheck") {
+            self.passiveHealthCheck = PassiveHealthCheck(fields.object("PassiveHealthCheck"))
+        }
+        if fields.has("BalanceOutboundConnections") {
+            self.balancesConnections = fields.text("BalanceOutboundConnections") == "exact_balance"
+        }
+    }
+}
+
+/// The limits of one proxy for one service (Envoy's circuit breakers); nil for the proxy's default.
+public struct ConnectionLimits: Sendable, Equatable {
+    public var maxConnections: Int?
+    public var maxPendingRequests: Int?
+    public var maxConcurrentRequests: Int?
+
+    public init() {}
+
+    mutating func take(_ fields: EntryFields) {
+        if let limit = fields.integer("MaxConnections") { self.maxConnections = limit }
+        if let limit = fields.integer("MaxPendingRequests") { self.maxPendingRequests = limit }
+        if let limit = fields.integer("MaxConcurrentRequests") { self.maxConcurrentRequests = limit }
+    }
+}
+
+/// When an instance is excluded because of its failures (Envoy's outlier detection); nil for the proxy's default.
+public struct PassiveHealthCheck: Sendable, Equatable {
+    public var interval: Nanoseconds?
+    /// The number of consecutive failures.
+    public var maxFailures: Int?
+    /// In percent.
+    public var enforcingConsecutive5xx: Int?
+    /// In percent of the instances.
+    public var maxEjectionPercent: Int?
+    public var baseEjectionTime: Nanoseconds?
+
+    public init() {}
+
+    init(_ fields: EntryFields) {
+        self.interval = fields.duration("Interval")
+        self.maxFailures = fields.integer("MaxFailures")
+        self.enforcingConsecutive5xx = fields.integerOrZero("EnforcingConsecutive5xx")
+        self.maxEjectionPercent = fields.integerOrZero("MaxEjectionPercent")
+        self.baseEjectionTime = fields.duration("BaseEjectionTime")
+    }
+}
