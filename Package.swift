@@ -55,7 +55,7 @@ let modules: [Module] = [
     Module(name: "EnvoyProtocol", products: [protobuf], tested: false, optimized: false),
     Module(name: "DNSCodec", imports: ["Units"]),
     Module(name: "Raft", imports: ["Units"], products: [deque], testsCompute: true),
-    Module(name: "Registry", imports: ["Units", "JSON", "PersistentMap", "Protocol"]),
+    Module(name: "Registry", imports: ["Units", "JSON", "APIModel", "PersistentMap", "Protocol"]),
     Module(name: "CatalogFilters", imports: ["Units", "JSON", "APIModel", "Filter", "Registry"], tested: false),
     Module(
         name: "MeshPolicy", imports: ["Units", "JSON", "Pattern", "Filter", "HCL", "Registry", "CatalogFilters"],

@@ -35,6 +35,12 @@ extension APIObject {
         for field in Self.fields { field.decode(&self, container) }
     }
 
+    /// Decodes one field, and leaves the others empty.
+    public init(from decoder: any Decoder, only property: PartialKeyPath<Self>) throws {
+        self.init()
+        Self.field(property)?.decode(&self, try decoder.container(keyedBy: FieldName.self))
+    }
+
     /// In the canonical form.
     public var json: JSONValue {
         Self.shape.canonical(.object(Self.fields.map { .init(name: $0.shape.name, value: $0.write(self)) }))

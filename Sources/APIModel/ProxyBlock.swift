@@ -27,10 +27,14 @@ public struct ProxyBlock: APIObject {
         if let json = try? JSONValue.parse(stored) { self.init(json: json) } else { self.init() }
     }
 
+    // Constants for `JSONScan`: servers look for these two fields in every registration of a sidecar.
+    @inlinable public static var destinationServiceNameKey: StaticString { "DestinationServiceName" }
+    @inlinable public static var destinationServiceIDKey: StaticString { "DestinationServiceID" }
+
     public static let goType = "structs.ConnectProxyConfig"
     public static let fields: [APIField<Self>] = [
-        .text("DestinationServiceName", \.destinationServiceName),
-        .text("DestinationServiceID", \.destinationServiceID),
+        .text("\(Self.destinationServiceNameKey)", \.destinationServiceName),
+        .text("\(Self.destinationServiceIDKey)", \.destinationServiceID),
         .text("LocalServiceAddress", \.localServiceAddress),
         .integer("LocalServicePort", \.localServicePort),
         .objects("LocalServicePorts", \.localServicePorts, .notInFilters),

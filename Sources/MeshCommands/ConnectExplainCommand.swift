@@ -1,4 +1,5 @@
 import APIClient
+import APIModel
 import ArgumentParser
 import MeshPolicy
 import NIOCore
@@ -105,21 +106,13 @@ private struct ExplainingAgent {
             var Node: String
             var Address: String
         }
-        struct Upstream: Decodable {
-            var DestinationName: String?
-            var Datacenter: String?
-        }
-        struct Proxy: Decodable {
-            var Mode: String?
-            var Upstreams: [Upstream]?
-        }
         struct Service: Decodable {
             var ID: String
             var Service: String
             var Kind: String?
             var Address: String
             var Port: Int
-            var Proxy: Proxy?
+            var Proxy: ProxyBlock?
         }
         struct Check: Decodable { var Status: String }
         var Node: Node
@@ -337,14 +330,14 @@ extension ExplainingAgent {
         }
         let sidecars = rows.filter { $0.Service.Kind == "connect-proxy" }.compactMap(\.Service.Proxy)
         let shared = try await self.sharedMode(of: source)
-        caller.isTransparent = sidecars.contains { (($0.Mode ?? "").isEmpty ? shared : $0.Mode) == "transparent" }
-        let upstreams = sidecars.flatMap { $0.Upstreams ?? [] }
-            .filter { $0.DestinationName?.asciiLowercased == destination.asciiLowercased }
+        caller.isTransparent = sidecars.contains { ($0.mode.isEmpty ? shared : $0.mode) == "transparent" }
+        let upstreams = sidecars.flatMap(\.upstreams)
+            .filter { $0.destinationName.asciiLowercased == destination.asciiLowercased }
         let needsUpstream = !caller.isTransparent && sidecars.count == rows.count
         if upstreams.isEmpty, needsUpstream {
             caller.notes = ["no sidecar of \(source) has the upstream \(destination)"]
         }
-        let others = upstreams.compactMap(\.Datacenter)
+        let others = upstreams.map(\.datacenter)
             .filter { !$0.isEmpty && $0.asciiLowercased != home.asciiLowercased }
         guard let other = others.first else { return caller }
         if needsUpstream, others.count == upstreams.count, Set(others).count == 1 {

@@ -1,3 +1,4 @@
+import APIModel
 import AgentConfig
 import ArgumentParser
 import JSON
@@ -168,10 +169,10 @@ package struct GatewayRegistration {
         var config: Fields = ["envoy_gateway_no_default_bind": true]
         if !self.addresses.bound.isEmpty {
             config["envoy_gateway_bind_addresses"] = self.addresses.bound.mapValues(Self.fields)
-            fields["Proxy"] = ["Config": config]
+            fields["Proxy"] = [ProxyBlock.name(of: \.config): config]
         } else if tagged.count == 2, tagged.values.allSatisfy({ isLocal($0.host) }) {
             config["envoy_gateway_bind_tagged_addresses"] = true
-            fields["Proxy"] = ["Config": config]
+            fields["Proxy"] = [ProxyBlock.name(of: \.config): config]
         }
         return try JSONText.body(JSONValue(tree: fields))
     }

@@ -1,3 +1,4 @@
+import APIModel
 import JSON
 import Units
 
@@ -8,11 +9,13 @@ extension ServiceInstance {
     public static let sidecarKind = "connect-proxy"
 
     /// The destination service of a sidecar, as its registration spells it; nil for other services.
-    public var proxiedService: String? { self.proxyText("DestinationServiceName") }
+    public var proxiedService: String? { self.proxyText(ProxyBlock.destinationServiceNameKey) }
 
     /// The id of the one instance that a sidecar stands before. Nil when its registration names none.
-    public var proxiedInstance: String? { self.proxyText("DestinationServiceID") }
+    public var proxiedInstance: String? { self.proxyText(ProxyBlock.destinationServiceIDKey) }
 
+    /// Not `ProxyBlock(stored:)`, which is slower and reads odd bytes differently: it takes other spellings of a name, and nothing
+    /// from broken JSON. Apply builds an index from this result, so it must be the same in all versions.
     private func proxyText(_ field: StaticString) -> String? {
         self.kind == Self.sidecarKind ? JSONScan.scalar(field, in: self.proxyJSON).flatMap(JSONScan.text) : nil
     }

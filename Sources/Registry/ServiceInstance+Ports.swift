@@ -1,7 +1,11 @@
+import APIModel
 import JSON
 import Units
 
 extension ServiceInstance {
+    private static let portsKey = ProxyBlock.name(of: \.localServicePorts)
+    private static let portNameKey = ProxyBlock.NamedPort.name(of: \.name)
+
     /// Empty if the service has at most one port, or if its ports have no names.
     public var ports: [ServicePort] { ServicePort.list(self.portsJSON) }
 
@@ -11,7 +15,8 @@ extension ServiceInstance {
     public func meshPort(named name: String) -> UInt32? {
         if self.isMeshNative { return self.ports.first { $0.name.asciiLowercased == name }?.port }
         guard self.kind == Self.sidecarKind, let proxy = try? JSONValue.parse(self.proxyJSON) else { return nil }
-        let ports = proxy.fields["LocalServicePorts"]?.elements ?? []
-        return ports.contains { $0.fields["Name"]?.text?.asciiLowercased == name } ? self.port : nil
+        // Not `ProxyBlock(stored:)`, which would read all upstreams too, for each instance in an answer.
+        let ports = proxy.fields[Self.portsKey]?.elements ?? []
+        return ports.contains { $0.fields[Self.portNameKey]?.text?.asciiLowercased == name } ? self.port : nil
     }
 }

@@ -13,7 +13,13 @@ struct AgentInstance: Decodable, Sendable {
         var Proxy: Proxy?
     }
     /// Not the whole `ProxyBlock`, which would be decoded for each instance at each change.
-    struct Proxy: Decodable, Sendable { var LocalServicePorts: [ProxyBlock.NamedPort]? }
+    struct Proxy: Decodable, Sendable {
+        var ports: [ProxyBlock.NamedPort]
+
+        init(from decoder: any Decoder) throws {
+            self.ports = try ProxyBlock(from: decoder, only: \.localServicePorts).localServicePorts
+        }
+    }
     struct Check: Decodable, Sendable { var Status: String }
     var Node: Node
     var Service: Service
@@ -27,7 +33,7 @@ struct AgentInstance: Decodable, Sendable {
     /// The instance as it is reached through this port. Nil if it has no such port. "" is the default port.
     func reaching(port name: String) -> AgentInstance? {
         let isWanted = { (port: ProxyBlock.NamedPort) in port.name.asciiLowercased == name }
-        if name.isEmpty || self.Service.Proxy?.LocalServicePorts?.contains(where: isWanted) == true { return self }
+        if name.isEmpty || self.Service.Proxy?.ports.contains(where: isWanted) == true { return self }
         guard let port = self.Service.Ports?.first(where: isWanted)?.port else { return nil }
         var reached = self
         reached.Service.Port = port

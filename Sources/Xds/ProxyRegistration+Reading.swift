@@ -45,7 +45,7 @@ extension ProxyRegistration {
         }
         // Both name what is always done.
         block.skip("MutualTLSMode", if: "strict")
-        block.skip("Mode", if: "direct")
+        block.skip(ProxyBlock.name(of: \.mode), if: "direct")
         self.problems += block.unread
     }
 
