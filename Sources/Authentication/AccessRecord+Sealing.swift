@@ -1,13 +1,13 @@
 import AccessPolicy
 import ClusterAPI
 import Cryptography
-import FoundationEssentials
+import Units
 
 extension AccessRecord {
     /// The record with the hash of its content.
     package var hashed: Self {
         var record = self
-        record.contentHash = Data(SHA256.hash(self.hashedBytes).bytes).base64EncodedString()
+        record.contentHash = Base64.encode(SHA256.hash(self.hashedBytes).bytes)
         return record
     }
 }

@@ -1,8 +1,4 @@
-#if canImport(FoundationEssentials)
-import FoundationEssentials
-#else
-import Foundation
-#endif
+import Units
 
 /// A PEM block (RFC 7468): bytes with a label.
 public struct PEM: Sendable, Equatable {
@@ -26,7 +22,7 @@ public struct PEM: Sendable, Equatable {
 
     /// Has no line break at the end.
     public var text: String {
-        let encoded = Array(Data(self.bytes).base64EncodedString().utf8)
+        let encoded = Array(Base64.encode(self.bytes).utf8)
         let lines = stride(from: 0, to: encoded.count, by: Self.lineLength).map {
             String(decoding: encoded[$0..<min($0 + Self.lineLength, encoded.count)], as: UTF8.self)
         }
@@ -75,9 +71,13 @@ public struct PEM: Sendable, Equatable {
     }
 
     private static func decode(_ lines: [Substring.UTF8View]) throws(CryptographyError) -> [UInt8] {
-        guard let data = Data(base64Encoded: Data(lines.joined())), !data.isEmpty else {
+        let text = Array(lines.joined())
+        // Released versions accept more padding than is needed.
+        let letters = text.lastIndex { $0 != UInt8(ascii: "=") }.map { $0 + 1 } ?? 0
+        let needed = text.prefix((letters + 3) / 4 * 4)
+        guard let bytes = try? Base64.decode(String(decoding: needed, as: UTF8.self)), !bytes.isEmpty else {
             throw .malformed("PEM: not base64")
         }
-        return [UInt8](data)
+        return bytes
     }
 }

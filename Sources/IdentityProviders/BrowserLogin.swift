@@ -4,12 +4,6 @@ import JSON
 import Units
 import WebClient
 
-#if canImport(FoundationEssentials)
-import FoundationEssentials
-#else
-import Foundation
-#endif
-
 /// The authorization code flow with PKCE (OpenID Connect Core 1.0 §3.1, RFC 7636).
 struct BrowserLogin {
     let settings: AuthMethodSettings
@@ -94,7 +88,7 @@ struct BrowserLogin {
         } else {
             // Both are encoded first (RFC 6749 §2.3.1).
             let pair = "\(PercentEncoding.of(self.settings.clientID)):\(PercentEncoding.of(secret))"
-            request.headers["Authorization"] = "Basic " + Data(pair.utf8).base64EncodedString()
+            request.headers["Authorization"] = "Basic " + Base64.encode(pair.utf8)
         }
         request.body = Array(Self.form(fields).utf8)
         let reply = try await send(request)

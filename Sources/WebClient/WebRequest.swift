@@ -1,12 +1,6 @@
 import NIOCore
 import Units
 
-#if canImport(FoundationEssentials)
-import FoundationEssentials
-#else
-import Foundation
-#endif
-
 public struct WebRequest: Sendable {
     public var url: WebURL
     public var method: String
@@ -69,7 +63,7 @@ extension WebURL {
     var credentials: String? {
         self.user.map { user in
             let pair = PercentEncoding.decoded(user) + (user.utf8.contains(UInt8(ascii: ":")) ? "" : ":")
-            return "Basic " + Data(pair.utf8).base64EncodedString()
+            return "Basic " + Base64.encode(pair.utf8)
         }
     }
 }

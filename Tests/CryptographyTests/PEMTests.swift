@@ -23,6 +23,7 @@ import Testing
         for pasted in [
             text.replacing("\n", with: "\n    "), text.replacing("\n", with: " \t\r\n"), "\u{FEFF}" + text,
             long.replacing("|", with: "\n"), text.replacing("-----\n", with: "-----\n\n"),
+            text.replacing("==", with: "====="),
         ] {
             #expect(try PEM(pasted) == self.block, "\(pasted)")
         }

@@ -1,6 +1,6 @@
 import AccessPolicy
 import Cryptography
-import FoundationEssentials
+import Units
 
 /// What a client agent believes about a token, in a form that a server can check. The agent does not keep secrets, so it can't
 /// ask with them. The answer tells it nothing about tokens whose secret it has never seen.
@@ -17,13 +17,13 @@ public struct TokenProof: Sendable, Hashable {
         // Several secrets stand for the anonymous token.
         let secret = caller.kind == .anonymous ? [] : Array(secretHash.utf8)
         self.accessor = caller.accessor
-        self.digest = Data(SHA256.hash(secret + caller.wire).bytes).base64EncodedString()
+        self.digest = Base64.encode(SHA256.hash(secret + caller.wire).bytes)
     }
 
     private init(accessor: String, digest: String) { (self.accessor, self.digest) = (accessor, digest) }
 
     package static func hash(ofSecret secret: String) -> String {
-        Data(SHA256.hash([UInt8](secret.utf8)).bytes).base64EncodedString()
+        Base64.encode(SHA256.hash([UInt8](secret.utf8)).bytes)
     }
 
     /// One line for each proof.

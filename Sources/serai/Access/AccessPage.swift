@@ -1,4 +1,3 @@
-import FoundationEssentials
 import Terminal
 import Units
 
@@ -25,7 +24,7 @@ package struct AccessPage {
 
     mutating func meta(_ object: AccessObject) {
         if object.fields["Hash"] != nil {
-            let hash = Data(base64Encoded: object["Hash"]) ?? Data()
+            let hash = (try? Base64.decode(object["Hash"])) ?? []
             self.row("Hash", hash.map { ($0 < 16 ? "0" : "") + String($0, radix: 16) }.joined())
         }
         for (label, name) in [("Create Index", "CreateIndex"), ("Modify Index", "ModifyIndex")] {

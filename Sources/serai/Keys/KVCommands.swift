@@ -30,7 +30,7 @@ struct KVRow: Decodable {
         case modifyIndex = "ModifyIndex"
     }
 
-    var bytes: [UInt8] { self.value.flatMap { Data(base64Encoded: $0) }.map(Array.init) ?? [] }
+    var bytes: [UInt8] { self.value.flatMap { try? Base64.decode($0) } ?? [] }
 }
 
 enum KVPath {
@@ -178,10 +178,10 @@ struct KVPut: AsyncParsableCommand {
     private func body() throws -> [UInt8] {
         let data = self.arguments.count == 2 ? try KVPath.data(self.arguments[1]) : []
         guard self.base64 else { return data }
-        guard let decoded = Data(base64Encoded: Data(data)) else {
+        guard let decoded = try? Base64.decode(String(decoding: data, as: UTF8.self)) else {
             throw CommandFailure("Error! Cannot base 64 decode data")
         }
-        return Array(decoded)
+        return decoded
     }
 
     private func success(_ key: String) -> String {
@@ -288,11 +288,11 @@ struct KVImport: AsyncParsableCommand {
         let client = try self.api.client()
         for item in items {
             let key = self.prefix.isEmpty ? item.key : self.prefix + (self.prefix.hasSuffix("/") ? "" : "/") + item.key
-            guard let value = Data(base64Encoded: item.value ?? "") else {
+            guard let value = try? Base64.decode(item.value ?? "") else {
                 throw CommandFailure("Error base 64 decoding value for key \(key)")
             }
             _ = try await client.demand(
-                .PUT, KVPath.of(key), query: [("flags", "\(item.flags ?? 0)")], body: Array(value),
+                .PUT, KVPath.of(key), query: [("flags", "\(item.flags ?? 0)")], body: value,
                 failing: "Error! Failed writing data for key \(key)")
             Output.line("Imported: \(key)")
         }

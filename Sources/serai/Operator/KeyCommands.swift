@@ -1,6 +1,6 @@
 import ArgumentParser
-import FoundationEssentials
 import Terminal
+import Units
 
 struct KeygenCommand: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
@@ -9,7 +9,7 @@ struct KeygenCommand: AsyncParsableCommand {
     @Argument(help: .hidden) var arguments: [String] = []
 
     func run() async throws {
-        Output.line(Data((0..<32).map { _ in UInt8.random(in: .min ... .max) }).base64EncodedString())
+        Output.line(Base64.encode((0..<32).map { _ in UInt8.random(in: .min ... .max) }))
     }
 }
 
