@@ -30,7 +30,7 @@ extension AgentCore {
             // If a reload has changed the metadata since, the mark has a newer version, which is still due.
             self.rows.node.mark.confirm(version)
             self.rows.node.holdsName = true
-            self.sync.nameTaken = nil
+            (self.sync.nameTaken, self.sync.sawNameTaken) = (nil, false)
         case .service(let id, let version):
             self.trace(.synced(RowKey(isService: true, id: id)))
             self.rows.services[id]?.mark.confirm(version)
@@ -69,7 +69,8 @@ extension AgentCore {
     /// While another node has this node's name, everything stays due. Otherwise a refused write waits for the next full sync,
     /// because the catalog would refuse it again.
     mutating func take(_ refusals: [Refusal], of write: Write, nameIsTaken: Bool, at now: Instant) {
-        if !nameIsTaken, self.sync.nameTaken != nil {
+        defer { self.sync.sawNameTaken = false }
+        if !nameIsTaken, self.sync.nameTaken != nil || self.sync.sawNameTaken {
             // The other node may have lost the name between the refusal and the read.
             (self.sync.nameTaken, self.sync.retryAt) = (nil, now + self.settings.nameInterval)
             return self.endExchange(isFullSync: write.isFullSync, succeeded: true, at: now)

@@ -28,6 +28,8 @@ extension AgentCore {
         var wasRefused = false
         /// Set if the catalog has another node with this node's name. That node keeps the name until its agent is gone.
         var nameTaken: NameTaken?
+        /// True from a full sync that has found such a node until this node is written, or a refusal is handled.
+        var sawNameTaken = false
         /// How many times in a row the catalog did not have this node.
         var lossesSeen = 0
         /// True once a writer with limited rights has asked for a change, or a server has denied a write.
@@ -132,6 +134,7 @@ extension AgentCore {
         case .reading:
             self.confirmations.answered()
             if !isAnother { self.sync.nameTaken = nil }
+            self.sync.sawNameTaken = isAnother
             if let end = self.sync.lateWritesEnd, now >= end {
                 self.sync.lateWritesEnd = nil
                 self.rows.repeatedRemovals = []

@@ -281,6 +281,18 @@ import Units
         #expect(agent.proposed() == ["answer 1"])
     }
 
+    @Test func aNameThatBecomesFreeJustAfterTheFirstRefusalIsClaimedToo() {
+        var agent = Script()
+        _ = agent.start()
+        _ = agent.register(service("web"), 1)
+        _ = agent.stored()
+        #expect(agent.read(self.theirs) == ["propose +web"])
+        _ = agent.refused("reserved")
+        #expect(agent.read(nil) == [])
+        #expect(agent.pass(.seconds(1)) == ["propose +web"])
+        #expect(agent.proposed() == ["answer 1"])
+    }
+
     @Test func aRefusalForAnotherReasonEndsTheAttemptsOnceTheNameIsFree() {
         var agent = self.refused()
         for isLast in [false, true] {
