@@ -91,6 +91,20 @@ import Units
         }
     }
 
+    @Test func theStoredBytesIncludeTheFoldersOfTheLogAndOfTheSnapshots() async throws {
+        let directory = Self.freshDirectory()
+        try await self.withServer(directory: directory) { server in
+            // Sparse files of 1, 2 and 4 GiB need no disk. The server's own files are far smaller.
+            for (gibibytes, folder) in [(1, ""), (2, "/raft"), (4, "/raft/snapshots")] {
+                let path = "\(directory)\(folder)/sparse"
+                try Data().write(to: URL(fileURLWithPath: path))
+                try #require(truncate(path, gibibytes << 30) == 0)
+            }
+            let stored = await server.storedBytes()
+            #expect(stored >> 30 == 7)
+        }
+    }
+
     @Test func aNumberedWriteThatIsSentTwiceIsAppliedOnce() async throws {
         try await self.withServer { server in
             var request = PeerHTTPRequest()

@@ -164,12 +164,13 @@ extension Server {
     /// The size of the files in the data directory in bytes: the log, its journal and the newest snapshots.
     public func storedBytes() async -> UInt64 {
         let directory = self.settings.dataDirectory
+        let log = ServerFiles.logDirectory(directory)
         // This does not use the thread of the snapshots, because it may be writing one.
         return await
             (try? NIOThreadPool.singleton.runIfActive {
                 let files = PosixFileSystem()
                 var sum: UInt64 = 0
-                for folder in [directory, "\(directory)/snapshots"] {
+                for folder in [directory, log, "\(log)/snapshots"] {
                     for name in (try? files.list(folder)) ?? [] {
                         sum += ((try? files.size("\(folder)/\(name)")) ?? nil) ?? 0
                     }
