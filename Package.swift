@@ -273,14 +273,18 @@ let modules: [Module] = [
         name: "FakeServer", imports: ["Units", "Protocol", "Registry", "Certificates", "ClusterAPI"], tested: false,
         optimized: false),
     Module(name: "Linearizability", imports: ["JSON"], testsCompute: true),
+    Module(name: "RaftInvariants", imports: ["Units", "Raft"], tested: false, skipsAccessChecks: true),
     Module(
         name: "Simulation",
         imports: [
             "Units", "Protocol", "Raft", "Registry", "AccessPolicy", "Replica", "Storage", "FaultDisk", "Transport",
             "ClusterAPI", "Authentication", "Cluster", "LocalAgent", "HTTPAPI", "ACLRoutes", "Linearizability",
+            "RaftInvariants",
         ],
         products: [protobuf, nioCore, nioHTTP1, logging], testsCompute: true, skipsAccessChecks: true),
-    Module(name: "simulate", imports: ["Simulation"], products: [arguments], tested: false, kind: .executable),
+    Module(
+        name: "simulate", imports: ["RaftInvariants", "Simulation"], products: [arguments], tested: false,
+        kind: .executable),
     Module(name: "judge", imports: ["Linearizability"], products: [arguments], tested: false, kind: .executable),
     Module(
         name: "rows", imports: ["Units", "Protocol", "Registry"], products: [arguments], tested: false,

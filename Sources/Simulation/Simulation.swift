@@ -1,4 +1,5 @@
 import Raft
+import RaftInvariants
 import Units
 
 /// Runs seeds. Each run has a phase with faults, then repairs all faults, and then checks that the cluster recovers.

@@ -1,5 +1,6 @@
 import ArgumentParser
 import Foundation
+import RaftInvariants
 import Simulation
 
 #if canImport(Glibc)

@@ -1,5 +1,6 @@
 import Protocol
 import Raft
+import RaftInvariants
 import Registry
 import SwiftProtobuf
 import Units

@@ -1,4 +1,5 @@
 import Raft
+import RaftInvariants
 import Units
 
 /// The operator of the cluster: adds and removes servers, replaces those that have lost their disk, and transfers the
@@ -101,7 +102,7 @@ final class Administrator {
     private func retireRemoved(_ configuration: Configuration, leader: Int) {
         guard self.isCommitted(leader) else { return }
         for node in self.world.nodes where !configuration.contains(node.id) && !self.retiring.contains(node.slot) {
-            guard self.world.invariants.subjects[node.slot].log.lastIndex > 0,
+            guard self.world.invariants.subjects[node.slot].lastIndex > 0,
                 !self.lost.contains(where: { $0.slot == node.slot })
             else { continue }
             self.retiring.append(node.slot)
@@ -154,6 +155,6 @@ final class Administrator {
 
     private func isSpare(_ node: any SimulatedNode, _ configuration: Configuration) -> Bool {
         node.isUp && !configuration.contains(node.id) && !self.retiring.contains(node.slot)
-            && self.world.invariants.subjects[node.slot].log.lastIndex == 0
+            && self.world.invariants.subjects[node.slot].lastIndex == 0
     }
 }

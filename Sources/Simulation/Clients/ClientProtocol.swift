@@ -1,4 +1,5 @@
 import Raft
+import RaftInvariants
 import Units
 
 /// A request of a simulated client. Keys are numbers. Each value is unique within a run, so that a read identifies the write.

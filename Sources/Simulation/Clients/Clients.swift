@@ -1,5 +1,6 @@
 import Linearizability
 import Raft
+import RaftInvariants
 import Units
 
 /// Clients that run one operation at a time and retry it until it is answered or they give up.

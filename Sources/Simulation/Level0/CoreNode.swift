@@ -1,4 +1,5 @@
 import Raft
+import RaftInvariants
 import Units
 
 /// Level 0: the Raft core with a simple disk and a simple state machine. This class carries out the directives and

@@ -1,4 +1,5 @@
 import Raft
+import RaftInvariants
 import Units
 
 /// A simulated disk: the durable data and a queue of work, which is done in order. After a crash, a prefix of the queue

@@ -1,4 +1,5 @@
 import Raft
+import RaftInvariants
 import Units
 
 /// The state machine of level 0: a few keys, and the last result of each client, so that a retried write is applied only once.

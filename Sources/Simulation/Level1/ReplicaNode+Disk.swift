@@ -1,5 +1,6 @@
 import FaultDisk
 import Raft
+import RaftInvariants
 import Registry
 import Replica
 import Storage

@@ -1,5 +1,6 @@
 import FaultDisk
 import Raft
+import RaftInvariants
 import Storage
 import Units
 

@@ -1,6 +1,7 @@
 import FaultDisk
 import Protocol
 import Raft
+import RaftInvariants
 import Registry
 import Replica
 import Storage

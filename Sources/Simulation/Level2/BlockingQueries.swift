@@ -1,4 +1,5 @@
 import HTTPAPI
+import RaftInvariants
 import Registry
 import Units
 

@@ -1,5 +1,6 @@
 import HTTPAPI
 import Protocol
+import RaftInvariants
 import Units
 
 /// Level 2: how clients express their requests in HTTP, and how they understand the answers.

@@ -1,5 +1,6 @@
 import Protocol
 import Raft
+import RaftInvariants
 import Units
 
 /// A server's answer to a client that uses locks.

@@ -1,6 +1,7 @@
 import AccessPolicy
 import ClusterAPI
 import Protocol
+import RaftInvariants
 import Units
 
 /// I29: rights end on every server when a token is deleted or its policy changes. Somebody does this all the time. Servers

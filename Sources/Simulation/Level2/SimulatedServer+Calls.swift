@@ -1,6 +1,7 @@
 import Cluster
 import Protocol
 import Raft
+import RaftInvariants
 import Storage
 import SwiftProtobuf
 import Transport

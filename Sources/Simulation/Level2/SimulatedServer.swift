@@ -9,6 +9,7 @@ import NIOCore
 import NIOHTTP1
 import Protocol
 import Raft
+import RaftInvariants
 import Registry
 import Replica
 import Synchronization

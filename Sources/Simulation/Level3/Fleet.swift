@@ -1,6 +1,7 @@
 import ClusterAPI
 import Protocol
 import Raft
+import RaftInvariants
 import Registry
 import Units
 

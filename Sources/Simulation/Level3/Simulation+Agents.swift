@@ -1,3 +1,4 @@
+import RaftInvariants
 import Units
 
 // A run at level 3.

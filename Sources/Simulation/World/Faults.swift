@@ -1,4 +1,5 @@
 import Raft
+import RaftInvariants
 import Units
 
 /// Causes the faults and decides when they happen.

@@ -1,3 +1,4 @@
+import RaftInvariants
 import Units
 
 /// The only source of randomness in a simulation: xoshiro256**, seeded through SplitMix64. The same seed gives the same
@@ -67,40 +68,6 @@ public struct SimulationRandom: RandomNumberGenerator, Sendable {
 
     public mutating func shuffle<Element>(_ array: inout [Element]) {
         for last in stride(from: array.count - 1, to: 0, by: -1) { array.swapAt(last, self.below(last + 1)) }
-    }
-}
-
-/// A 64-bit running hash. Unlike `Hasher`, it gives the same result in every process.
-public struct Digest: Sendable, Equatable {
-    public private(set) var value: UInt64 = 0xCBF2_9CE4_8422_2325
-
-    public init() {}
-    public init(_ start: UInt64) { self.value = start }
-
-    public static func mixed(_ value: UInt64) -> UInt64 {
-        var mixed = (value ^ (value >> 30)) &* 0xBF58_476D_1CE4_E5B9
-        mixed = (mixed ^ (mixed >> 27)) &* 0x94D0_49BB_1331_11EB
-        return mixed ^ (mixed >> 31)
-    }
-
-    public mutating func add(_ word: UInt64) {
-        self.value = (self.value ^ word) &* 0x0000_0100_0000_01B3
-        self.value ^= self.value >> 29
-    }
-
-    public mutating func add(_ bytes: [UInt8]) {
-        self.add(UInt64(bytes.count))
-        bytes.withUnsafeBytes { buffer in
-            var place = 0
-            while place + 8 <= buffer.count {
-                self.add(UInt64(littleEndian: buffer.loadUnaligned(fromByteOffset: place, as: UInt64.self)))
-                place += 8
-            }
-            while place < buffer.count {
-                self.add(UInt64(buffer[place]))
-                place += 1
-            }
-        }
     }
 }
 

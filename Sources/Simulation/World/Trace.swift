@@ -1,3 +1,5 @@
+import RaftInvariants
+
 /// Records everything that happens: a running hash over all events, and the text of the last ones.
 ///
 /// Two runs of a seed are identical exactly if their hashes are equal.

@@ -1,4 +1,5 @@
 import Raft
+import RaftInvariants
 import Units
 
 /// Everything in a run: servers, network, clients, an operator, a source of faults, and a clock that jumps from event
@@ -81,7 +82,7 @@ final class World {
         self.revocations = Revocations(world: self)
         for slot in 0..<slots {
             let id = Self.identity(slot: slot, incarnation: 1)
-            self.invariants.subjects.append(Invariants.Subject(id: id))
+            self.invariants.addServer(id)
             self.nodes.append(self.makeNode(slot: slot, id: id))
         }
     }

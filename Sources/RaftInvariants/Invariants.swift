@@ -1,25 +1,11 @@
 import Raft
 import Units
 
-/// What a node reports about itself after each step.
-struct NodeStatus: Equatable {
-    enum Role: UInt8 { case follower, candidate, leader }
-    var role: Role
-    var term: UInt64
-    var leader: NodeID?
-    var commit: UInt64
-    var last: UInt64
-    /// The index of the configuration that the node reports to use.
-    var configuration: UInt64
-    /// The index up to which the node reports its log to be on disk.
-    var persisted: UInt64
-}
-
 /// Knows everything that any node has written, sent, committed or applied, and reports the first violation. It also
 /// sees the disks of crashed nodes.
-final class Invariants {
+package final class Invariants {
     /// What is known about one server slot.
-    struct Subject {
+    package struct Subject {
         var id: NodeID
         /// The log as the node sees it, which is everything that it asked the disk to write.
         var log = LogMirror()
@@ -30,16 +16,16 @@ final class Invariants {
         /// The batches that are being written, oldest first.
         var pending: [PersistBatch] = []
         var lastBatch: UInt64 = 0
-        var status = NodeStatus(
+        package internal(set) var status = NodeStatus(
             role: .follower, term: 0, leader: nil, commit: 0, last: 0, configuration: 0, persisted: 0)
-        var applied: UInt64 = 0
+        package internal(set) var applied: UInt64 = 0
         var snapshot: UInt64 = 0
         /// The disk must be repaired up to this index before the server counts again. Nil if the disk is intact.
-        var quarantine: UInt64?
+        package internal(set) var quarantine: UInt64?
         /// Level 1: true if the disk was damaged in a way that does not happen to an intact disk.
         var isDamaged = false
         /// True if the server has not started since the damage.
-        var isDamageUnseen = false
+        package internal(set) var isDamageUnseen = false
         /// The log before the disk lost entries. They were confirmed before the loss, so they must be restored before
         /// the node votes again.
         var beforeLoss: LogMirror?
@@ -47,17 +33,19 @@ final class Invariants {
         /// The highest commit index of all servers when this one started. Nil after it has answered stale reads.
         var committedAtStart: UInt64?
         /// The configurations in the log with their indexes, oldest first.
-        var configurations: [(index: UInt64, configuration: Configuration)] = []
+        package internal(set) var configurations: [(index: UInt64, configuration: Configuration)] = []
+
+        package var lastIndex: UInt64 { self.log.lastIndex }
     }
 
-    private(set) var finding: Finding?
-    var now: UInt64 = 0
-    var subjects: [Subject] = []
+    package private(set) var finding: Finding?
+    package var now: UInt64 = 0
+    package internal(set) var subjects: [Subject] = []
     /// True if the disk was full. Then the second copy of the term and vote may be older than the first.
-    var witnessMayLag = false
+    package var witnessMayLag = false
 
     // The single history of the cluster: the committed entries by index, starting with 1, and the state after each of them.
-    private(set) var committedTerms: [UInt64] = [0]
+    package private(set) var committedTerms: [UInt64] = [0]
     private(set) var committedChains: [UInt64] = [0]
     private var committingTerms: [UInt64] = [0]
     private var stateHashes: [UInt64?] = [0]
@@ -67,18 +55,23 @@ final class Invariants {
     /// Each leader's log at its election, by term.
     private(set) var leaderLogs: [UInt64: LogMirror] = [:]
     /// The disks of servers that no longer exist. Entries that they confirmed in time still count.
-    private var graves: [(id: NodeID, log: LogMirror)] = []
-    private(set) var leaderChanges = 0
+    private var wipedDisks: [(id: NodeID, log: LogMirror)] = []
+    package private(set) var leaderChanges = 0
     /// The highest committed index at the start of each linearizable read.
     private var readFloors: [Int: UInt64] = [:]
 
-    var committed: UInt64 { UInt64(self.committedTerms.count - 1) }
+    package var committed: UInt64 { UInt64(self.committedTerms.count - 1) }
 
-    func fail(_ invariant: String, _ text: @autoclosure () -> String) {
+    package init() {}
+
+    /// The new server gets the next slot.
+    package func addServer(_ id: NodeID) { self.subjects.append(Subject(id: id)) }
+
+    package func fail(_ invariant: String, _ text: @autoclosure () -> String) {
         if self.finding == nil { self.finding = Finding(invariant, text(), time: self.now) }
     }
 
-    func committedChain(at index: UInt64) -> UInt64? {
+    package func committedChain(at index: UInt64) -> UInt64? {
         index <= self.committed ? self.committedChains[Int(index)] : nil
     }
 
@@ -103,7 +96,7 @@ final class Invariants {
 
     // MARK: - I1 and I3: leaders
 
-    func becameLeader(slot: Int, term: UInt64) {
+    package func becameLeader(slot: Int, term: UInt64) {
         self.leaderChanges += 1
         let subject = self.subjects[slot]
         for leader in self.leaders where leader.term == term && leader.id != subject.id {
@@ -135,7 +128,7 @@ final class Invariants {
 
     // MARK: - I6, I7 and I8: the reported status
 
-    func observed(slot: Int, _ status: NodeStatus) {
+    package func observed(slot: Int, _ status: NodeStatus) {
         let before = self.subjects[slot].status
         if status == before { return }
         self.subjects[slot].status = status
@@ -218,7 +211,7 @@ final class Invariants {
             members.reduce(0) { count, member in
                 let logs =
                     self.subjects.filter { $0.id == member.id }.map { $0.beforeLoss ?? $0.durable }
-                    + self.graves.filter { $0.id == member.id }.map(\.log)
+                    + self.wipedDisks.filter { $0.id == member.id }.map(\.log)
                 let holds = logs.contains { $0.baseIndex > index || $0.chain(at: index) == chain }
                 return count + (holds ? 1 : 0)
             }
@@ -241,12 +234,12 @@ final class Invariants {
                 + (newest.configuration.outgoing.map { ", \(holders($0)) of \($0.count) outgoing ones" } ?? ""))
     }
 
-    func bury(slot: Int) {
+    func rememberDisk(slot: Int) {
         let subject = self.subjects[slot]
-        self.graves.append((subject.id, subject.beforeLoss ?? subject.durable))
+        self.wipedDisks.append((subject.id, subject.beforeLoss ?? subject.durable))
     }
 
-    func quarantineLifted(slot: Int) {
+    package func quarantineLifted(slot: Int) {
         self.subjects[slot].quarantine = nil
         self.subjects[slot].beforeLoss = nil
     }
@@ -254,7 +247,7 @@ final class Invariants {
     // MARK: - I4 and I5: the state machine
 
     /// - Parameter stateHash: the hash of the whole state after this entry.
-    func applied(slot: Int, _ entry: Entry, stateHash: UInt64) {
+    package func applied(slot: Int, _ entry: Entry, stateHash: UInt64) {
         let index = entry.index.rawValue
         let subject = self.subjects[slot]
         if index != subject.applied + 1 {
@@ -271,7 +264,7 @@ final class Invariants {
         self.checkState(slot: slot, index: index, stateHash: stateHash)
     }
 
-    func checkState(slot: Int, index: UInt64, stateHash: UInt64) {
+    package func checkState(slot: Int, index: UInt64, stateHash: UInt64) {
         while self.stateHashes.count <= Int(index) { self.stateHashes.append(nil) }
         if let known = self.stateHashes[Int(index)] {
             if known != stateHash { self.fail("I5", "s\(slot) has another state than others at \(index)") }
@@ -282,9 +275,9 @@ final class Invariants {
 
     // MARK: - I18: read indexes
 
-    func readAsked(attempt: Int) { self.readFloors[attempt] = self.committed }
+    package func readAsked(attempt: Int) { self.readFloors[attempt] = self.committed }
 
-    func readReady(slot: Int, attempt: Int, index: UInt64) {
+    package func readReady(slot: Int, attempt: Int, index: UInt64) {
         guard let floor = self.readFloors.removeValue(forKey: attempt) else {
             self.fail("I18", "s\(slot) answers a read that nobody asked, or twice")
             return
