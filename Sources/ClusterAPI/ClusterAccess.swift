@@ -78,24 +78,6 @@ public protocol ClusterAccess: Sendable {
     func report(outputs: [PeerCheckOutput]) async throws(ClusterError) -> PeerOutputsNoted
 }
 
-extension ClusterAccess {
-    /// A server has already checked the token when it was asked for the registration.
-    public func propose(
-        _ command: LogCommand, identity: String, token: String, timeout: Nanoseconds
-    ) async throws(ClusterError) -> LogResult {
-        try await self.propose(command, identity: identity, timeout: timeout)
-    }
-
-    public var coordinate: Coordinate? { nil }
-    public var isInCatalog: Bool { true }
-    public var newHistory: NewHistory? { nil }
-    public func observeHistory(_ observer: @escaping @Sendable () -> Void) {}
-
-    public func report(outputs: [PeerCheckOutput]) async throws(ClusterError) -> PeerOutputsNoted {
-        throw .refused(status: 400, text: "this node does not accept outputs of checks")
-    }
-}
-
 /// The process that answers requests which concern the whole cluster.
 public enum ClusterAnswerer: Sendable {
     /// The server in this process.
@@ -138,16 +120,6 @@ extension RequestForwarder {
     public func forward(_ request: PeerHTTPRequest, timeout: Nanoseconds) async throws(ClusterError) -> PeerHTTPResponse
     {
         try await self.forward(request, retry: request.method == "GET" ? .always : .never, timeout: timeout)
-    }
-
-    /// The default implementation with a task, for types without a fast path.
-    public func forward(
-        _ request: PeerHTTPRequest, retry: ForwardRetry, timeout: Nanoseconds,
-        completion: @escaping @Sendable (Result<PeerHTTPResponse, ClusterError>) -> Void
-    ) {
-        inTask(completion) { () async throws(ClusterError) in
-            try await self.forward(request, retry: retry, timeout: timeout)
-        }
     }
 }
 

@@ -1,6 +1,7 @@
 import AccessPolicy
 import Authentication
 import ClusterAPI
+import FakeServer
 import Protocol
 import Synchronization
 import Testing
@@ -9,7 +10,7 @@ import Units
 @Suite("A client agent follows the access control of its servers", .timeLimit(.minutes(1)))
 struct AccessModeTests {
     /// A server that answers a question about changes only if it has another mode than the agent believes.
-    private final class Link: RequestForwarder {
+    private final class Link: FakeForwarder {
         /// Nil while no server can be reached.
         let mode: Mutex<AccessMode?>
         /// An older server does not say its mode.

@@ -1,6 +1,7 @@
 import AccessPolicy
 import Authentication
 import ClusterAPI
+import FakeServer
 import Protocol
 import Synchronization
 import Testing
@@ -9,7 +10,7 @@ import Units
 @Suite("The rights that a client agent knows")
 struct AgentCallersTests {
     /// A server that knows one token. It can be lost.
-    private final class Link: RequestForwarder {
+    private final class Link: FakeForwarder {
         let isLost = Mutex(false)
         let asked = Mutex(0)
         let secret = Mutex("secret")

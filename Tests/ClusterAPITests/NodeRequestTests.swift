@@ -1,6 +1,7 @@
 import AccessPolicy
 import Certificates
 import ClusterAPI
+import FakeServer
 import Protocol
 import Synchronization
 import Testing
@@ -9,7 +10,7 @@ import Units
 /// Released servers expect exactly these requests.
 @Suite struct NodeRequestTests {
     /// Answers each request with one status, or is away.
-    private final class Server: RequestForwarder {
+    private final class Server: FakeForwarder {
         private let status: UInt32?
         private let requests = Mutex<[PeerHTTPRequest]>([])
 

@@ -2,6 +2,7 @@ import AccessPolicy
 import ClusterAPI
 import DNSCodec
 import DNSServer
+import FakeServer
 import PreparedQueries
 import Registry
 import Synchronization
@@ -75,7 +76,7 @@ struct CacheTwinTests {
     }
 
     /// Everybody may see everything, and so may the token of a query until it loses its rights.
-    private final class Callers: CallerDirectory {
+    private final class Callers: FakeCallers {
         let slots = AccessTokenSlots()
         let hasRights = Atomic(true)
         var isEnabled: Bool { true }

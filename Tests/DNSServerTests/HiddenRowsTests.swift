@@ -2,6 +2,7 @@ import AccessPolicy
 import ClusterAPI
 import DNSCodec
 import DNSServer
+import FakeServer
 import PreparedQueries
 import Protocol
 import Registry
@@ -10,7 +11,7 @@ import Testing
 import Units
 
 @Suite("Answers depend only on the rows that the token may see", .inBothRoles) struct HiddenRowsTests {
-    private final class OneCaller: CallerDirectory {
+    private final class OneCaller: FakeCallers {
         let slots = AccessTokenSlots()
         let caller: Caller
         init(_ caller: Caller) { self.caller = caller }

@@ -2,6 +2,7 @@ import AccessPolicy
 import ClusterAPI
 import DNSCodec
 import DNSServer
+import FakeServer
 import NIOCore
 import NIOPosix
 import Synchronization
@@ -49,7 +50,7 @@ import Units
         try await recursor.close()
     }
 
-    private final class UnknownCallers: CallerDirectory {
+    private final class UnknownCallers: FakeCallers {
         let slots = AccessTokenSlots()
         var isEnabled: Bool { false }
         func known(_ token: String) -> Caller? { nil }

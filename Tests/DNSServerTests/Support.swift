@@ -150,7 +150,7 @@ extension DNSMessage {
 }
 
 /// The cluster behind the listeners: a server's state, or a client agent's views with a server behind them.
-final class TestCluster: FakeServer, RequestForwarder {
+final class TestCluster: FakeServer, FakeForwarder {
     typealias Beyond = @Sendable (_ packet: [UInt8], _ overTCP: Bool, _ client: [UInt8]) async -> [UInt8]
 
     let identity: LocalIdentity

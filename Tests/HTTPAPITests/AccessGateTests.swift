@@ -1,6 +1,7 @@
 import AccessPolicy
 import AllRoutes
 import ClusterAPI
+import FakeServer
 import HTTPAPI
 import Logging
 import Protocol
@@ -193,7 +194,7 @@ extension AccessDesk {
 }
 
 /// Knows no token any longer when it is asked again.
-private final class ForgetfulCallers: CallerDirectory {
+private final class ForgetfulCallers: FakeCallers {
     private let callers: any CallerDirectory
 
     init(_ callers: any CallerDirectory) { self.callers = callers }

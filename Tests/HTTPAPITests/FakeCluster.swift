@@ -10,7 +10,7 @@ import Synchronization
 import Units
 
 /// A cluster with one server in memory. Proposals are applied to a real registry at once, with increasing indexes.
-final class FakeCluster: FakeServer, RequestForwarder {
+final class FakeCluster: FakeServer, FakeForwarder {
     private struct Waiter {
         var id: Int
         var watch: [WatchKey]

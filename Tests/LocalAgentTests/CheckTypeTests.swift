@@ -1,5 +1,6 @@
 import ClusterAPI
 import Compatibility
+import FakeServer
 import LocalAgent
 import Logging
 import Protocol
@@ -329,7 +330,7 @@ private func check(_ name: String = "c", _ change: (inout CheckDefinition) -> Vo
 }
 
 /// A cluster as a client agent sees it. The agent may have lost its servers.
-private final class DistantCluster: ClusterAccess {
+private final class DistantCluster: FakeNode {
     private let server: MemoryCluster
     private let unconfirmed = Mutex(Nanoseconds.zero)
 

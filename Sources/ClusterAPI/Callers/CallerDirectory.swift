@@ -40,19 +40,14 @@ public protocol CallerDirectory: AnyObject, Sendable {
     func nextChange(after version: UInt64, timeout: Nanoseconds) async -> UInt64
 }
 
+// Only a client agent follows servers and stores rights. So the first four are right for all other directories.
 extension CallerDirectory {
     public var modeOfServers: AccessMode? { nil }
     public var awaitsFirstServer: Bool { false }
-    public var uses: AccessUses? { nil }
 
     public func store(_ token: String) {}
 
     public func findSoon(_ token: String) async throws(CallerFailure) -> Caller { try await self.find(token) }
-
-    public func nextChange(after version: UInt64, timeout: Nanoseconds) async -> UInt64 {
-        try? await Task.sleep(nanoseconds: timeout.rawValue)
-        return version
-    }
 
     /// The caller with a token that no client has just sent.
     public func find(_ token: String) async throws(CallerFailure) -> Caller {
@@ -80,4 +75,9 @@ public final class NoAccessControl: CallerDirectory {
     public var isEnabled: Bool { false }
     public func known(_ token: String) -> Caller? { .everybody }
     public func find(_ token: String, from sender: TokenSender) async throws(CallerFailure) -> Caller { .everybody }
+
+    public func nextChange(after version: UInt64, timeout: Nanoseconds) async -> UInt64 {
+        try? await Task.sleep(nanoseconds: timeout.rawValue)
+        return version
+    }
 }

@@ -7,10 +7,14 @@ import Units
 final class NamedByToken: CallerDirectory {
     var isEnabled: Bool { false }
     let slots = AccessTokenSlots()
+    var uses: AccessUses? { nil }
     func known(_ token: String) -> Caller? {
         Caller(.everybody, accessor: token, rights: AccessRights([], defaultPolicy: .allow))
     }
     func find(_ token: String, from sender: TokenSender) async throws(CallerFailure) -> Caller {
         self.known(token) ?? .everybody
+    }
+    func nextChange(after version: UInt64, timeout: Nanoseconds) async -> UInt64 {
+        await NoAccessControl().nextChange(after: version, timeout: timeout)
     }
 }

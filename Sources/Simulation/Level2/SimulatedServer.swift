@@ -268,7 +268,19 @@ extension SimulatedServer: RouterPorts, ServerAccess {
         return { task.cancel() }
     }
 
+    // A backup is restored into new servers, so none of them sees the history change.
+    var newHistory: NewHistory? { nil }
+    func observeHistory(_ observer: @escaping @Sendable () -> Void) {}
+
     // The simulated workload does not use the following functions.
+    func propose(
+        _ command: LogCommand, identity: String, token: String, timeout: Nanoseconds
+    ) async throws(ClusterError) -> LogResult {
+        try await self.propose(command, identity: identity, timeout: timeout)
+    }
+    var coordinate: Coordinate? { nil }
+    var isInCatalog: Bool { true }
+    func report(outputs: [PeerCheckOutput]) async throws(ClusterError) -> PeerOutputsNoted { throw .notAServer }
     var outputs: OutputStore? { nil }
     func journal(_ query: JournalQuery) async throws(ClusterError) -> [JournalRow] { throw .notAServer }
     func askOthers(_ request: PeerHTTPRequest, timeout: Nanoseconds) async -> [OtherServer] { [] }

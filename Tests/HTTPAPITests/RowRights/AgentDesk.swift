@@ -1,6 +1,7 @@
 import AllRoutes
 import Authentication
 import ClusterAPI
+import FakeServer
 import HTTPAPI
 import LocalAgent
 import Logging
@@ -18,7 +19,7 @@ struct AgentDesk {
     private let api: HTTPAPI
 
     /// Admits the agent's writes as a server does.
-    final class Link: ClusterAccess, CatalogReader {
+    final class Link: FakeNode, CatalogReader {
         struct Write {
             var token: String
             var before: Registry
