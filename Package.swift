@@ -120,7 +120,10 @@ let modules: [Module] = [
         name: "Authentication",
         imports: ["Cryptography", "Units", "Protocol", "Registry", "PreparedQueries", "AccessPolicy", "ClusterAPI"]),
     Module(
-        name: "MeshCA", imports: ["Units", "Protocol", "Registry", "Threads", "Certificates", "ClusterAPI"],
+        name: "MeshCA",
+        imports: [
+            "Units", "Protocol", "Registry", "MeshPolicy", "AccessPolicy", "Threads", "Certificates", "ClusterAPI",
+        ],
         products: [logging]),
     Module(
         name: "Cluster",

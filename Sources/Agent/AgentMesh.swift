@@ -1,7 +1,6 @@
 import AgentConfig
 import Certificates
 import ClusterAPI
-import HTTPAPI
 import LocalAgent
 import Logging
 import MeshCA
@@ -20,23 +19,31 @@ final class AgentMesh: Sendable {
     private let run = Mutex<Task<Void, Never>?>(nil)
 
     init(
-        _ role: Facilities.Role, _ local: LocalAgent, _ http: HTTPAPI, _ parts: MeshParts,
-        _ configuration: AgentConfiguration,
-        logger: Logger
+        _ role: Facilities.Role, _ local: LocalAgent, _ parts: MeshParts, _ configuration: AgentConfiguration,
+        callers: any CallerDirectory, readTimeout: Nanoseconds, logger: Logger
     ) {
         let names = MeshNames(local)
-        let authority: MeshAuthorityService? =
-            if case .server(let server) = role {
-                MeshAuthorityService(
-                    cluster: server, clusterID: configuration.meshClusterID ?? server.clusterID, sealer: server.sealer,
-                    settings: configuration.meshAuthority, material: configuration.meshMaterial,
-                    leads: { server.isLeader }, logger: logger)
-            } else {
-                nil
+        let authority: MeshAuthorityService?
+        let questions: any MeshQuestions
+        switch role {
+        case .server(let server):
+            let own = MeshAuthorityService(
+                cluster: server, clusterID: configuration.meshClusterID ?? server.clusterID, sealer: server.sealer,
+                settings: configuration.meshAuthority, material: configuration.meshMaterial,
+                leads: { server.isLeader }, logger: logger)
+            authority = own
+            questions = LocalMeshQuestions(
+                server: server, authority: own, callers: callers, domain: configuration.domain, readTimeout: readTimeout
+            )
+        case .agent(let link):
+            authority = nil
+            questions = ForwardedMeshQuestions { request, timeout throws(ClusterError) in
+                try await link.forward(request, timeout: timeout)
             }
+        }
         let keeper = MeshKeeper(
             store: MeshDisk(directory: configuration.dataDirectory), isRegistered: { await names.contains($0) },
-            logger: logger, servers: MeshQuestions(Self.way(role, http)))
+            logger: logger, servers: questions)
         role.cluster.observeHistory { [weak keeper] in Task { [weak keeper] in await keeper?.startAnew() } }
         self.keeper = keeper
         self.authority = authority
@@ -45,22 +52,6 @@ final class AgentMesh: Sendable {
             MeshAccess(
                 authority: authority, credentials: keeper,
                 otherCertificates: { Self.ownCertificate(role).map { [$0] } ?? [] }))
-    }
-
-    /// How certificates are requested: a client agent asks its server, and a server answers itself through the same route.
-    private static func way(_ role: Facilities.Role, _ http: HTTPAPI) -> MeshQuestions.Ask {
-        switch role {
-        case .agent(let link):
-            return { request, timeout throws(ClusterError) in try await link.forward(request, timeout: timeout) }
-        case .server(let server):
-            let identity = server.identity
-            return { [weak http] request, _ throws(ClusterError) in
-                guard let http else { throw .shuttingDown }
-                var request = request
-                request.headers.append(PeerHeader(ForwardedHeader.agentID, identity.nodeUUID))
-                return await http.respond(to: request, origin: identity.nodeName)
-            }
-        }
     }
 
     /// Call this after the node's services are registered.

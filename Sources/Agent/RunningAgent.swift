@@ -149,7 +149,9 @@ package final class RunningAgent: Sendable {
         let http = HTTPAPI(
             cluster: role.cluster, routes: routes, settings: settings, callers: access.callers, audit: audit,
             logger: logger)
-        let mesh = AgentMesh(role, local, http, meshParts, configuration, logger: logger)
+        let mesh = AgentMesh(
+            role, local, meshParts, configuration, callers: access.callers, readTimeout: settings.readTimeout,
+            logger: logger)
         self.mesh = mesh
         let traffic = TrafficReporter(role, configuration, logger)
         meshParts.take(traffic: traffic.book)

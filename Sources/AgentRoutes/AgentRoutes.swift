@@ -1,4 +1,5 @@
 import AccessPolicy
+import ClusterAPI
 import HTTPAPI
 import LocalAgent
 
@@ -127,7 +128,7 @@ package struct AgentRoutes {
             Route(
                 .put, "/v1/event/fire/*", self.events.fire, of: .event, needs: .named(.write, .event), retry: .numbered),
             Route(
-                .get, "/v1/internal/events", self.events.everywhere, of: .event, needs: .byContent, lists: .events,
+                .get, NodePath.events, self.events.everywhere, of: .event, needs: .byContent, lists: .events,
                 audit: .internalCall),
             Route(
                 .get, "/v1/event/list", self.events.list, of: .event, needs: .byContent, lists: .events,

@@ -96,7 +96,7 @@ struct EventHandlers {
         if index > 0 { parameters += ["index=\(index)", "wait=\(time.rawValue / 1_000_000 + 1)ms"] }
         let query = parameters.joined(separator: "&")
         // The path does not come from a client, so the setting for blocked paths does not apply.
-        var inner = try request.asking(for: "/v1/internal/events?" + query, asAgent: true)
+        var inner = try request.asking(for: "\(NodePath.events)?\(query)", asAgent: true)
         // This function waits for the answer, so the connection must not store the request.
         inner.mayPark = false
         inner.onlyParks = false

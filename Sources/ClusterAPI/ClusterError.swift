@@ -32,3 +32,20 @@ extension ClusterError: CustomStringConvertible {
         }
     }
 }
+
+extension ClusterError {
+    /// What an HTTP client gets. The texts are Consul's, where it has one.
+    package var httpAnswer: (status: Int, text: String) {
+        switch self {
+        case .noLeader, .noServers, .notAccepted: (500, self.description)
+        case .outcomeUnknown(let text): (500, "outcome unknown: \(text)")
+        case .overloaded(leaderOnly: false): (429, "rate limit exceeded, try again later or against a different server")
+        case .overloaded(leaderOnly: true):
+            (503, "rate limit exceeded for operation that can only be performed by the leader, try again later")
+        case .diskFull(let text): (500, "No cluster leader: \(text)")
+        case .refused(let status, let text): (status, text)
+        case .notAServer: (500, "this node is a client agent: send the request to a server")
+        case .shuttingDown: (503, "shutting down")
+        }
+    }
+}

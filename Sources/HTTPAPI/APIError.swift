@@ -46,21 +46,11 @@ package struct APIError: Error, Sendable, Equatable {
 // of Consul's HTTP API.
 extension APIError {
     package init(_ error: ClusterError) {
+        let (status, text) = error.httpAnswer
         switch error {
-        case .noLeader: self.init(500, "No cluster leader")
-        case .noServers: self.init(500, "No known Consul servers")
-        case .notAccepted(let text): self.init(500, text)
-        case .outcomeUnknown(let text): self.init(500, "outcome unknown: \(text)")
-        case .overloaded(leaderOnly: false):
-            self.init(429, "rate limit exceeded, try again later or against a different server", retryAfter: 1)
-        case .overloaded(leaderOnly: true):
-            self.init(
-                503, "rate limit exceeded for operation that can only be performed by the leader, try again later",
-                retryAfter: 1)
-        case .diskFull(let text): self.init(500, "No cluster leader: \(text)")
-        case .refused(let status, let text): self.init(status, text)
-        case .notAServer: self.init(500, "this node is a client agent: send the request to a server")
-        case .shuttingDown: self.init(503, "shutting down", retryAfter: 1)
+        case .overloaded, .shuttingDown: self.init(status, text, retryAfter: 1)
+        case .noLeader, .noServers, .notAccepted, .outcomeUnknown, .diskFull, .refused, .notAServer:
+            self.init(status, text)
         }
         switch error {
         case .noLeader, .noServers, .notAccepted, .overloaded, .diskFull: self.isNotPlaced = true

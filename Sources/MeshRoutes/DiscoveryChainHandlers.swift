@@ -55,7 +55,7 @@ struct DiscoveryChainHandlers {
             return { _ in Answer(value: roots, index: 0, watch: []) }
         }
         let authority = try self.mesh.authority()
-        try await AuthorityHandlers.mustExist(api, authority)
+        try await AuthorityHandlers.mustExist(authority)
         return { registry throws(APIError) in
             do throws(ClusterError) { return try authority.roots(in: registry) } catch { throw APIError(error) }
         }

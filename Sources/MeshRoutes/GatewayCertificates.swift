@@ -2,6 +2,7 @@ import AccessPolicy
 import Certificates
 import ClusterAPI
 import HTTPAPI
+import MeshCA
 import MeshPolicy
 import NIOCore
 import NIOSSL
@@ -53,25 +54,9 @@ enum GatewayCertificates {
         guard let wanted = MeshWire.decode(GatewayCertificateRequest.self, request.body.readableBytesView) else {
             throw APIError(400, "Request decode failed: not a request for a certificate")
         }
-        let registry = try await api.view(.default).registry
-        let gateway = wanted.gateway.asciiLowercased
-        guard let found = registry.nodeServices(node).value, found.node.id == request.originID,
-            found.services.contains(where: { $0.kind == "api-gateway" && $0.name.asciiLowercased == gateway }),
-            registry.configEntry(.apiGateway, gateway).value?.inlineCertificates
-                .contains(ConfigEntry.documentName(wanted.name)) == true
-        else {
-            throw APIError(
-                403,
-                "no gateway \"\(wanted.gateway)\" with the certificate \"\(wanted.name)\" is registered on node \"\(node)\""
-            )
-        }
-        guard let entry = registry.configEntry(.inlineCertificate, wanted.name).value, !entry.privateKey.isEmpty else {
-            throw APIError(404, "there is no inline-certificate \"\(wanted.name)\" with a PrivateKey")
-        }
-        let secrets = try api.server.tokenSecrets
+        let certificates = try api.certificates(forNode: node, id: request.originID)
         do throws(ClusterError) {
-            let key = try secrets.openKey(entry.privateKey, ofCertificate: entry.documentName)
-            let answer = GatewayCertificate(chain: entry.certificateChain, key: key)
+            let answer = try await certificates.certificate(wanted)
             return APIResponse(content: .json, body: ByteBuffer(bytes: MeshWire.encode(answer)))
         } catch {
             throw APIError(error)

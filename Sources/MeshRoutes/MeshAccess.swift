@@ -22,7 +22,7 @@ public struct MeshAccess: Sendable {
     }
 }
 
-/// What the mesh's routes need of the rest of the agent. These parts are made after the API, because they use it.
+/// What the mesh's routes need of the rest of the agent. The agent sets these parts before it opens its listeners.
 public final class MeshParts: Sendable {
     private struct State {
         var access = MeshAccess()

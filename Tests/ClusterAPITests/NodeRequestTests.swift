@@ -33,8 +33,10 @@ import Units
             dns packet: [UInt8], overTCP: Bool, client: [UInt8], token: String
         ) async throws(ClusterError) -> [UInt8] { throw .noServers }
 
-        var mesh: MeshQuestions {
-            MeshQuestions { request, timeout throws(ClusterError) in try await self.forward(request, timeout: timeout) }
+        var mesh: ForwardedMeshQuestions {
+            ForwardedMeshQuestions { request, timeout throws(ClusterError) in
+                try await self.forward(request, timeout: timeout)
+            }
         }
     }
 

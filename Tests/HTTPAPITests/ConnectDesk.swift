@@ -15,6 +15,9 @@ struct ConnectDesk {
     let desk: Desk
     let keeper: MeshKeeper
     let authority: MeshAuthorityService
+    /// How the server asks itself, and how a client agent with the same name and id asks it.
+    let local: any MeshQuestions
+    let forwarded: any MeshQuestions
 
     private final class Memory: MeshStore {
         private let bytes = Mutex<[UInt8]?>(nil)
@@ -30,10 +33,14 @@ struct ConnectDesk {
         self.authority = MeshAuthorityService(
             cluster: cluster, clusterID: secret.clusterID, sealer: Sealer(secret), leads: { true }, logger: logger)
         let names = MeshNames(self.desk.agent)
-        let servers = MeshQuestions { [weak server] request, _ throws(ClusterError) in
+        self.local = LocalMeshQuestions(
+            server: cluster, authority: self.authority, callers: desk.callers, domain: server.settings.domain,
+            readTimeout: server.settings.readTimeout)
+        self.forwarded = ForwardedMeshQuestions { [weak server] request, _ throws(ClusterError) in
             guard let server else { throw .shuttingDown }
             return await server.respond(to: Self.signed(request, cluster.identity.nodeUUID), origin: "s1")
         }
+        let servers = desk.api === server ? self.local : self.forwarded
         self.keeper = MeshKeeper(
             store: Memory(), isRegistered: { await names.contains($0) }, logger: logger, servers: servers)
         self.desk.mesh.take(MeshAccess(credentials: self.keeper))

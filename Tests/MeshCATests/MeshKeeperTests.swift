@@ -88,7 +88,7 @@ private final class MeshWorld: MeshStore {
             store: self, isRegistered: { !$0.hasPrefix("stranger") }, clock: { self.state.withLock { $0.now } },
             surroundings: surroundings, mostLeaves: mostLeaves,
             logger: Logger(label: "test", factory: { _ in Warnings.Handler(warnings: self.log) }),
-            servers: MeshQuestions { request, _ throws(ClusterError) in try await self.answer(request) })
+            servers: ForwardedMeshQuestions { request, _ throws(ClusterError) in try await self.answer(request) })
     }
 
     private func answer(_ request: PeerHTTPRequest) async throws(ClusterError) -> PeerHTTPResponse {

@@ -2,8 +2,26 @@ import Certificates
 import Protocol
 import Units
 
-/// What a node asks the mesh's CA on a server.
-public struct MeshQuestions: Sendable {
+/// What a node asks the mesh's CA. A server answers these questions itself, and a client agent sends them to its server.
+/// If the CA has no answer, both throw what `ClusterError.init(meshStatus:text:)` makes of its reason.
+public protocol MeshQuestions: Sendable {
+    /// - Parameter token: nil if only the registration entitles this node to the leaf.
+    func sign(_ wanted: MeshSignRequest, token: String?) async throws(ClusterError) -> MeshSignAnswer
+
+    func certificate(_ wanted: GatewayCertificateRequest) async throws(ClusterError) -> GatewayCertificate
+
+    /// - Parameter index: the server waits up to five minutes for roots with another index. Nil for an answer at once.
+    func roots(after index: UInt64?) async throws(ClusterError) -> MeshRoots
+}
+
+extension ClusterError {
+    package init(meshStatus status: Int, text: String) {
+        self = status == 429 ? .overloaded(leaderOnly: false) : .refused(status: status, text: text)
+    }
+}
+
+/// The questions of a client agent, as the requests that released servers expect.
+public struct ForwardedMeshQuestions: MeshQuestions {
     /// Sends a request to a server, together with this node's name.
     public typealias Ask = @Sendable (PeerHTTPRequest, Nanoseconds) async throws(ClusterError) -> PeerHTTPResponse
 
@@ -15,7 +33,6 @@ public struct MeshQuestions: Sendable {
 
     public init(_ ask: @escaping Ask) { self.ask = ask }
 
-    /// - Parameter token: nil if only the registration entitles this node to the leaf.
     public func sign(_ wanted: MeshSignRequest, token: String?) async throws(ClusterError) -> MeshSignAnswer {
         let target = NodePath.meshSigning.description + (token == nil ? "" : "?\(Self.byToken)")
         return try await self.answer(PeerHTTPRequest("PUT", target, token: token ?? "", body: MeshWire.encode(wanted)))
@@ -26,24 +43,21 @@ public struct MeshQuestions: Sendable {
             PeerHTTPRequest("PUT", NodePath.gatewayCertificate.description, body: MeshWire.encode(wanted)))
     }
 
-    /// - Parameter index: the server waits up to five minutes for roots with another index. Nil for an answer at once.
     public func roots(after index: UInt64?) async throws(ClusterError) -> MeshRoots {
         let target = NodePath.meshRoots.description + (index.map { "?index=\($0)&wait=300s" } ?? "")
         return try await self.answer(PeerHTTPRequest("GET", target), timeout: .seconds(340))
     }
 
     private func answer<Value: Decodable>(
-        _ request: PeerHTTPRequest, timeout: Nanoseconds = MeshQuestions.timeout
+        _ request: PeerHTTPRequest, timeout: Nanoseconds = ForwardedMeshQuestions.timeout
     ) async throws(ClusterError) -> Value {
         let response = try await self.ask(request, timeout)
-        switch response.status {
-        case 200:
-            guard let value = MeshWire.decode(Value.self, response.body) else {
-                throw .refused(status: 500, text: "the server's answer can't be read")
-            }
-            return value
-        case 429: throw .overloaded(leaderOnly: false)
-        default: throw .refused(status: Int(response.status), text: String(decoding: response.body, as: UTF8.self))
+        guard response.status == 200 else {
+            throw ClusterError(meshStatus: Int(response.status), text: String(decoding: response.body, as: UTF8.self))
         }
+        guard let value = MeshWire.decode(Value.self, response.body) else {
+            throw .refused(status: 500, text: "the server's answer can't be read")
+        }
+        return value
     }
 }

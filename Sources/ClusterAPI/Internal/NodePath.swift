@@ -1,4 +1,4 @@
-/// The paths at which nodes ask servers. The route table and the requests in this folder both take them from here.
+/// The paths at which nodes ask servers. The route table and the requests both take them from here.
 /// Released nodes send and expect these texts, so they never change.
 public enum NodePath {
     // `CallerQuestions`
@@ -6,10 +6,13 @@ public enum NodePath {
     public static let accessIndex: StaticString = "/v1/internal/acl/index"
     public static let outdatedTokens: StaticString = "/v1/internal/acl/outdated"
 
-    // `MeshQuestions`
+    // `ForwardedMeshQuestions`
     public static let meshRoots: StaticString = "/v1/internal/connect/roots"
     public static let meshSigning: StaticString = "/v1/internal/connect/sign"
     public static let gatewayCertificate: StaticString = "/v1/internal/connect/certificate"
+
+    // The user events of all nodes, for `/v1/event/list`
+    public static let events: StaticString = "/v1/internal/events"
 
     // `NodeReport`
     public static let accessUses: StaticString = "/v1/internal/acl/uses"

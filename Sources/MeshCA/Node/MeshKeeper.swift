@@ -28,7 +28,7 @@ public actor MeshKeeper: MeshCredentials {
         var isUnregistered = false
     }
 
-    let servers: MeshQuestions
+    let servers: any MeshQuestions
     let store: any MeshStore
     /// Returns whether this agent has registered a service or a proxy for it.
     let isRegistered: @Sendable (String) async -> Bool
@@ -67,7 +67,7 @@ public actor MeshKeeper: MeshCredentials {
 
     public init(
         store: any MeshStore, isRegistered: @escaping @Sendable (String) async -> Bool, logger: Logger,
-        servers: MeshQuestions
+        servers: any MeshQuestions
     ) {
         self.init(
             store: store, isRegistered: isRegistered, clock: { .now() }, surroundings: .process, logger: logger,
@@ -77,7 +77,7 @@ public actor MeshKeeper: MeshCredentials {
     package init(
         store: any MeshStore, isRegistered: @escaping @Sendable (String) async -> Bool,
         clock: @escaping @Sendable () -> UnixSeconds, surroundings: ClusterSurroundings, mostLeaves: Int = 512,
-        logger: Logger, servers: MeshQuestions
+        logger: Logger, servers: any MeshQuestions
     ) {
         self.store = store
         self.mostLeaves = mostLeaves

@@ -162,6 +162,12 @@ public final class MeshAuthorityService: Sendable {
         try await self.change { authority, _ throws(CertificatesError) in authority == nil ? try self.make() : nil }
     }
 
+    /// The leader creates the CA in the first seconds of a cluster. This creates it immediately if a request comes earlier.
+    package func foundIfMissing() async throws(ClusterError) {
+        let stored = self.cluster.currentView?.registry.document(MeshAuthorityState.kind, MeshAuthorityState.name).value
+        if stored == nil { try await self.found() }
+    }
+
     private func make() throws(CertificatesError) -> MeshAuthority {
         try MeshAuthority(
             clusterID: self.clusterID, settings: self.settings, material: self.material, sealer: self.sealer,
