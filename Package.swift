@@ -152,7 +152,7 @@ let modules: [Module] = [
     Module(
         name: "SnapshotArchive", imports: ["Units", "Gzip", "Cryptography", "ClusterAPI"],
         products: [nioCore], testImports: ["Processes"], optimized: false),
-    // faces
+    // front ends
     Module(name: "WebUI", tested: false, kind: .c),
     Module(
         name: "HTTPAPI",

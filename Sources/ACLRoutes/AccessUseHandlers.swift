@@ -151,7 +151,7 @@ enum AccessUseHandlers {
 
     /// The services at the client's address, which probably sends the requests.
     private static func services(of user: AccessUser, in registry: Registry) -> [String] {
-        if !user.accessor.isEmpty || user.way != .http { return [] }
+        if !user.accessor.isEmpty || user.interface != .http { return [] }
         let nodes = registry.allNodes().value.filter {
             user.address.isEmpty ? $0.name == user.node : $0.address == user.address
         }

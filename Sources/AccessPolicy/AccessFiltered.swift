@@ -31,7 +31,7 @@ public struct Shown<Value: Sendable>: AccessFiltered {
 
 /// A result that was made from visible rows only. Folders, counts and summaries need this: once they are made, no filter can take
 /// the hidden rows out of them.
-public struct Sifted<Value: Sendable>: AccessFiltered {
+public struct Prefiltered<Value: Sendable>: AccessFiltered {
     public var value: Value
     /// True if rows were left out.
     public var isReduced: Bool
@@ -184,15 +184,15 @@ extension Registry {
     /// The instances of a query that the caller may see. Whether some are hidden does not depend on the query's conditions.
     public func instances(
         for query: PreparedQuery.Service, connect: Bool = false, seenBy caller: Caller
-    ) -> Sifted<[ServiceHealth]> {
+    ) -> Prefiltered<[ServiceHealth]> {
         var found = self.instances(for: query, connect: connect)
-        if caller.seesCatalog { return Sifted(found, isReduced: false) }
+        if caller.seesCatalog { return Prefiltered(found, isReduced: false) }
         var all = (connect || query.connect ? self.meshEndpoints(of: query.name) : self.health(ofService: query.name))
             .value
         // Proxies have names of their own.
-        guard caller.permits(.read(.service, query.name)) else { return Sifted([], isReduced: !all.isEmpty) }
+        guard caller.permits(.read(.service, query.name)) else { return Prefiltered([], isReduced: !all.isEmpty) }
         _ = found.removeHidden(from: caller)
-        return Sifted(found, isReduced: all.removeHidden(from: caller))
+        return Prefiltered(found, isReduced: all.removeHidden(from: caller))
     }
 }
 

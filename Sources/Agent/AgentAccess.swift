@@ -13,7 +13,7 @@ import Units
 final class AgentAccess: Sendable {
     let callers: any CallerDirectory
     let slots: AccessTokenSlots
-    private let keeper: AccessUseKeeper?
+    private let useReporter: AccessUseReporter?
     /// Nil on a server.
     private let storage: (file: StoredRightsFile, callers: AgentCallers)?
     private let writing = Mutex<Task<Void, Never>?>(nil)
@@ -23,16 +23,16 @@ final class AgentAccess: Sendable {
     init(_ role: Facilities.Role, _ configuration: AgentConfiguration, logger: Logger) throws(AgentFailure) {
         let slots = try Self.slots(configuration, logger)
         self.slots = slots
-        let keeper = configuration.access.recordsUses ? AccessUseKeeper(role, configuration, logger) : nil
-        self.keeper = keeper
+        let useReporter = configuration.access.recordsUses ? AccessUseReporter(role, configuration, logger) : nil
+        self.useReporter = useReporter
         switch role {
         case .server where !configuration.access.isEnabled:
-            self.callers = NoAccessControl(uses: keeper?.uses)
+            self.callers = NoAccessControl(uses: useReporter?.uses)
             self.storage = nil
             self.work = {}
         case .server(let server):
             self.callers = ServerCallers(
-                cluster: server, settings: configuration.access, slots: slots, uses: keeper?.uses,
+                cluster: server, settings: configuration.access, slots: slots, uses: useReporter?.uses,
                 firstSecret: configuration.initialManagementToken, clock: { SystemClock.wallTime() })
             self.storage = nil
             server.take(self.callers)
@@ -42,7 +42,8 @@ final class AgentAccess: Sendable {
             let file = StoredRightsFile(configuration, logger)
             let callers = AgentCallers(
                 forwarder: link, node: link.identity.nodeName, settings: configuration.access, slots: slots,
-                uses: keeper?.uses, stored: file.read(), servers: AccessModeFile.follow(link, configuration, logger),
+                uses: useReporter?.uses, stored: file.read(),
+                servers: AccessModeFile.follow(link, configuration, logger),
                 clock: { SystemClock.wallTime() })
             link.observe { callers.take($0) }
             self.callers = callers
@@ -112,13 +113,13 @@ final class AgentAccess: Sendable {
     func start(_ agent: LocalAgent) {
         self.run.withLock { $0 = Task { [work = self.work] in await work() } }
         if let (file, callers) = self.storage { self.writing.withLock { $0 = Task { await file.write(callers) } } }
-        self.keeper?.start(agent, self.callers)
+        self.useReporter?.start(agent, self.callers)
     }
 
     func stop() async {
         self.run.withLock { $0 }?.cancel()
         self.storage?.callers.finishStoring()
         await self.writing.withLock { $0 }?.value
-        await self.keeper?.stop()
+        await self.useReporter?.stop()
     }
 }

@@ -13,7 +13,7 @@ import Units
 /// Manages the mesh's certificates in this process: on a server the CA, and on every node the certificates of its own services.
 final class AgentMesh: Sendable {
     /// xDS also uses this.
-    let keeper: MeshKeeper
+    let manager: MeshCertificateManager
     private let authority: MeshAuthorityService?
     private let role: Facilities.Role
     private let run = Mutex<Task<Void, Never>?>(nil)
@@ -41,22 +41,22 @@ final class AgentMesh: Sendable {
                 try await link.forward(request, timeout: timeout)
             }
         }
-        let keeper = MeshKeeper(
+        let manager = MeshCertificateManager(
             store: MeshDisk(directory: configuration.dataDirectory), isRegistered: { await names.contains($0) },
             logger: logger, servers: questions)
-        role.cluster.observeHistory { [weak keeper] in Task { [weak keeper] in await keeper?.startAnew() } }
-        self.keeper = keeper
+        role.cluster.observeHistory { [weak manager] in Task { [weak manager] in await manager?.startAnew() } }
+        self.manager = manager
         self.authority = authority
         self.role = role
         parts.take(
             MeshAccess(
-                authority: authority, credentials: keeper,
+                authority: authority, credentials: manager,
                 otherCertificates: { Self.ownCertificate(role).map { [$0] } ?? [] }))
     }
 
     /// Call this after the node's services are registered.
     func start() async {
-        await self.keeper.start()
+        await self.manager.start()
         guard let authority else { return }
         self.run.withLock { $0 = Task { await authority.run() } }
     }
@@ -68,7 +68,7 @@ final class AgentMesh: Sendable {
         }
         run?.cancel()
         await run?.value
-        await self.keeper.stop()
+        await self.manager.stop()
     }
 
     // MARK: - Expiry
@@ -89,14 +89,14 @@ final class AgentMesh: Sendable {
         func gauge(_ name: String, _ value: Int64) {
             metrics.append(Metric(kind: .gauge, name: name, value: Double(value)))
         }
-        let kept = await self.keeper.certificates()
-        let leaves = kept.filter { $0.kind == .leaf }
+        let cached = await self.manager.certificates()
+        let leaves = cached.filter { $0.kind == .leaf }
         gauge("serai.mesh.leaves", Int64(leaves.count))
         if let first = leaves.map(\.notAfter).min() { gauge("serai.mesh.leaf.expiry", first.rawValue - now) }
         if let expiry = self.authority?.expiry {
             gauge("consul.mesh.active-root-ca.expiry", expiry.root.rawValue - now)
             gauge("consul.mesh.active-signing-ca.expiry", expiry.signer.rawValue - now)
-        } else if let root = kept.first(where: { $0.kind == .root }) {
+        } else if let root = cached.first(where: { $0.kind == .root }) {
             gauge("consul.mesh.active-root-ca.expiry", root.notAfter.rawValue - now)
         }
         return metrics

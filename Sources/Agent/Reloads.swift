@@ -9,7 +9,7 @@ final class Reloads: Sendable {
 
     private let state = Mutex(State())
 
-    struct Turn {
+    struct Permit {
         fileprivate let reloads: Reloads
 
         func end() {
@@ -24,7 +24,7 @@ final class Reloads: Sendable {
         }
     }
 
-    func begin() async -> Turn {
+    func begin() async -> Permit {
         await withCheckedContinuation { continuation in
             let isFirst = self.state.withLock { state in
                 if !state.isTaken {
@@ -36,6 +36,6 @@ final class Reloads: Sendable {
             }
             if isFirst { continuation.resume() }
         }
-        return Turn(reloads: self)
+        return Permit(reloads: self)
     }
 }

@@ -154,10 +154,10 @@ package final class RunningAgent: Sendable {
             logger: logger)
         self.mesh = mesh
         let traffic = TrafficReporter(role, configuration, logger)
-        meshParts.take(traffic: traffic.book)
+        meshParts.take(traffic: traffic.store)
         self.traffic = traffic
         self.proxies = AgentProxies(
-            configuration, cluster: role.cluster, agent: local, credentials: mesh.keeper,
+            configuration, cluster: role.cluster, agent: local, credentials: mesh.manager,
             fallback: settings.intentionFallback, callers: access.callers, audit: audit, tally: traffic.tally,
             mesh: meshParts, logger: logger)
         self.configuration = configuration

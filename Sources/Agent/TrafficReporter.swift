@@ -13,7 +13,7 @@ import Units
 final class TrafficReporter: Sendable {
     let tally = TrafficTally()
     /// Nil on a client agent.
-    let book: TrafficBook?
+    let store: TrafficStore?
     private let role: Facilities.Role
     private let path: String
     private let logger: Logger
@@ -29,14 +29,14 @@ final class TrafficReporter: Sendable {
         self.path = "\(configuration.dataDirectory)/traffic.json"
         self.logger = logger
         guard case .server = role else {
-            self.book = nil
+            self.store = nil
             return
         }
-        let book = TrafficBook()
-        if let stored = FileManager.default.contents(atPath: self.path), !book.restore([UInt8](stored)) {
+        let store = TrafficStore()
+        if let stored = FileManager.default.contents(atPath: self.path), !store.restore([UInt8](stored)) {
             logger.warning("can't read the file with the calls between services", metadata: ["file": "\(self.path)"])
         }
-        self.book = book
+        self.store = store
     }
 
     private static var now: UInt64 { SystemClock.wallTime() / 1_000_000_000 }
@@ -66,17 +66,17 @@ final class TrafficReporter: Sendable {
         let news = self.tally.takeNews()
         if news.isEmpty { return }
         switch self.role {
-        case .server: self.book?.take(news, at: Self.now)
+        case .server: self.store?.take(news, at: Self.now)
         case .agent(let link):
             if await !link.send(.traffic(TrafficReport(news).bytes)) { self.tally.putBack(news) }
         }
     }
 
     private func save() async {
-        guard let book = self.book, !book.isEmpty else { return }
+        guard let store = self.store, !store.isEmpty else { return }
         let path = self.path
         do {
-            try await NIOThreadPool.singleton.runIfActive { try SecretFile.write(book.stored, to: path) }
+            try await NIOThreadPool.singleton.runIfActive { try SecretFile.write(store.stored, to: path) }
         } catch {
             self.logger.warning("can't save the calls between services", metadata: ["reason": "\(error)"])
         }

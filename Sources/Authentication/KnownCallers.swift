@@ -42,7 +42,7 @@ package struct KnownCallers: Sendable {
         var proof: TokenProof?
         /// When a server was asked, and the epoch whose changes the answer includes. Nil for rights from the disk or by the
         /// down policy.
-        var told: (asked: Instant, epoch: UInt64)?
+        var confirmed: (asked: Instant, epoch: UInt64)?
         /// Until then, the rights can count while no server answers.
         var extendsUntil: Instant
         /// Until then and within this epoch, requests use the rights without a further look.
@@ -140,11 +140,11 @@ package struct KnownCallers: Sendable {
     /// Rights that a server has told or checked since the last change count until the token's time is over. They count longer only while a server has not
     /// answered. A token in steady use is asked for before its time ends, so its requests never wait.
     private mutating func useAgain(_ token: TokenMark, at moment: Moment) -> Caller? {
-        guard var entry = self.entries[token], let told = entry.told,
-            told.epoch == self.epoch || self.changes.verifiedEpoch == self.epoch,
+        guard var entry = self.entries[token], let confirmed = entry.confirmed,
+            confirmed.epoch == self.epoch || self.changes.verifiedEpoch == self.epoch,
             !entry.caller.isExpired(at: moment.wallTime)
         else { return nil }
-        var end: Instant = told.asked + self.settings.tokenTTL
+        var end: Instant = confirmed.asked + self.settings.tokenTTL
         let isUnanswered: Bool = self.reach != .server || self.loss != nil || self.open[token]?.isRefreshing == true
         if self.settings.downPolicy == .asyncCache || (self.settings.downPolicy.extends && isUnanswered) {
             end = max(end, entry.extendsUntil)
@@ -165,8 +165,8 @@ package struct KnownCallers: Sendable {
         case .extendCache, .asyncCache:
             if let known = self.entries[token] {
                 guard moment.now < known.extendsUntil, !known.caller.isExpired(at: moment.wallTime) else { return nil }
-                (entry.caller, entry.proof, entry.told, entry.extendsUntil) =
-                    (known.caller, known.proof, known.told, known.extendsUntil)
+                (entry.caller, entry.proof, entry.confirmed, entry.extendsUntil) =
+                    (known.caller, known.proof, known.confirmed, known.extendsUntil)
             } else {
                 guard let stored = self.stored?.caller(hash, at: moment.wallTime) else { return nil }
                 (entry.caller, entry.proof, entry.extendsUntil) = (
@@ -184,10 +184,11 @@ package struct KnownCallers: Sendable {
     /// A proxy uses this token. Its stored rights don't give way to those of other clients.
     package mutating func prefer(_ secret: String, at moment: Moment) {
         let hash: String = TokenProof.hash(ofSecret: secret)
-        guard self.stored?.isOfProxy(hash) == false, let entry = self.entries[TokenMark(secret)], let told = entry.told,
+        guard self.stored?.isOfProxy(hash) == false, let entry = self.entries[TokenMark(secret)],
+            let confirmed = entry.confirmed,
             let proof = entry.proof
         else { return }
-        let age: UInt64 = min(moment.now.since(told.asked).rawValue, moment.wallTime)
+        let age: UInt64 = min(moment.now.since(confirmed.asked).rawValue, moment.wallTime)
         self.stored?.put(entry.caller, proof, hash, confirmed: moment.wallTime - age, isOfProxy: true)
     }
 
@@ -265,7 +266,7 @@ package struct KnownCallers: Sendable {
         }
         let asked: Instant = question.asked.now
         self.entries[token] = Entry(
-            caller: caller, proof: proof, told: (asked, self.epoch),
+            caller: caller, proof: proof, confirmed: (asked, self.epoch),
             extendsUntil: asked + self.settings.longestExtension,
             good: (asked + Nanoseconds(self.settings.tokenTTL.rawValue / 4 * 3), self.epoch))
         self.stored?.put(caller, proof, hash, confirmed: question.asked.wallTime)

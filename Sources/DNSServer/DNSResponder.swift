@@ -39,7 +39,7 @@ public struct DNSResponder: Sendable {
     }
 
     /// The answer as far as the state determines it.
-    enum Beginning: Sendable {
+    enum PartialAnswer: Sendable {
         case answer([UInt8])
         case draft(DNSDraft)
     }
@@ -49,7 +49,7 @@ public struct DNSResponder: Sendable {
     func begin(
         packet: [UInt8], overTCP: Bool, view: ReadView, isWhole: Bool = true, asker: DNSAsker, seed: UInt64,
         wallTime: UInt32
-    ) -> Beginning {
+    ) -> PartialAnswer {
         let query: DNSMessage
         switch self.read(packet) {
         case .question(let message): query = message

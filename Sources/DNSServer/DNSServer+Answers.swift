@@ -76,7 +76,7 @@ extension DNSServer {
 
     private func begin(
         _ packet: [UInt8], overTCP: Bool, _ asker: DNSAsker, _ view: ReadView
-    ) -> DNSResponder.Beginning {
+    ) -> DNSResponder.PartialAnswer {
         self.responder.begin(
             packet: packet, overTCP: overTCP, view: view, asker: asker, seed: self.seed(), wallTime: self.wallTime())
     }

@@ -102,7 +102,7 @@ extension ResponderWork {
     /// instance's host name is the name in the question, the alias would refer to itself. In this case the answer is
     /// created anew.
     func prepared(_ kind: AnswerCache.Key.Kind, make: (ResponderWork) -> PreparedAnswer) -> PreparedAnswer {
-        let prepared = self.kept(kind, make: make)
+        let prepared = self.cached(kind, make: make)
         guard prepared.hasHosts, prepared.items.contains(where: { $0.host == self.question.name }) else {
             return prepared
         }
@@ -111,7 +111,7 @@ extension ResponderWork {
         return make(work)
     }
 
-    private func kept(_ kind: AnswerCache.Key.Kind, make: (ResponderWork) -> PreparedAnswer) -> PreparedAnswer {
+    private func cached(_ kind: AnswerCache.Key.Kind, make: (ResponderWork) -> PreparedAnswer) -> PreparedAnswer {
         guard let cache = self.cache else { return make(self) }
         return cache.answer(AnswerCache.Key(kind: kind, domain: self.domain), in: self.registry) { make(self) }
     }

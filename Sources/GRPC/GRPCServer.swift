@@ -100,7 +100,7 @@ public final class GRPCServer: Sendable {
         try pipeline.addHandler(connection)
     }
 
-    private struct TurnedAway: Error {}
+    private struct NotAdmitted: Error {}
 
     private func admit(_ channel: any Channel) throws {
         let id = ObjectIdentifier(channel)
@@ -119,7 +119,7 @@ public final class GRPCServer: Sendable {
                 "refusing new gRPC connections, because too many are open",
                 metadata: ["open": "\(self.settings.connectionsMax)"])
         }
-        guard isAdmitted else { throw TurnedAway() }
+        guard isAdmitted else { throw NotAdmitted() }
         channel.closeFuture.whenComplete { _ in self.state.withLock { $0.connections[id] = nil } }
     }
 

@@ -64,7 +64,7 @@ package struct APIRequest: Sendable {
     package var onlyParks = false
     /// Not nil after the request has waited. Then something has changed or the time is over.
     package var pause: BlockingWait?
-    /// A state that satisfies the request's options, if the fast way has got one before it left the answer to the handler.
+    /// A state that satisfies the request's options, if the fast path has got one before it left the answer to the handler.
     var foundView: ReadView?
     /// The number that the client, or the agent that forwarded this write, has given it.
     package var number: RequestNumber?

@@ -72,10 +72,10 @@ public struct HTTPAPISettings: Sendable {
     /// The maximum number of rows in one stream. For more, clients must follow a part of the list.
     package var maximumStreamRows = 200_000
     package var connectionLimits = ConnectionLimits()
-    /// False to answer every request in the usual way. Tests compare the answers of both ways.
-    package var takesFastWays = true
+    /// False to answer every request on the general path. Tests compare the answers of both paths.
+    package var takesFastPaths = true
     /// Nil except in tests.
-    package var fastWayCounts: FastWayCounts?
+    package var fastPathCounts: FastPathCounts?
 
     public init() {}
 

@@ -32,7 +32,7 @@ public final class IdentityVerifier: IdentityProviders {
 
     private struct Entry {
         var address: ProviderAddress
-        var provider: KeptProvider
+        var provider: ProviderCache
         var lastUse: Duration
     }
 
@@ -97,7 +97,7 @@ public final class IdentityVerifier: IdentityProviders {
         return token.claims
     }
 
-    private func provider(_ settings: AuthMethodSettings, _ method: String) -> KeptProvider {
+    private func provider(_ settings: AuthMethodSettings, _ method: String) -> ProviderCache {
         let address = ProviderAddress(settings)
         let now = self.surroundings.clock()
         return self.providers.withLock { providers in
@@ -112,7 +112,7 @@ public final class IdentityVerifier: IdentityProviders {
                 providers[oldest.key] = nil
             }
             let send = self.surroundings.send
-            let provider = KeptProvider(
+            let provider = ProviderCache(
                 self.surroundings.renewal, mostWaiting: self.surroundings.limits.waiting,
                 clock: self.surroundings.clock,
                 report: { [logger = self.surroundings.logger] in Self.log($0, method, logger) },

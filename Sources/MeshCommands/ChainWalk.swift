@@ -4,7 +4,7 @@ import SidecarProxy
 /// The ways that one request, or one connection, may take through a discovery chain.
 package struct ChainWalk: Sendable {
     /// One outcome of the splits.
-    package struct Way: Sendable {
+    package struct Branch: Sendable {
         /// In percent.
         package var share: Double
         /// In the order in which they are used.
@@ -22,7 +22,7 @@ package struct ChainWalk: Sendable {
 
     /// Nil if the service has no routes.
     package private(set) var route: Route?
-    package private(set) var ways: [Way] = []
+    package private(set) var branches: [Branch] = []
 
     /// - Parameter request: nil for a connection. The chain must then have no routes and splits.
     package init(_ chain: AgentChain, _ request: RequestFacts?) {
@@ -36,7 +36,7 @@ package struct ChainWalk: Sendable {
         guard depth < 8, let node = chain.Nodes[name] else { return }
         if let resolver = node.Resolver {
             let targets = resolver.targets.compactMap { chain.Targets[$0] }
-            if !targets.isEmpty { self.ways.append(Way(share: share, targets: targets, request: request)) }
+            if !targets.isEmpty { self.branches.append(Branch(share: share, targets: targets, request: request)) }
         } else if let splits = node.Splits {
             for split in splits {
                 let changes = split.Definition?.RequestHeaders?.changes ?? HeaderChanges()

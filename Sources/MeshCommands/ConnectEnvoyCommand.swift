@@ -171,10 +171,10 @@ struct ConnectEnvoy: AsyncParsableCommand {
         let admin = try EnvoyBootstrap.Address(resolving: self.admin, flag: "admin-bind")
         let metrics = try self.prometheus.metrics()
         try self.checkNode(about)
-        let way = try self.xds.way(about.addresses, .process)
-        self.step("the agent serves xDS at \(way.agent.text), \(way.usesTLS ? "with" : "without") TLS")
-        var settings = EnvoyBootstrap(proxyID: "", service: "", datacenter: about.datacenter, agent: way.agent)
-        if way.usesTLS { settings.agentAuthority = try self.xds.authority(.process, orThatOf: self.api.tls()) }
+        let connection = try self.xds.connection(about.addresses, .process)
+        self.step("the agent serves xDS at \(connection.agent.text), \(connection.usesTLS ? "with" : "without") TLS")
+        var settings = EnvoyBootstrap(proxyID: "", service: "", datacenter: about.datacenter, agent: connection.agent)
+        if connection.usesTLS { settings.agentAuthority = try self.xds.authority(.process, orThatOf: self.api.tls()) }
         settings.token = agent.client.token ?? ""
         settings.admin = admin
         if !self.adminLog.isEmpty { settings.adminLog = self.adminLog }

@@ -50,31 +50,31 @@ struct ConnectExplain: AsyncParsableCommand {
         let isHTTP = ServiceProtocol(rawValue: chain.Protocol)?.isHTTP ?? false
         let request = written ?? (isHTTP ? RequestFacts(method: "GET", path: "/") : nil)
         let walk = ChainWalk(chain, request)
-        var ways: [ConnectionReport.Way] = []
-        for way in walk.ways {
-            var explained = try await agent.explain(way, from: source, in: home)
-            if way.request?.path != request?.path { explained.Path = way.request?.path }
-            ways.append(explained)
+        var branches: [ConnectionReport.Branch] = []
+        for branch in walk.branches {
+            var explained = try await agent.explain(branch, from: source, in: home)
+            if branch.request?.path != request?.path { explained.Path = branch.request?.path }
+            branches.append(explained)
         }
-        let used = ways.filter { $0.Share > 0 }
+        let used = branches.filter { $0.Share > 0 }
         let fails = used.isEmpty || used.contains { !$0.works }
         var doubts = Set(used.flatMap(\.Targets).flatMap { $0.Doubts ?? [] }).sorted() + caller.doubts
         var notes = caller.notes
         if fails {
             // These doubts can't turn a failure into a success.
             notes += doubts
-            doubts = try await agent.waysAround(used, from: caller)
+            doubts = try await agent.bypasses(used, from: caller)
         }
-        if doubts.isEmpty, !fails { notes += Self.notes(on: ways) }
+        if doubts.isEmpty, !fails { notes += Self.notes(on: branches) }
         return ConnectionReport(
             Source: source, Destination: destination, Protocol: chain.Protocol,
             Request: request.map { .init(Method: $0.method, Path: $0.path) },
-            Route: walk.route.map { .init(Place: $0.place, Count: $0.count, Match: $0.match.text) }, Ways: ways,
+            Route: walk.route.map { .init(Place: $0.place, Count: $0.count, Match: $0.match.text) }, Ways: branches,
             Notes: notes, Doubts: doubts.isEmpty ? nil : doubts, Works: !fails && doubts.isEmpty)
     }
 
-    private static func notes(on ways: [ConnectionReport.Way]) -> [String] {
-        let gateway = ways.flatMap(\.Targets).compactMap { $0.Gateways?.first }.first
+    private static func notes(on branches: [ConnectionReport.Branch]) -> [String] {
+        let gateway = branches.flatMap(\.Targets).compactMap { $0.Gateways?.first }.first
         return gateway.map {
             ["`serai connect status` on \($0.Node) shows whether the gateway \($0.Service) has a problem"]
         } ?? []
@@ -141,14 +141,15 @@ private struct ExplainingAgent {
         ).decoded(AgentChain.Reply.self).Chain
     }
 
-    func explain(_ way: ChainWalk.Way, from source: String, in datacenter: String) async throws -> ConnectionReport.Way
+    func explain(_ branch: ChainWalk.Branch, from source: String, in datacenter: String) async throws
+        -> ConnectionReport.Branch
     {
-        var found = ConnectionReport.Way(Share: way.share, Targets: [], Reason: "")
-        for target in way.targets {
+        var found = ConnectionReport.Branch(Share: branch.share, Targets: [], Reason: "")
+        for target in branch.targets {
             let explained = try await self.explain(target, in: datacenter)
             found.Targets.append(explained)
             if explained.Instances.isEmpty { continue }
-            let verdict = try await self.verdict(from: source, to: target.Service, way.request)
+            let verdict = try await self.verdict(from: source, to: target.Service, branch.request)
             found.Allowed = verdict.Allowed
             found.Reason = verdict.Reason ?? ""
             break
@@ -352,8 +353,8 @@ extension ExplainingAgent {
     }
 
     /// A transparent proxy does not know the services that it may not call, and treats their addresses like any other.
-    func waysAround(_ ways: [ConnectionReport.Way], from caller: Caller) async throws -> [String] {
-        let denied = ways.filter { $0.Allowed == false }.compactMap(\.Targets.last).first { $0.Gateways != nil }
+    func bypasses(_ branches: [ConnectionReport.Branch], from caller: Caller) async throws -> [String] {
+        let denied = branches.filter { $0.Allowed == false }.compactMap(\.Targets.last).first { $0.Gateways != nil }
         guard caller.isTransparent, let denied else { return [] }
         if try await self.entry("mesh/mesh")?.TransparentProxy?.MeshDestinationsOnly == true { return [] }
         return [

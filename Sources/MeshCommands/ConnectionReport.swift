@@ -42,7 +42,7 @@ package struct ConnectionReport: Codable, Sendable {
         package var Doubts: [String]?
     }
 
-    package struct Way: Codable, Sendable {
+    package struct Branch: Codable, Sendable {
         /// In percent.
         package var Share: Double
         /// The path that the service gets. Nil for a connection.
@@ -62,7 +62,7 @@ package struct ConnectionReport: Codable, Sendable {
     /// Nil for a connection.
     package var Request: Request?
     package var Route: Route?
-    package var Ways: [Way]
+    package var Ways: [Branch]
     /// Other possible reasons for a failure. The catalog does not show for sure whether they apply.
     package var Notes: [String]
     /// Why the result could not be determined. Nil if it could.
@@ -79,7 +79,7 @@ extension ConnectionReport {
         let what = self.Request.map { "\($0.Method) \($0.Path)" } ?? "A connection"
         var lines = ["\(what) from \(self.Source) to \(self.Destination), protocol \(self.Protocol)"]
         if let route = self.Route { lines.append("Route \(route.Place) of \(route.Count): \(route.Match)") }
-        for way in self.Ways { lines += way.lines(isOnly: self.Ways.count == 1) }
+        for branch in self.Ways { lines += branch.lines(isOnly: self.Ways.count == 1) }
         lines += self.Notes.map { "Note: \($0)" }
         lines += (self.Doubts ?? []).map { "Not certain: \($0)" }
         lines.append(self.result)
@@ -100,7 +100,7 @@ extension ConnectionReport {
     }
 }
 
-extension ConnectionReport.Way {
+extension ConnectionReport.Branch {
     fileprivate func lines(isOnly: Bool) -> [String] {
         var lines: [String] = []
         for (place, target) in self.Targets.enumerated() {

@@ -26,7 +26,7 @@ package struct XdsOptions: ParsableArguments {
 
     /// Chooses the agent's address, and whether Envoy speaks TLS there.
     /// - Parameter offered: where the agent listens. Nil if that is not known.
-    package func way(
+    package func connection(
         _ offered: [XdsAddress]?, _ environment: CommandEnvironment
     ) throws -> (agent: EnvoyBootstrap.Agent, usesTLS: Bool) {
         let hasCA = self.ownAuthority(environment) != nil

@@ -35,7 +35,7 @@ struct AgentConnectHandlers {
             let leaf = try await credentials.leaf(of: service, token: token, after: index, timeout: time)
             return (leaf, leaf.index)
         }
-        // The keeper takes two encodings of "é" for the same name, and rules don't.
+        // The manager takes two encodings of "é" for the same name, and rules don't.
         if ByteKey(leaf.service) != ByteKey(service.asciiLowercased) {
             try request.require(.write(.service, leaf.service))
         }

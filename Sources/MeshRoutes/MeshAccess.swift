@@ -26,7 +26,7 @@ public struct MeshAccess: Sendable {
 public final class MeshParts: Sendable {
     private struct State {
         var access = MeshAccess()
-        var traffic: TrafficBook?
+        var traffic: TrafficStore?
         var proxies: @Sendable () async -> [ProxyStream] = { [] }
     }
 
@@ -37,7 +37,7 @@ public final class MeshParts: Sendable {
     public func take(_ access: MeshAccess) { self.state.withLock { $0.access = access } }
 
     /// - Parameter traffic: nil on a client agent.
-    public func take(traffic: TrafficBook?) { self.state.withLock { $0.traffic = traffic } }
+    public func take(traffic: TrafficStore?) { self.state.withLock { $0.traffic = traffic } }
 
     /// - Parameter proxies: returns the streams of this agent's proxies.
     public func take(proxies: @escaping @Sendable () async -> [ProxyStream]) {
@@ -45,7 +45,7 @@ public final class MeshParts: Sendable {
     }
 
     package var access: MeshAccess { self.state.withLock { $0.access } }
-    var traffic: TrafficBook? { self.state.withLock { $0.traffic } }
+    var traffic: TrafficStore? { self.state.withLock { $0.traffic } }
     var proxies: @Sendable () async -> [ProxyStream] { self.state.withLock { $0.proxies } }
 
     /// Throws with Consul's text when there is no mesh.

@@ -18,9 +18,9 @@ package struct TrafficHandlers: Sendable {
 
     private static var now: UInt64 { SystemClock.wallTime() / 1_000_000_000 }
 
-    private func book() throws(APIError) -> TrafficBook {
-        guard let book = self.mesh.traffic else { throw APIError(404, "only servers know the traffic") }
-        return book
+    private func store() throws(APIError) -> TrafficStore {
+        guard let store = self.mesh.traffic else { throw APIError(404, "only servers know the traffic") }
+        return store
     }
 
     /// An agent reports what it has counted since its last report.
@@ -29,7 +29,7 @@ package struct TrafficHandlers: Sendable {
         guard let report = TrafficReport(bytes: request.body.readableBytesView) else {
             throw APIError(400, "Request decode failed: not a report of traffic")
         }
-        try self.book().take(report.traffic, at: Self.now)
+        try self.store().take(report.traffic, at: Self.now)
         return .bool(request, true)
     }
 
@@ -41,7 +41,7 @@ package struct TrafficHandlers: Sendable {
         let seconds = min(time.rawValue / 1_000_000_000, Self.day)
         let (all, missing) =
             try request.flag("here") == true
-            ? (try self.book().traffic(ofLast: seconds, at: Self.now), [])
+            ? (try self.store().traffic(ofLast: seconds, at: Self.now), [])
             : try await self.everywhere(api, request, seconds: seconds)
         let rows = all.filter { pair, _ in
             request.caller.permits(.read(.service, pair.source))
@@ -70,7 +70,7 @@ package struct TrafficHandlers: Sendable {
         _ api: HTTPAPI, _ request: APIRequest, seconds: UInt64
     ) async throws(APIError) -> (traffic: Traffic, missing: [String]) {
         let question = api.question("\(NodePath.traffic)?here&since=\(seconds)s", for: request)
-        var traffic = try self.book().traffic(ofLast: seconds, at: Self.now)
+        var traffic = try self.store().traffic(ofLast: seconds, at: Self.now)
         var missing: [String] = []
         for other in try await api.server.askOthers(question, timeout: .seconds(2)) {
             if let report = other.answer.flatMap({ TrafficReport(bytes: $0.body) }) {

@@ -12,7 +12,7 @@ extension RaftNode {
         var isEmpty: Bool { self.truncateFrom == nil && self.entries.isEmpty && !self.hasHardState }
     }
 
-    struct BatchOnItsWay: Sendable {
+    struct InflightBatch: Sendable {
         var id: UInt64
         /// The end of the log when the batch was created. Once the batch is durable, so is this entry, unless its term
         /// has changed since.
@@ -115,7 +115,7 @@ extension RaftNode {
             id: self.nextBatch, truncateFrom: self.pending.truncateFrom, entries: self.pending.entries,
             hardState: self.pending.hasHardState ? self.hardState : nil, commitHint: self.commitIndex)
         self.batches.append(
-            BatchOnItsWay(
+            InflightBatch(
                 id: self.nextBatch, lastIndex: self.log.lastIndex, lastTerm: self.log.lastTerm,
                 truncateFrom: self.pending.truncateFrom, hasHardState: self.pending.hasHardState, sentAt: now))
         self.nextBatch += 1

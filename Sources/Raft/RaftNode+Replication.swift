@@ -41,16 +41,16 @@ extension RaftNode {
 
     /// The facts that sending needs. It is not the `Progress` itself, because holding a copy would force another copy
     /// at each change of its window.
-    private struct Outlook {
+    private struct SendState {
         var nextIndex: LogIndex
         var isInSnapshot: Bool
         var mayCarry: Bool
         var hasNews: Bool
     }
 
-    private func outlook(for peer: NodeID) -> Outlook? {
+    private func sendState(for peer: NodeID) -> SendState? {
         guard case .leader(let leader) = self.state, let position = leader.position(of: peer) else { return nil }
-        return Outlook(
+        return SendState(
             nextIndex: leader.peers[position].progress.nextIndex,
             isInSnapshot: leader.peers[position].progress.isInSnapshot,
             mayCarry: leader.peers[position].progress.mayCarryEntries(self.settings),
@@ -62,24 +62,24 @@ extension RaftNode {
     /// Sends appends as far as the server's window allows. With `force`, it sends at least one, as a heartbeat.
     mutating func sendAppend(to peer: NodeID, force: Bool, at now: Instant) {
         var isForced = force
-        while let outlook = self.outlook(for: peer) {
-            let previous = outlook.nextIndex.previous
-            guard !outlook.isInSnapshot, let previousTerm = self.log.term(at: previous) else {
-                if !outlook.isInSnapshot { self.startSnapshot(to: peer, at: now) }
+        while let sendState = self.sendState(for: peer) {
+            let previous = sendState.nextIndex.previous
+            guard !sendState.isInSnapshot, let previousTerm = self.log.term(at: previous) else {
+                if !sendState.isInSnapshot { self.startSnapshot(to: peer, at: now) }
                 // Entries wait for the snapshot. Until then, the server only needs to know that there is a leader.
                 if isForced { self.sendHeartbeat(to: peer, previous: .zero, previousTerm: .zero) }
                 return
             }
-            let carries = outlook.mayCarry && outlook.nextIndex <= self.log.lastIndex
-            guard carries, self.log.isCached(outlook.nextIndex) else {
-                if carries { self.fetch(from: outlook.nextIndex, for: peer) }
-                if isForced || (!carries && outlook.hasNews) {
+            let carries = sendState.mayCarry && sendState.nextIndex <= self.log.lastIndex
+            guard carries, self.log.isCached(sendState.nextIndex) else {
+                if carries { self.fetch(from: sendState.nextIndex, for: peer) }
+                if isForced || (!carries && sendState.hasNews) {
                     self.sendHeartbeat(to: peer, previous: previous, previousTerm: previousTerm)
                 }
                 return
             }
             let entries = self.log.entries(
-                from: outlook.nextIndex, through: self.log.lastIndex, maxCount: self.settings.appendEntriesMax,
+                from: sendState.nextIndex, through: self.log.lastIndex, maxCount: self.settings.appendEntriesMax,
                 maxBytes: self.settings.appendBytes.rawValue)
             self.send(entries, to: peer, previous: previous, previousTerm: previousTerm)
             isForced = false

@@ -65,7 +65,7 @@ public struct RaftNode: Sendable {
     // Durability: the content of the next batch, the batches on their way to disk, and the messages that wait for them.
     var pending = PendingBatch()
     var nextBatch: UInt64 = 1
-    var batches: Deque<BatchOnItsWay> = []
+    var batches: Deque<InflightBatch> = []
     var durableIndex: LogIndex
     var held: [HeldMessage] = []
 

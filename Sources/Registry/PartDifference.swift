@@ -247,7 +247,7 @@ extension Registry {
 
     fileprivate mutating func unloadTombstone(_ key: ByteKey) -> Tombstone? {
         let tombstone = self.tombstones.remove(key)
-        if let tombstone { self.tombstoneQueue.remove(TombstoneTurn(index: tombstone.index, key: key)) }
+        if let tombstone { self.tombstoneQueue.remove(TombstonePosition(index: tombstone.index, key: key)) }
         return tombstone
     }
 }

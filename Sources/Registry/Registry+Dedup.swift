@@ -59,7 +59,7 @@ struct RequestIdentity {
     var isDeduplicated: Bool { self.client != 0 && self.sequence != 0 }
 }
 
-enum Recollection {
+enum KnownResult {
     case unheard
     case known(LogResult)
     case forgotten
@@ -79,7 +79,7 @@ extension Registry {
     static let floorOutlives = Nanoseconds.seconds(24 * 3600)
     static let floorOutlivesEntries: UInt64 = 1_000_000
 
-    func recall(_ asked: RequestIdentity) -> Recollection {
+    func recall(_ asked: RequestIdentity) -> KnownResult {
         guard asked.isDeduplicated, let window = self.clients.get(asked.client) else { return .unheard }
         if asked.sequence <= window.floor { return .forgotten }
         let stored = self.results.get(ResultKey(client: asked.client, sequence: asked.sequence))

@@ -11,11 +11,11 @@ struct Tombstone: Sendable, Equatable {
 }
 
 /// A tombstone's position in the removal queue, which is ordered by age.
-struct TombstoneTurn: Comparable, Sendable {
+struct TombstonePosition: Comparable, Sendable {
     var index: UInt64
     var key: ByteKey
 
-    static func < (left: TombstoneTurn, right: TombstoneTurn) -> Bool {
+    static func < (left: TombstonePosition, right: TombstonePosition) -> Bool {
         left.index != right.index ? left.index < right.index : left.key < right.key
     }
 }
@@ -204,10 +204,10 @@ extension Registry {
 
     mutating func loadTombstone(_ key: ByteKey, _ tombstone: Tombstone) {
         if let earlier = self.tombstones.get(key) {
-            self.tombstoneQueue.remove(TombstoneTurn(index: earlier.index, key: key))
+            self.tombstoneQueue.remove(TombstonePosition(index: earlier.index, key: key))
         }
         self.tombstones.set(key, tombstone)
-        self.tombstoneQueue.set(TombstoneTurn(index: tombstone.index, key: key), Nothing())
+        self.tombstoneQueue.set(TombstonePosition(index: tombstone.index, key: key), Nothing())
     }
 
     mutating func loadKey(_ entry: KVEntry) {

@@ -19,7 +19,7 @@ public struct Registry: Sendable {
     var kv = HashedTable<ByteKey, KVEntry>(seed: 1)
     var heldKeys = PersistentMap<ByteKey, ByteKey>()
     var tombstones = HashedTable<ByteKey, Tombstone>(seed: 2)
-    var tombstoneQueue = PersistentMap<TombstoneTurn, Nothing>()
+    var tombstoneQueue = PersistentMap<TombstonePosition, Nothing>()
     var lockDelays = HashedTable<ByteKey, LockDelay>(seed: 3)
 
     // Sessions by id. The other two tables are indexes that lead to session ids.

@@ -7,7 +7,7 @@
 /// causes no writes. And because servers stay at their published coordinates, the coordinates do not drift.
 public struct Vivaldi: Sendable {
     /// Another node's coordinate and the measured round-trip time to it.
-    public struct Sighting: Sendable {
+    public struct Sample: Sendable {
         public var coordinate: Coordinate
         /// In seconds.
         public var roundTrip: Double
@@ -19,7 +19,7 @@ public struct Vivaldi: Sendable {
     }
 
     /// The published coordinate.
-    public private(set) var told: Coordinate
+    public private(set) var published: Coordinate
     private var coordinate: Coordinate
     /// The differences between measured and computed round trips, in seconds; the latest 20.
     private var residues: [Double] = []
@@ -39,31 +39,31 @@ public struct Vivaldi: Sendable {
 
     /// - Parameter coordinate: the node's coordinate from its last run.
     public init(at coordinate: Coordinate = .origin) {
-        self.told = coordinate.isSensible ? coordinate : .origin
-        self.coordinate = self.told
+        self.published = coordinate.isSensible ? coordinate : .origin
+        self.coordinate = self.published
     }
 
     /// - Parameter direction: the direction in which to move away from a node at the same place. The caller draws it at
     ///   random: `Coordinate.dimensions` numbers, not all 0.
-    public mutating func move(by sightings: [Sighting], direction: [Double]) {
-        let sightings = sightings.filter {
+    public mutating func move(by samples: [Sample], direction: [Double]) {
+        let samples = samples.filter {
             $0.coordinate.isSensible && (0...Self.longestRoundTrip).contains($0.roundTrip)
         }
-        if sightings.isEmpty { return }
+        if samples.isEmpty { return }
         for _ in 0..<Self.pulls {
-            for sighting in sightings { self.pull(sighting, direction) }
+            for sample in samples { self.pull(sample, direction) }
         }
-        self.residues += sightings.map { $0.roundTrip - self.coordinate.plainDistance(to: $0.coordinate) }
+        self.residues += samples.map { $0.roundTrip - self.coordinate.plainDistance(to: $0.coordinate) }
         self.residues.removeFirst(max(0, self.residues.count - Self.residuesKept))
         self.coordinate.adjustment = self.residues.reduce(0, +) / Double(2 * self.residues.count)
-        if self.isSurer || sightings.contains(where: { self.hasMoved(from: $0.coordinate) }) {
-            self.told = self.coordinate
+        if self.isSurer || samples.contains(where: { self.hasMoved(from: $0.coordinate) }) {
+            self.published = self.coordinate
         }
     }
 
-    private mutating func pull(_ sighting: Sighting, _ direction: [Double]) {
-        let other = sighting.coordinate
-        let roundTrip = max(sighting.roundTrip, Self.nothing)
+    private mutating func pull(_ sample: Sample, _ direction: [Double]) {
+        let other = sample.coordinate
+        let roundTrip = max(sample.roundTrip, Self.nothing)
         let lack = roundTrip - self.coordinate.plainDistance(to: other)
         // The node with the larger error moves more.
         let weight = self.coordinate.error / max(self.coordinate.error + other.error, Self.nothing)
@@ -74,13 +74,13 @@ public struct Vivaldi: Sendable {
     }
 
     /// - Parameter way: in seconds; negative values move towards the other node.
-    private mutating func push(from other: Coordinate, by way: Double, _ direction: [Double]) {
+    private mutating func push(from other: Coordinate, by step: Double, _ direction: [Double]) {
         var away = zip(self.coordinate.vector, other.vector).map { $0 - $1 }
         if length(away) < Self.nothing { away = direction }
         let heights = self.coordinate.height + other.height
         let whole = length(away) + heights
-        self.coordinate.vector = zip(self.coordinate.vector, away).map { $0 + way * $1 / whole }
-        let height = self.coordinate.height + way * heights / whole * Self.shareOfHeight
+        self.coordinate.vector = zip(self.coordinate.vector, away).map { $0 + step * $1 / whole }
+        let height = self.coordinate.height + step * heights / whole * Self.shareOfHeight
         self.coordinate.height = max(height, Coordinate.origin.height)
     }
 
@@ -89,9 +89,9 @@ public struct Vivaldi: Sendable {
     /// far without changing any distance.
     private func hasMoved(from other: Coordinate) -> Bool {
         let distance = self.coordinate.distance(to: other)
-        return abs(self.told.distance(to: other) - distance) > max(0.0005, distance / 10)
+        return abs(self.published.distance(to: other) - distance) > max(0.0005, distance / 10)
     }
 
     /// True when the error has at least halved since the node last published its coordinate.
-    private var isSurer: Bool { self.told.error > 0.1 && self.coordinate.error <= self.told.error / 2 }
+    private var isSurer: Bool { self.published.error > 0.1 && self.coordinate.error <= self.published.error / 2 }
 }

@@ -20,7 +20,7 @@ final class AcceptorHandler: ChannelInboundHandler {
         let settings: TransportSettings
         let logger: Logger
         let registry: AcceptedConnections
-        let told = LogThrottle()
+        let logThrottle = LogThrottle()
     }
 
     private enum Phase {
@@ -114,7 +114,7 @@ final class AcceptorHandler: ChannelInboundHandler {
     func errorCaught(context: ChannelHandlerContext, error: any Error) {
         if !self.isClosed {
             let reason = self.verified.failure ?? Self.text(error)
-            let isNew = self.surroundings.told.isNew(reason, of: context.remoteAddress?.ipAddress ?? "")
+            let isNew = self.surroundings.logThrottle.isNew(reason, of: context.remoteAddress?.ipAddress ?? "")
             self.logger.log(level: isNew ? .info : .debug, "connection failed", metadata: ["reason": "\(reason)"])
         }
         context.close(promise: nil)

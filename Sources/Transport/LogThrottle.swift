@@ -9,27 +9,27 @@ final class LogThrottle: Sendable {
     /// Limits the texts for each address, because they may contain data from a stranger that differs each time.
     private static let textsMax = 8
 
-    private let told = NIOLockedValueBox<[String: [String: NIODeadline]]>([:])
+    private let logged = NIOLockedValueBox<[String: [String: NIODeadline]]>([:])
 
     /// True when `text` should be logged: it was not logged for this address within ten minutes, and there were not too
     /// many other texts.
     func isNew(_ text: String, of address: String, now: NIODeadline = .now()) -> Bool {
-        self.told.withLockedValue { told in
-            if told.count >= Self.addressesMax, told[address] == nil { told.removeAll() }
-            var texts = (told[address] ?? [:]).filter { now - $0.value < Self.interval }
+        self.logged.withLockedValue { logged in
+            if logged.count >= Self.addressesMax, logged[address] == nil { logged.removeAll() }
+            var texts = (logged[address] ?? [:]).filter { now - $0.value < Self.interval }
             let isNew = texts[text] == nil && texts.count < Self.textsMax
             if isNew { texts[text] = now }
-            told[address] = texts
+            logged[address] = texts
             return isNew
         }
     }
 
     /// Like `isNew`, but for good news. Afterwards, every other text counts as new. Returns false only if `text` was
     /// the latest and only line.
-    func isTurn(to text: String, of address: String, now: NIODeadline = .now()) -> Bool {
-        self.told.withLockedValue { told in
-            if told.count >= Self.addressesMax, told[address] == nil { told.removeAll() }
-            let before = told.updateValue([text: now], forKey: address)
+    func isChange(to text: String, of address: String, now: NIODeadline = .now()) -> Bool {
+        self.logged.withLockedValue { logged in
+            if logged.count >= Self.addressesMax, logged[address] == nil { logged.removeAll() }
+            let before = logged.updateValue([text: now], forKey: address)
             return before?[text] == nil || before?.count != 1
         }
     }

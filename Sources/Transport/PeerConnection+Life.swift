@@ -100,7 +100,7 @@ extension PeerConnection {
         }
         guard isWanted else { return false }
         self.surroundings.logger.log(
-            level: self.surroundings.told.isTurn(to: "connected", of: self.address) ? .info : .debug,
+            level: self.surroundings.logThrottle.isChange(to: "connected", of: self.address) ? .info : .debug,
             "connected", metadata: ["address": "\(self.address)", "peer": "\(peer.identity)"])
         self.surroundings.events(.up(address: self.address, peer))
         return true
@@ -143,7 +143,7 @@ extension PeerConnection {
         guard let failures else { return }
         // Log the first failure visibly, but not the same failure every second.
         self.surroundings.logger.log(
-            level: self.surroundings.told.isNew(reason, of: self.address) ? .notice : .debug, "no connection",
+            level: self.surroundings.logThrottle.isNew(reason, of: self.address) ? .notice : .debug, "no connection",
             metadata: ["address": "\(self.address)", "reason": "\(reason)"])
         for call in calls { call.completion(.failure(failure(call.isSent))) }
         self.surroundings.events(.down(address: self.address, peer, reason: reason))

@@ -20,7 +20,7 @@ public final class PeerConnection: Sendable {
         let logger: Logger
         let events: @Sendable (PeerEvent) -> Void
         /// Outlives the connections, so that a reopened connection does not repeat log lines.
-        let told = LogThrottle()
+        let logThrottle = LogThrottle()
     }
 
     enum Phase: Sendable {

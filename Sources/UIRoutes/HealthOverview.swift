@@ -157,7 +157,7 @@ extension ServiceInstance {
 
 /// The outputs of failing checks. Equal outputs are counted, and only the first few different ones are kept.
 struct OutputSummary {
-    struct Saying {
+    struct Sample {
         var check: String
         var state: HealthOverview.State
         var output: String
@@ -168,7 +168,7 @@ struct OutputSummary {
     /// In bytes.
     private static let longest = 4096
 
-    private(set) var all: [Saying] = []
+    private(set) var all: [Sample] = []
     /// The number of failing checks that say something else.
     private(set) var others = 0
 
@@ -183,10 +183,10 @@ struct OutputSummary {
         }) {
             self.all[known].count += 1
         } else if self.all.count < Self.limit {
-            self.all.append(Saying(check: check.name, state: state, output: output))
+            self.all.append(Sample(check: check.name, state: state, output: output))
         } else if let milder = self.all.firstIndex(where: { $0.state < state }) {
             self.others += self.all[milder].count
-            self.all[milder] = Saying(check: check.name, state: state, output: output)
+            self.all[milder] = Sample(check: check.name, state: state, output: output)
         } else {
             self.others += 1
         }

@@ -46,14 +46,14 @@ enum UIHandlers {
         let datacenter = api.cluster.identity.datacenter
         let domain = "\(datacenter).\(api.settings.domain)"
         let caller = request.caller
-        let query: (Registry) throws(APIError) -> Answer<Sifted<[ServiceLine]>> = { registry in
+        let query: (Registry) throws(APIError) -> Answer<Prefiltered<[ServiceLine]>> = { registry in
             let behind = registry.services(behindGateway: gateway)
             let byName = Dictionary(grouping: behind.value, by: \.service.asciiLowercased)
             var nodes = registry.wholeNodes(of: Set(byName.keys))
             let isReduced = !caller.seesCatalog && nodes.removeHidden(from: caller)
             let lines = ServiceLine.all(nodes).compactMap { $0.behind(byName[$0.name.asciiLowercased] ?? [], domain) }
             return Answer(
-                value: Sifted(lines, isReduced: isReduced), index: max(behind.index, registry.catalogIndex),
+                value: Prefiltered(lines, isReduced: isReduced), index: max(behind.index, registry.catalogIndex),
                 watch: behind.watch + Registry.catalogWatch)
         }
         return try await api.read(request, query) { lines, mark in
@@ -91,7 +91,7 @@ struct ServiceLine: ProtectedRow {
         if own.isEmpty { return nil }
         var line = self
         line.gatewayAddresses = own.flatMap { service -> [String] in
-            guard case .ingress(let port, _, let hosts) = service.way else { return [] }
+            guard case .ingress(let port, _, let hosts) = service.kind else { return [] }
             return (hosts.isEmpty ? ["\(service.service).ingress.\(domain)."] : hosts).map { "\($0):\(port)" }
         }
         return line

@@ -10,10 +10,10 @@ import Protocol
 import Synchronization
 import Testing
 
-/// A server of a cluster with a mesh: its CA, and the keeper of its own services' certificates.
+/// A server of a cluster with a mesh: its CA, and the manager of its own services' certificates.
 struct ConnectDesk {
     let desk: Desk
-    let keeper: MeshKeeper
+    let manager: MeshCertificateManager
     let authority: MeshAuthorityService
     /// How the server asks itself, and how a client agent with the same name and id asks it.
     let local: any MeshQuestions
@@ -41,10 +41,10 @@ struct ConnectDesk {
             return await server.respond(to: Self.signed(request, cluster.identity.nodeUUID), origin: "s1")
         }
         let servers = desk.api === server ? self.local : self.forwarded
-        self.keeper = MeshKeeper(
+        self.manager = MeshCertificateManager(
             store: Memory(), isRegistered: { await names.contains($0) }, logger: logger, servers: servers)
-        self.desk.mesh.take(MeshAccess(credentials: self.keeper))
-        self.desk.serverMesh.take(MeshAccess(authority: self.authority, credentials: self.keeper))
+        self.desk.mesh.take(MeshAccess(credentials: self.manager))
+        self.desk.serverMesh.take(MeshAccess(authority: self.authority, credentials: self.manager))
     }
 
     /// Adds the header with which a server marks requests from an agent.

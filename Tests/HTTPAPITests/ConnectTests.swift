@@ -116,7 +116,7 @@ import Testing
         #expect(await mesh.desk.get("/v1/agent/connect/ca/leaf/web?index=\(index)&wait=20ms").body == first.body)
         let certificates = await mesh.desk.get("/v1/agent/metrics/certificates").body
         #expect(certificates.contains(#""Kind":"leaf","Name":"web""#))
-        await mesh.keeper.stop()
+        await mesh.manager.stop()
     }
 
     @Test func theRightToWriteAServiceIsEnoughForItsLeaf() async throws {
@@ -142,7 +142,7 @@ import Testing
         }
         #expect(try await mesh.sign("db", node: "s1", id: id, token: own).0 == 403)
         #expect(try await mesh.sign("a/b", node: "s1", id: id, token: management).0 == 400)
-        await mesh.keeper.stop()
+        await mesh.manager.stop()
     }
 
     @Test func anAgentGetsCertificatesForItsOwnNodesServicesAlone() async throws {

@@ -54,7 +54,7 @@ final class HiddenRowsWorld {
     private let seesOwnNode: Bool
     private var management = ""
     private let mesh: ConnectDesk
-    private let traffic = TrafficBook()
+    private let traffic = TrafficStore()
     private let streams = Streams()
     /// The id of a session on a hidden node, once there is one.
     private(set) var hiddenSession = "00000000-0000-4000-8000-000000000000"

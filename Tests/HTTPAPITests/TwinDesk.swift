@@ -9,10 +9,10 @@ import Synchronization
 import Testing
 import Units
 
-/// One of two APIs with the same state and the default policy `deny`. One takes the fast ways, and the other never does.
+/// One of two APIs with the same state and the default policy `deny`. One takes the fast paths, and the other never does.
 struct TwinDesk {
     let desk: Desk
-    let counts = FastWayCounts()
+    let counts = FastPathCounts()
     /// Counts the requests of a client agent that its server has answered on the event loop.
     let forwardedOnLoop = Counter()
     private let pipeline: HTTPPipeline
@@ -38,7 +38,7 @@ struct TwinDesk {
 
     init(isFast: Bool, audit: AuditTrail? = nil, _ change: (inout HTTPAPISettings) -> Void = { _ in }) async {
         var settings = HTTPAPISettings()
-        (settings.defaultPolicy, settings.takesFastWays, settings.fastWayCounts) = ("deny", isFast, self.counts)
+        (settings.defaultPolicy, settings.takesFastPaths, settings.fastPathCounts) = ("deny", isFast, self.counts)
         if !isFast { settings.answerCacheSize = ByteCount(0) }
         change(&settings)
         var access = AccessSettings()

@@ -1,6 +1,6 @@
 import TestSupport
 
-/// Random requests around the fast ways.
+/// Random requests around the fast paths.
 struct TwinRequests {
     var random: SeededGenerator
 

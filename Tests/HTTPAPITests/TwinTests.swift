@@ -8,7 +8,7 @@ import TestSupport
 import Testing
 import Units
 
-/// The fast ways only save work. Whatever a client sends, it gets the answers of the usual way, with the same effects.
+/// The fast paths only save work. Whatever a client sends, it gets the answers of the general path, with the same effects.
 @Suite(.inBothRoles, .timeLimit(.minutes(5))) struct TwinTests {
     private static let last = "OPTIONS /v1/kv/a HTTP/1.1\r\nHost: x\r\nConnection: close\r\n\r\n"
 
@@ -49,8 +49,8 @@ import Units
         } else {
             #expect(fast.forwardedOnLoop.value.load(ordering: .relaxed) > 100)
         }
-        for way in [.plainRequest, .key, .cachedAnswer, .parkedRead] as [FastWayCounts.Way] {
-            #expect(usual.counts[way] == 0)
+        for path in [.plainRequest, .key, .cachedAnswer, .parkedRead] as [FastPathCounts.Path] {
+            #expect(usual.counts[path] == 0)
         }
     }
 

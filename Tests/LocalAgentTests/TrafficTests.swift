@@ -12,21 +12,21 @@ struct TrafficTests {
     }
 
     @Test func aServerKnowsTheLastMinutesAndTheLastDay() {
-        let book = TrafficBook()
-        #expect(book.isEmpty)
+        let store = TrafficStore()
+        #expect(store.isEmpty)
         let noon: UInt64 = 1_800_000_000 / 86_400 * 86_400
-        book.take([self.pair: self.requests(1)], at: noon)
-        book.take([self.pair: self.requests(10)], at: noon + 600)
-        book.take([self.pair: self.requests(100)], at: noon + 7200)
+        store.take([self.pair: self.requests(1)], at: noon)
+        store.take([self.pair: self.requests(10)], at: noon + 600)
+        store.take([self.pair: self.requests(100)], at: noon + 7200)
         let now = noon + 7230
-        #expect(book.traffic(ofLast: 60, at: now)[self.pair] == self.requests(100))
-        #expect(book.traffic(ofLast: 86_400, at: now)[self.pair] == self.requests(111))
-        let next = TrafficBook()
-        #expect(next.restore(book.stored))
-        #expect(next.traffic(ofLast: 86_400, at: now) == book.traffic(ofLast: 86_400, at: now))
+        #expect(store.traffic(ofLast: 60, at: now)[self.pair] == self.requests(100))
+        #expect(store.traffic(ofLast: 86_400, at: now)[self.pair] == self.requests(111))
+        let next = TrafficStore()
+        #expect(next.restore(store.stored))
+        #expect(next.traffic(ofLast: 86_400, at: now) == store.traffic(ofLast: 86_400, at: now))
         // A day later, new calls make room.
-        book.take([self.pair: self.requests(1000)], at: now + 86_400)
-        #expect(book.traffic(ofLast: 86_400, at: now + 86_400)[self.pair] == self.requests(1100))
+        store.take([self.pair: self.requests(1000)], at: now + 86_400)
+        #expect(store.traffic(ofLast: 86_400, at: now + 86_400)[self.pair] == self.requests(1100))
         #expect(!next.restore(Array("[]".utf8)))
     }
 

@@ -34,17 +34,17 @@ private let chain = """
         let walk = try self.walk("/old/cart", [("x-canary", "1")])
         #expect(walk.route?.place == 1)
         #expect(walk.route?.match.text == "header X-Canary is 1")
-        #expect(walk.ways.map(\.share) == [100])
-        #expect(walk.ways.first?.targets.map(\.ServiceSubset) == ["v2", "v1"])
-        #expect(walk.ways.first?.request?.path == "/old/cart")
+        #expect(walk.branches.map(\.share) == [100])
+        #expect(walk.branches.first?.targets.map(\.ServiceSubset) == ["v2", "v1"])
+        #expect(walk.branches.first?.request?.path == "/old/cart")
     }
 
     @Test func eachPartOfASplitIsAWayWithItsOwnRequest() throws {
         let walk = try self.walk("/old/cart?id=7")
         #expect(walk.route?.place == 2)
-        #expect(walk.ways.map(\.share) == [95, 5, 0])
-        #expect(walk.ways.allSatisfy { $0.request?.path == "/cart?id=7" })
-        #expect(walk.ways.map { $0.request?.header("x-version") } == [["1"], [], []])
+        #expect(walk.branches.map(\.share) == [95, 5, 0])
+        #expect(walk.branches.allSatisfy { $0.request?.path == "/cart?id=7" })
+        #expect(walk.branches.map { $0.request?.header("x-version") } == [["1"], [], []])
     }
 
     @Test func theReportSaysWhichPartFailsAndWhy() throws {

@@ -118,8 +118,8 @@ private func place(_ x: Double, _ y: Double = 0, height: Double = 0, adjustment:
                 for node in self.nodes.indices {
                     let others = self.nodes.indices.prefix(servers ?? .max).filter { $0 != node }
                     let sightings = others.shuffled(using: &self.random).prefix(5).map { other in
-                        Vivaldi.Sighting(
-                            coordinate: self.nodes[other].told,
+                        Vivaldi.Sample(
+                            coordinate: self.nodes[other].published,
                             roundTrip: self.roundTrips[node][other]
                                 * (1 + Double.random(in: 0...noise, using: &self.random)))
                     }
@@ -136,7 +136,7 @@ private func place(_ x: Double, _ y: Double = 0, height: Double = 0, adjustment:
             var errors: [Double] = []
             for one in self.nodes.indices {
                 for other in 0..<one {
-                    let estimate = self.nodes[one].told.distance(to: self.nodes[other].told)
+                    let estimate = self.nodes[one].published.distance(to: self.nodes[other].published)
                     errors.append(abs(estimate - self.roundTrips[one][other]) / self.roundTrips[one][other])
                 }
             }
@@ -164,9 +164,9 @@ private func place(_ x: Double, _ y: Double = 0, height: Double = 0, adjustment:
         network.pass(rounds: 60, servers: 3, noise: 0.02)
         var news = 0
         for _ in 0..<100 {
-            let before = network.nodes.map(\.told)
+            let before = network.nodes.map(\.published)
             network.pass(rounds: 1, servers: 3, noise: 0.02)
-            news += zip(before, network.nodes).count { $0 != $1.told }
+            news += zip(before, network.nodes).count { $0 != $1.published }
         }
         // Out of 2,000 updates.
         #expect(news < 20)
@@ -175,30 +175,30 @@ private func place(_ x: Double, _ y: Double = 0, height: Double = 0, adjustment:
     @Test func whoComesBackGoesOnFromWhereItWas() {
         var network = Network(count: 20, seed: 8)
         network.pass(rounds: 60)
-        let before = network.nodes[3].told
+        let before = network.nodes[3].published
         network.nodes[3] = Vivaldi(at: before)
         network.pass(rounds: 5)
-        #expect(network.nodes[3].told == before)
+        #expect(network.nodes[3].published == before)
     }
 
     @Test func aMoveIsTold() throws {
         var node = Vivaldi()
-        let sighting = Vivaldi.Sighting(coordinate: place(0), roundTrip: 0.01)
+        let sighting = Vivaldi.Sample(coordinate: place(0), roundTrip: 0.01)
         node.move(by: [sighting], direction: [1, 0, 0, 0, 0, 0, 0, 0])
-        #expect(node.told.vector[0] > 0.005 && node.told.vector[0] < 0.01)
-        #expect(node.told.vector.dropFirst().allSatisfy { $0 == 0 } && node.told.error < 1.5)
+        #expect(node.published.vector[0] > 0.005 && node.published.vector[0] < 0.01)
+        #expect(node.published.vector.dropFirst().allSatisfy { $0 == 0 } && node.published.error < 1.5)
     }
 
     @Test func whatNobodyMeasuresLeadsNobodyAstray() {
         var far = place(1e9)
         var node = Vivaldi(at: far)
-        #expect(node.told == .origin)
+        #expect(node.published == .origin)
         far.vector = [.nan]
-        var sightings = [far, place(.infinity)].map { Vivaldi.Sighting(coordinate: $0, roundTrip: 0.1) }
-        sightings += [-1, 11, .nan].map { Vivaldi.Sighting(coordinate: place(1), roundTrip: $0) }
+        var sightings = [far, place(.infinity)].map { Vivaldi.Sample(coordinate: $0, roundTrip: 0.1) }
+        sightings += [-1, 11, .nan].map { Vivaldi.Sample(coordinate: place(1), roundTrip: $0) }
         for sighting in sightings {
             node.move(by: [sighting], direction: [1, 0, 0, 0, 0, 0, 0, 0])
         }
-        #expect(node.told == .origin)
+        #expect(node.published == .origin)
     }
 }

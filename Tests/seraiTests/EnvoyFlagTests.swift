@@ -110,10 +110,11 @@ struct EnvoyFlagTests {
     ])
     func envoySpeaksWhatTheAgentSpeaks(line: String, ports: [Int], port: Int, usesTLS: Bool) throws {
         let offered = try ports.map { try XdsAddress("0.0.0.0:\($0)", usesTLS: $0 == 8503) }
-        let way = try XdsOptions.parse(line.split(separator: " ").map(String.init)).way(
+        let connection = try XdsOptions.parse(line.split(separator: " ").map(String.init)).connection(
             offered, CommandEnvironment([:]))
-        #expect(way.agent == (port == 0 ? .socket(path: "a.sock") : .address(.init(host: "127.0.0.1", port: port))))
-        #expect(way.usesTLS == usesTLS)
+        #expect(
+            connection.agent == (port == 0 ? .socket(path: "a.sock") : .address(.init(host: "127.0.0.1", port: port))))
+        #expect(connection.usesTLS == usesTLS)
     }
 
     @Test func metricsOverTLSNeedAllTheirFiles() throws {

@@ -66,7 +66,7 @@ public struct AccessTrial {
     private static func place(_ refusal: Refusal) -> [String] {
         let (user, question) = (refusal.use.user, refusal.use.question)
         return [
-            user.accessor, user.way.rawValue, user.address, user.node, question.resource.name, question.text,
+            user.accessor, user.interface.rawValue, user.address, user.node, question.resource.name, question.text,
         ]
     }
 }

@@ -3,7 +3,7 @@ import Units
 /// The user of a right: a token, or for requests without one, the place where they come from.
 public struct AccessUser: Sendable, Hashable {
     /// The interface through which the requests arrive. DNS questions, for example, can't carry a token.
-    public enum Way: String, Sendable, CaseIterable {
+    public enum Interface: String, Sendable, CaseIterable {
         case http, dns, proxy
         /// An agent writes its own services into the catalog.
         case registration
@@ -11,7 +11,7 @@ public struct AccessUser: Sendable, Hashable {
 
     /// The public name of the token. The fields below are empty then.
     public var accessor = ""
-    public var way = Way.http
+    public var interface = Interface.http
     /// The node that the requests arrived at.
     public var node = ""
     /// The client's address. Empty for programs on the node itself.
@@ -19,8 +19,8 @@ public struct AccessUser: Sendable, Hashable {
 
     public init(accessor: String) { self.accessor = accessor }
 
-    public init(_ way: Way, node: String, address: String = "") {
-        self.way = way
+    public init(_ interface: Interface, node: String, address: String = "") {
+        self.interface = interface
         self.node = node
         self.address = address
     }
@@ -42,15 +42,16 @@ public struct AccessUse: Sendable, Hashable {
 
 extension Caller {
     /// The caller as the record of used rights names it. Without a token, that is its place.
-    public func user(_ way: AccessUser.Way, node: String, address: String = "") -> AccessUser {
+    public func user(_ interface: AccessUser.Interface, node: String, address: String = "") -> AccessUser {
         self.kind == .token && !self.accessor.isEmpty
-            ? AccessUser(accessor: self.accessor) : AccessUser(way, node: node, address: address)
+            ? AccessUser(accessor: self.accessor) : AccessUser(interface, node: node, address: address)
     }
 }
 
 /// How often a right was used, as nodes tell it each other and as they store it. Later fields must be optional.
 public struct AccessUseRow: Sendable, Codable, Equatable {
     public var accessor: String?
+    /// The user's interface. Stored records and reports have this key.
     public var way: String?
     public var node: String?
     public var address: String?
@@ -67,7 +68,7 @@ public struct AccessUseRow: Sendable, Codable, Equatable {
     public init(_ use: AccessUse, count: UInt64, last: UInt64) {
         func some(_ text: String) -> String? { text.isEmpty ? nil : text }
         self.accessor = some(use.user.accessor)
-        self.way = use.user.accessor.isEmpty ? use.user.way.rawValue : nil
+        self.way = use.user.accessor.isEmpty ? use.user.interface.rawValue : nil
         self.node = some(use.user.node)
         self.address = some(use.user.address)
         self.resource = use.question.resource.name
@@ -87,9 +88,9 @@ public struct AccessUseRow: Sendable, Codable, Equatable {
     /// Nil if a newer version has written something that this one does not know.
     public var use: AccessUse? {
         guard let resource = AccessResource(name: self.resource), let action = AccessAction(name: self.access),
-            let way = AccessUser.Way(rawValue: self.way ?? "http")
+            let interface = AccessUser.Interface(rawValue: self.way ?? "http")
         else { return nil }
-        var user = AccessUser(way, node: self.node ?? "", address: self.address ?? "")
+        var user = AccessUser(interface, node: self.node ?? "", address: self.address ?? "")
         if let accessor { user = AccessUser(accessor: accessor) }
         let name = ByteKey(self.name ?? "")
         let scope: AccessQuestion.Scope

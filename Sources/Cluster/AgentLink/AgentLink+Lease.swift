@@ -82,7 +82,8 @@ extension AgentLink {
                 self.logger.info("using a server", metadata: ["address": "\(address)"])
             }
             for observer in observers { observer(event) }
-        case .maintain(let server, let learnsServers): self.upkeep.continuation.yield((server, learnsServers))
+        case .maintain(let server, let learnsServers):
+            self.maintenanceRequests.continuation.yield((server, learnsServers))
         case .trace(let trace): self.log(trace)
         }
     }
@@ -132,7 +133,7 @@ extension AgentLink {
     /// Updates the list of servers and renews the certificate. That may be slow, so the lease does not wait for it. Runs until
     /// cancelled.
     func maintain(_ wire: Wire) async {
-        for await (server, learnsServers) in self.upkeep.stream {
+        for await (server, learnsServers) in self.maintenanceRequests.stream {
             if learnsServers { await self.learnServers(wire, from: server) }
             let credentials: NodeCredentials = wire.security.credentials
             let names: ServedNames = ServedNames(

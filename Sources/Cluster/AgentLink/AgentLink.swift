@@ -28,10 +28,11 @@ public final class AgentLink: Sendable {
     /// Each input answers a directive or reports the end of a connection, so there are few.
     let inputs: (stream: AsyncStream<Input>, continuation: AsyncStream<Input>.Continuation) =
         AsyncStream.makeStream(of: Input.self)
-    let upkeep: (stream: AsyncStream<Upkeep>, continuation: AsyncStream<Upkeep>.Continuation) =
-        AsyncStream.makeStream(of: Upkeep.self, bufferingPolicy: .bufferingNewest(1))
+    let maintenanceRequests:
+        (stream: AsyncStream<MaintenanceRequest>, continuation: AsyncStream<MaintenanceRequest>.Continuation) =
+            AsyncStream.makeStream(of: MaintenanceRequest.self, bufferingPolicy: .bufferingNewest(1))
 
-    typealias Upkeep = (server: String, learnsServers: Bool)
+    typealias MaintenanceRequest = (server: String, learnsServers: Bool)
 
     struct State {
         /// The parts that need a certificate. Nil until the agent has one.
@@ -100,7 +101,7 @@ public final class AgentLink: Sendable {
             }
             link.state.withLock { $0.saving = Task { await link.saveViews(in: file) } }
             link.keep(Task { await link.run() })
-            link.keep(Task { await link.survey() })
+            link.keep(Task { await link.measureRoundTrips() })
             if settings.joinTime != nil { link.keep(Task { await link.endWithoutServer() }) }
             return link
         } catch let error as StartError {
@@ -271,7 +272,7 @@ public final class AgentLink: Sendable {
     }
 
     /// Measures the distances to the servers at intervals. Runs until cancelled.
-    private func survey() async {
+    private func measureRoundTrips() async {
         while !Task.isCancelled {
             do { try await Task.sleep(nanoseconds: self.coordinates.rest.rawValue) } catch { return }
             let (wire, servers) = self.state.withLock { state in

@@ -209,17 +209,17 @@ package struct LinkCore: Sendable {
     /// A server has caught up with its leader before it answers the first lease. If it has applied less than the agent
     /// has seen, the disks of all servers were set back to an earlier day. Older servers say nothing, which is index 0.
     private mutating func advance(to ack: PeerAck, after call: Call, at now: Instant) {
-        let told: HistoryPosition = HistoryPosition(history: HistoryID(ack.history), applied: LogIndex(ack.applied))
+        let reported: HistoryPosition = HistoryPosition(history: HistoryID(ack.history), applied: LogIndex(ack.applied))
         let hasOtherID: Bool =
-            told.history != nil && self.position.history != nil && told.history != self.position.history
-        if hasOtherID || (call.isFirst && told.applied > .zero && told.applied < call.seen) {
-            self.directives += [.trace(.newHistory(from: self.position, to: told)), .announce(.newHistory)]
+            reported.history != nil && self.position.history != nil && reported.history != self.position.history
+        if hasOtherID || (call.isFirst && reported.applied > .zero && reported.applied < call.seen) {
+            self.directives += [.trace(.newHistory(from: self.position, to: reported)), .announce(.newHistory)]
             // New servers may have no id yet. The old one stays, because a restore can come before the agent hears of theirs.
-            (self.position.applied, self.newHistory) = (told.applied, NewHistory(noticed: now))
+            (self.position.applied, self.newHistory) = (reported.applied, NewHistory(noticed: now))
             self.shownIndex = .zero
         }
-        self.position.history = told.history ?? self.position.history
-        self.position.applied = max(self.position.applied, told.applied)
+        self.position.history = reported.history ?? self.position.history
+        self.position.applied = max(self.position.applied, reported.applied)
     }
 
     /// The server answers but can't be used. For example, it has no leader or is about to stop.

@@ -14,7 +14,7 @@ final class CoordinateTracker: Sendable {
         var place: Vivaldi?
         /// The servers that are still to be measured in this round.
         var waiting: [String] = []
-        var sightings: [Vivaldi.Sighting] = []
+        var samples: [Vivaldi.Sample] = []
         var nextRound = Instant.start
         var pause = CoordinateTracker.shortestPause
     }
@@ -33,7 +33,7 @@ final class CoordinateTracker: Sendable {
     init(_ surroundings: ClusterSurroundings) { self.surroundings = surroundings }
 
     /// The coordinate for other nodes. Nil until `begin`.
-    var coordinate: Coordinate? { self.state.withLock { $0.place?.told } }
+    var coordinate: Coordinate? { self.state.withLock { $0.place?.published } }
 
     /// - Parameter coordinate: this node's stored coordinate, or nil. Only the first call has an effect.
     func begin(at coordinate: Coordinate?) {
@@ -69,7 +69,7 @@ final class CoordinateTracker: Sendable {
     func look(at server: String, through pool: PeerPool) async {
         var request = PeerRequest()
         request.status = PeerStatus()
-        var sighting: Vivaldi.Sighting?
+        var sample: Vivaldi.Sample?
         // The first request may have to wait for the connection, so it is not measured.
         for question in 0...Self.questions {
             let asked = self.surroundings.now()
@@ -77,20 +77,20 @@ final class CoordinateTracker: Sendable {
             let time = Double(self.surroundings.now().since(asked).rawValue) / 1e9
             guard case .status(let status) = response?.kind, status.hasCoordinate else { break }
             if question == 0 { continue }
-            sighting = .init(
-                coordinate: Coordinate(status.coordinate), roundTrip: min(time, sighting?.roundTrip ?? time))
+            sample = .init(
+                coordinate: Coordinate(status.coordinate), roundTrip: min(time, sample?.roundTrip ?? time))
         }
-        self.note(sighting)
+        self.note(sample)
     }
 
     /// Stores a measurement. After the last server of a round, updates the node's coordinate.
-    private func note(_ sighting: Vivaldi.Sighting?) {
+    private func note(_ sample: Vivaldi.Sample?) {
         let direction = (0..<Coordinate.dimensions).map { _ in Double(self.surroundings.random(2000)) - 999.5 }
         self.state.withLock { state in
-            if let sighting { state.sightings.append(sighting) }
+            if let sample { state.samples.append(sample) }
             guard state.waiting.isEmpty else { return }
-            state.place?.move(by: state.sightings, direction: direction)
-            state.sightings = []
+            state.place?.move(by: state.samples, direction: direction)
+            state.samples = []
         }
     }
 }

@@ -14,7 +14,7 @@ final class Founding: Sendable {
     private let settings: ServerSettings
     private let pool: PeerPool
     private let thread: BlockingThread
-    private let desk: Desk
+    private let durable: DurableState
     private let logger: Logger
     private let shown: Mutex<Shown>
     private let raftHeard = Atomic(false)
@@ -32,7 +32,7 @@ final class Founding: Sendable {
 
     /// Used only on the blocking thread, so that each decision is durable before the next one.
     /// Unchecked: only closures that run on `thread` access it.
-    private final class Desk: @unchecked Sendable {
+    private final class DurableState: @unchecked Sendable {
         var bootstrap: Bootstrap
         let log: OpenedLog
 
@@ -68,7 +68,7 @@ final class Founding: Sendable {
         self.pool = pool
         self.thread = thread
         self.logger = logger
-        self.desk = Desk(Bootstrap(me: me, expect: settings.expect, promise: promise), log)
+        self.durable = DurableState(Bootstrap(me: me, expect: settings.expect, promise: promise), log)
         self.shown = Mutex(Shown(promisedTo: promise?.founder, addresses: []))
         for address in settings.join { self.learn(address) }
     }
@@ -90,12 +90,12 @@ final class Founding: Sendable {
         let asked = Bootstrap.Promise(
             founder: NodeID(prepare.founder), ballot: prepare.ballot, configuration: prepare.configuration.configuration
         )
-        let desk = self.desk
+        let durable = self.durable
         do {
             let (given, promise) = try await self.thread.run { () throws -> (Bool, Bootstrap.Promise?) in
-                let given = desk.bootstrap.prepare(asked, logIsEmpty: desk.log.isEmpty)
-                if given { try desk.keep(asked) }
-                return (given, desk.bootstrap.promise)
+                let given = durable.bootstrap.prepare(asked, logIsEmpty: durable.log.isEmpty)
+                if given { try durable.keep(asked) }
+                return (given, durable.bootstrap.promise)
             }
             self.show(promise)
             var response = PeerResponse()
@@ -151,8 +151,8 @@ final class Founding: Sendable {
         var deadline = JoinDeadline(self.settings.join.isEmpty ? nil : self.settings.joinTime)
         while true {
             try Task.checkCancellation()
-            let desk = self.desk
-            let generation = try await self.thread.run { desk.bootstrap.generation }
+            let durable = self.durable
+            let generation = try await self.thread.run { durable.bootstrap.generation }
             let answers = await self.probeAll()
             if !answers.isEmpty { deadline.isMet = true }
             if let complaint = deadline.complaint(self.settings.join) { throw StartError.network(complaint) }
@@ -182,8 +182,8 @@ final class Founding: Sendable {
                 "bootstrap_expect is 1, but the servers at \(others.joined(separator: ", ")) may already have a "
                     + "cluster, and do not answer: start them, or remove them from retry_join to create a new cluster")
         }
-        let desk = self.desk
-        return try await self.thread.run { desk.bootstrap.round(answers.map(\.bootstrap), asked: generation) }
+        let durable = self.durable
+        return try await self.thread.run { durable.bootstrap.round(answers.map(\.bootstrap), asked: generation) }
     }
 
     /// Closes connections to addresses of servers that are also reachable at their reported address.
@@ -259,8 +259,8 @@ final class Founding: Sendable {
 
     /// Collects the promises of all servers and then writes the first entry. Returns true when it is durable.
     private func found(_ promise: Bootstrap.Promise) async throws -> Bool {
-        let desk = self.desk
-        try await self.thread.run { try desk.keep(promise) }
+        let durable = self.durable
+        try await self.thread.run { try durable.keep(promise) }
         self.show(promise)
         let others = promise.configuration.voters.filter { $0.id != self.me.id }
         let promised = await withTaskGroup(of: Bool.self) { group in
@@ -271,9 +271,10 @@ final class Founding: Sendable {
         }
         guard promised == others.count else { return false }
         let founded = try await self.thread.run { () throws -> Bool in
-            guard desk.bootstrap.promise == promise else { return false }
-            let founded = try desk.log.use { storage throws(StorageError) in try storage.found(promise.configuration) }
-            if founded { try desk.log.reopen() }
+            guard durable.bootstrap.promise == promise else { return false }
+            let founded = try durable.log.use { storage throws(StorageError) in try storage.found(promise.configuration)
+            }
+            if founded { try durable.log.reopen() }
             return founded
         }
         if founded {

@@ -70,10 +70,10 @@ final class BackupFile: @unchecked Sendable {
 
 /// The end of a backup: eight marker bytes and the SHA-256 of everything before. SQLite ignores it.
 enum BackupTrailer {
-    static let marking = Array("SERAIBK1".utf8)
+    static let magic = Array("SERAIBK1".utf8)
     static let count = 40
 
-    static func bytes(_ hash: SHA256) -> [UInt8] { Self.marking + hash.finalize().bytes }
+    static func bytes(_ hash: SHA256) -> [UInt8] { Self.magic + hash.finalize().bytes }
 }
 
 extension Server {
@@ -180,7 +180,7 @@ extension Server {
         guard size > UInt64(BackupTrailer.count) else { throw .corrupt("it is too short") }
         let end = size - UInt64(BackupTrailer.count)
         let trailer = try files.read(path, at: end, count: BackupTrailer.count)
-        guard trailer.starts(with: BackupTrailer.marking) else { return }
+        guard trailer.starts(with: BackupTrailer.magic) else { return }
         var hash = SHA256()
         var offset: UInt64 = 0
         while offset < end {

@@ -10,7 +10,7 @@ extension Server {
     public var coordinate: Coordinate? { self.coordinates.coordinate }
 
     /// Measures the distances to the other servers at intervals. Runs until cancelled.
-    func survey() async {
+    func measureRoundTrips() async {
         guard self.settings.hasCoordinates else { return }
         while !Task.isCancelled {
             do { try await EverySecond.shared.next() } catch { return }

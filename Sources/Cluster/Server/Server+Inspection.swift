@@ -7,7 +7,7 @@ import Synchronization
 import Units
 
 extension LogSummary {
-    init(_ log: LogStorage.Look) {
+    init(_ log: LogStorage.Overview) {
         self.init()
         self.node = log.identity?.node ?? ""
         self.cluster = log.identity?.cluster ?? ""
@@ -47,7 +47,7 @@ extension Server {
         let storage = self.storageLoop.inbox
         let wanted = min(max(count, 1), LogSummary.entriesMax)
         let answer = await Self.answer(within: .seconds(10)) { reply in
-            storage.post(.look(from: from, count: wanted, maxBytes: Self.lookBytesMax, reply: reply))
+            storage.post(.overview(from: from, count: wanted, maxBytes: Self.lookBytesMax, reply: reply))
         }
         guard let log = answer else { throw .refused(status: 503, text: "reading this server's log took too long") }
         let status = await self.statusHere()

@@ -111,7 +111,7 @@ extension Server {
         self.keep(Task { await self.sealStoredSecrets() })
         self.keep(Task { await self.lookAfterServers() })
         self.keep(Task { await PeerSearch(self).run() })
-        self.keep(Task { await self.survey() })
+        self.keep(Task { await self.measureRoundTrips() })
         self.keep(Task { await self.recordCoordinates() })
         self.keep(Task { await self.passOutputs() })
         if let founding = self.life.withLock({ $0.founding }) { self.keep(Task { await self.find(founding, log) }) }
@@ -216,14 +216,14 @@ extension Server {
             let journal = self.journal.start(from: snapshot)
             life.threads = Threads(
                 storage: self.storageLoop.start(log), snapshots: self.snapshotLoop.start(),
-                replica: self.loop.start(replica, outlets: self.outlets), journal: journal)
+                replica: self.loop.start(replica, receivers: self.receivers), journal: journal)
         }
     }
 
-    private var outlets: ReplicaLoop.Outlets {
+    private var receivers: ReplicaLoop.Receivers {
         let storage = self.storageLoop.inbox
         let fatal = self.settings.fatal
-        return ReplicaLoop.Outlets(
+        return ReplicaLoop.Receivers(
             persist: { storage.post(.persist($0), always: true) },
             send: { [self] in self.send($0) },
             storage: { [self] in self.pass($0) },

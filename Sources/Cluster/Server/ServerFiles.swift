@@ -103,7 +103,7 @@ struct ServerFiles: Sendable {
     /// a new one.
     private static func secret(_ settings: ServerSettings, isFirstStart: Bool) throws(StartError) -> ClusterSecret {
         let path = "\(settings.dataDirectory)/\(ClusterSecret.fileName)"
-        if let secret = try Self.keptSecret(path) {
+        if let secret = try Self.storedSecret(path) {
             // A token that is no longer needed may have expired. But a token of another cluster is an error to report.
             if let text = settings.joinToken, let token = try? JoinToken.parse(text, expecting: .server),
                 token.clusterID != secret.clusterID
@@ -138,7 +138,7 @@ struct ServerFiles: Sendable {
                 + "one). Only a single server with bootstrap_expect 1 and without retry_join creates its own key.")
     }
 
-    private static func keptSecret(_ path: String) throws(StartError) -> ClusterSecret? {
+    private static func storedSecret(_ path: String) throws(StartError) -> ClusterSecret? {
         do throws(CertificatesError) {
             return try ClusterSecret.load(from: path)
         } catch {

@@ -28,7 +28,7 @@ final class ReplicaLoop: Sendable {
     var isRunning: Bool { self.running.load(ordering: .acquiring) }
 
     /// Receivers of the directives.
-    struct Outlets: Sendable {
+    struct Receivers: Sendable {
         var persist: @Sendable ([PersistBatch]) -> Void
         var send: @Sendable ([Message]) -> Void
         var storage: @Sendable (ReplicaDirective) -> Void
@@ -53,12 +53,12 @@ final class ReplicaLoop: Sendable {
         self.logger = logger
     }
 
-    func start(_ replica: Replica, outlets: Outlets) -> WorkerThread {
+    func start(_ replica: Replica, receivers: Receivers) -> WorkerThread {
         self.running.store(true, ordering: .releasing)
         return WorkerThread(name: "serai-replica") {
             var state = LoopState(replica: replica)
             PendingRequests.publish(state.replica, to: self.published, watches: self.watches)
-            self.run(&state, outlets)
+            self.run(&state, receivers)
         }
     }
 
@@ -94,7 +94,7 @@ final class ReplicaLoop: Sendable {
         }
     }
 
-    private func run(_ state: inout LoopState, _ outlets: Outlets) {
+    private func run(_ state: inout LoopState, _ receivers: Receivers) {
         var directives: [ReplicaDirective] = []
         var now = SystemClock.now()
         var lastTick = now
@@ -111,7 +111,7 @@ final class ReplicaLoop: Sendable {
                 state.pending.expire(at: now)
             }
             state.replica.flush(at: now, wallTime: wallTime, into: &directives)
-            self.obey(&directives, &state, outlets)
+            self.obey(&directives, &state, receivers)
         }
         self.end([], &state)
     }
@@ -165,7 +165,7 @@ final class ReplicaLoop: Sendable {
 
     /// Messages and disk writes go first, because others wait for them. Then the new state is published, and the
     /// answers are sent last. So whoever gets an answer can see the state that it refers to.
-    private func obey(_ directives: inout [ReplicaDirective], _ state: inout LoopState, _ outlets: Outlets) {
+    private func obey(_ directives: inout [ReplicaDirective], _ state: inout LoopState, _ receivers: Receivers) {
         var batches: [PersistBatch] = []
         var messages: [Message] = []
         for directive in directives {
@@ -173,33 +173,33 @@ final class ReplicaLoop: Sendable {
             case .persist(let batch): batches.append(batch)
             case .send(let message): messages.append(message)
             case .fetchEntries, .readSnapshotChunk, .storeSnapshotChunk, .installSnapshot, .takeSnapshot, .compact:
-                Self.flush(&batches, to: outlets)
-                outlets.storage(directive)
+                Self.flush(&batches, to: receivers)
+                receivers.storage(directive)
             // Before the state is published: whoever sees it finds its changes in the journal.
-            case .journal(let changes): outlets.journal(changes)
+            case .journal(let changes): receivers.journal(changes)
             case .trace(let event):
-                if case .quarantineLifted = event { outlets.quarantineLifted() }
+                if case .quarantineLifted = event { receivers.quarantineLifted() }
                 self.trace(event)
             case .halt(let reason):
                 self.published.withLock { $0.halted = reason }
-                outlets.halt(reason)
+                receivers.halt(reason)
             case .publish, .leadership, .answer, .refuse, .readable, .readRefused, .sessionRenewed, .administered: break
             }
         }
         let wakeups = state.wakeups
-        if !messages.isEmpty { wakeups.gather { outlets.send(messages) } }
-        Self.flush(&batches, to: outlets)
+        if !messages.isEmpty { wakeups.gather { receivers.send(messages) } }
+        Self.flush(&batches, to: receivers)
         wakeups.gather {
             state.pending.tell(
                 directives, of: state.replica, published: self.published, watches: self.watches,
-                leadershipChanged: outlets.leadershipChanged)
+                leadershipChanged: receivers.leadershipChanged)
         }
         directives.removeAll(keepingCapacity: true)
     }
 
-    private static func flush(_ batches: inout [PersistBatch], to outlets: Outlets) {
+    private static func flush(_ batches: inout [PersistBatch], to receivers: Receivers) {
         guard !batches.isEmpty else { return }
-        outlets.persist(batches)
+        receivers.persist(batches)
         batches.removeAll()
     }
 

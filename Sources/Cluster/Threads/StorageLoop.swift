@@ -22,7 +22,7 @@ enum StorageItem: Sendable {
     /// The log again contains everything that this server once acknowledged.
     case liftQuarantine
     /// The contents of the log, for operators.
-    case look(from: LogIndex?, count: Int, maxBytes: Int, reply: @Sendable (LogStorage.Look) -> Void)
+    case overview(from: LogIndex?, count: Int, maxBytes: Int, reply: @Sendable (LogStorage.Overview) -> Void)
     case stop
 }
 
@@ -151,8 +151,8 @@ final class StorageLoop: @unchecked Sendable {
             case .liftQuarantine:
                 // If there is no space, the quarantine remains on disk, and the server heals again after a restart.
                 do throws(StorageError) { try storage.liftQuarantine() } catch .diskFull {}
-            case .look(let from, let count, let maxBytes, let reply):
-                reply(try storage.look(from: from, count: count, maxBytes: maxBytes))
+            case .overview(let from, let count, let maxBytes, let reply):
+                reply(try storage.overview(from: from, count: count, maxBytes: maxBytes))
             case .persist, .stop: break
             }
         } catch {

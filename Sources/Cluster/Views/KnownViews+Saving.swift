@@ -127,8 +127,8 @@ extension KnownViews {
         return SavedViews(position: self.position, views: ranked.sorted { $0.rank < $1.rank }.map(\.view))
     }
 
-    mutating func note(_ told: HistoryPosition?, at now: Instant) {
-        let position: HistoryPosition = told ?? self.position
+    mutating func note(_ reported: HistoryPosition?, at now: Instant) {
+        let position: HistoryPosition = reported ?? self.position
         let isNamed: Bool = position.history != self.position.history
         self.position = HistoryPosition(
             history: position.history, applied: max(self.position.applied, position.applied))

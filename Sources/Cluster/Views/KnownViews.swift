@@ -208,10 +208,10 @@ package struct KnownViews: Sendable {
         at now: Instant
     ) {
         // The answer may have waited for long, for example while this process stood still.
-        let told: ViewAge = ViewAge(
+        let reported: ViewAge = ViewAge(
             confirmed: sent + min(Nanoseconds(answer.heldNs), now.since(sent)),
             serverContact: Nanoseconds(answer.lastContactNs), knewLeader: answer.knownLeader)
-        let age: ViewAge = view.shown?.age.joined(with: told) ?? told
+        let age: ViewAge = view.shown?.age.joined(with: reported) ?? reported
         if let rows {
             self.wantSave(afterChangeOf: topic, isFirst: view.shown == nil, at: now)
             (view.rows, view.digest, view.index) = (rows, Array(answer.digest), answer.index)

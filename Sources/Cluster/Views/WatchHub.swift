@@ -23,7 +23,7 @@ package final class WatchHub: Sendable {
         var watchers: [UInt64: Watcher] = [:]
         var exact: [Target: Set<UInt64>] = [:]
         var prefixes: [Target: Set<UInt64>] = [:]
-        var sieve = WatchSieve()
+        var filter = WatchFilter()
         var recent: [(index: LogIndex, touch: Touch)] = []
         /// `recent` contains all changes after this index.
         var recentSince = LogIndex.zero
@@ -141,7 +141,7 @@ package final class WatchHub: Sendable {
 extension WatchHub.State {
     fileprivate mutating func add(_ watch: WatchKey, _ id: UInt64) {
         let target = WatchHub.Target(table: watch.table, key: watch.key)
-        self.sieve.add(watch)
+        self.filter.add(watch)
         if watch.isPrefix {
             self.prefixes[target, default: []].insert(id)
         } else {
@@ -153,7 +153,7 @@ extension WatchHub.State {
         guard let watcher = self.watchers.removeValue(forKey: id) else { return nil }
         for watch in watcher.watches {
             let target = WatchHub.Target(table: watch.table, key: watch.key)
-            self.sieve.remove(watch)
+            self.filter.remove(watch)
             if watch.isPrefix {
                 self.prefixes[target]?.remove(id)
                 if self.prefixes[target]?.isEmpty ?? false { self.prefixes[target] = nil }
@@ -175,7 +175,7 @@ extension WatchHub.State {
 
     fileprivate func collect(_ touch: Touch, into ids: inout Set<UInt64>) {
         if touch.isPrefix { self.collectBelow(touch, into: &ids) }
-        let mayBeWatched = self.sieve.sift(touch) { length in
+        let mayBeWatched = self.filter.mayMatch(touch) { length in
             let prefix = ByteKey(Array(touch.key.bytes[..<length]))
             if let found = self.prefixes[WatchHub.Target(table: touch.table, key: prefix)] { ids.formUnion(found) }
         }

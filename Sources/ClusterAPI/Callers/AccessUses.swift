@@ -23,7 +23,8 @@ public final class AccessUses: Sendable {
     ///   - node: the node that the request arrived at; nil for this one.
     ///   - address: the client's address, which counts only for callers without a token. Empty for programs on that node.
     public func note(
-        _ question: AccessQuestion, by caller: Caller, _ way: AccessUser.Way = .http, at node: String? = nil,
+        _ question: AccessQuestion, by caller: Caller, _ interface: AccessUser.Interface = .http,
+        at node: String? = nil,
         from address: String = ""
     ) {
         if caller.kind == .recovery { return }
@@ -31,13 +32,13 @@ public final class AccessUses: Sendable {
         if caller.kind == .token {
             mark.mix(caller.accessor)
         } else {
-            mark.mix(way.number)
+            mark.mix(interface.number)
             if let node { mark.mix(node) }
             if !address.isEmpty { mark.mix(address) }
         }
         mark.mix(question)
         if self.table.withLock({ $0.count(mark) }) { return }
-        let use = AccessUse(caller.user(way, node: node ?? self.node, address: address), question)
+        let use = AccessUse(caller.user(interface, node: node ?? self.node, address: address), question)
         self.table.withLock { $0.add(mark, use) }
     }
 
@@ -71,7 +72,7 @@ public final class AccessUses: Sendable {
     }
 }
 
-extension AccessUser.Way {
+extension AccessUser.Interface {
     fileprivate var number: UInt64 {
         switch self {
         case .http: 0

@@ -89,14 +89,14 @@ enum KVHandlers {
     ) async throws(APIError) -> APIResponse {
         let separator = ByteKey(request.query.first("separator") ?? request.query["seperator"])
         let caller = request.caller
-        let query: (Registry) throws(APIError) -> Answer<Sifted<[ByteKey]>> = { registry in
+        let query: (Registry) throws(APIError) -> Answer<Prefiltered<[ByteKey]>> = { registry in
             var isReduced = false
             let answer = registry.kvKeys(prefix: prefix, separator: separator) { key in
                 if caller.isUnlimited || key.isVisible(to: caller) { return true }
                 isReduced = true
                 return false
             }
-            return answer.map { Sifted($0, isReduced: isReduced) }
+            return answer.map { Prefiltered($0, isReduced: isReduced) }
         }
         return try await api.read(request, query) { found, mark in
             let keys = found.value

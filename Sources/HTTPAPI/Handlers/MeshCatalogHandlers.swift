@@ -83,7 +83,7 @@ extension JSONWriter {
             writer.object { $0.field("Name", service.gateway) }
             writer.key("Service")
             writer.object { $0.field("Name", service.service) }
-            switch service.way {
+            switch service.kind {
             case .ingress(let port, let spoken, let hosts):
                 writer.field("GatewayKind", ConfigEntry.Kind.ingressGateway.rawValue)
                 writer.key("Port")

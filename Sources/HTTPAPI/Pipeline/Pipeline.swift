@@ -1,7 +1,7 @@
 import ClusterAPI
 import Units
 
-// The way of a request, from top to bottom. Each step has one concern, and asks the request's `Route` what applies:
+// The steps of a request, from top to bottom. Each step has one concern, and asks the request's `Route` what applies:
 //
 // 1. `respond`: the audit file.
 // 2. `respondUnaudited`: `?stream`.

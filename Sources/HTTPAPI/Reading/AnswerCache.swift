@@ -23,7 +23,7 @@ final class AnswerCache: Sendable {
         var body: CachedBody?
         /// The size of the body in bytes.
         var size: Int
-        var marking: Marking
+        var headerRules: HeaderRules
         var cachedBytes: Int { self.body == nil ? 0 : self.size }
     }
 
@@ -35,7 +35,7 @@ final class AnswerCache: Sendable {
     }
 
     /// The rules for the index and the headers of an answer whose body is cached.
-    struct Marking: Sendable {
+    struct HeaderRules: Sendable {
         /// False if the answer has no headers of the catalog (see `ReadHeaders`).
         var isCatalog: Bool
         /// True if the body contains outputs of checks.
@@ -68,8 +68,8 @@ final class AnswerCache: Sendable {
     }
 
     /// Nil if there is no body for this key, with any index.
-    func marking(of key: [UInt8]) -> Marking? {
-        self.state.withLock { $0.entries[key].flatMap { $0.body == nil ? nil : $0.marking } }
+    func headerRules(of key: [UInt8]) -> HeaderRules? {
+        self.state.withLock { $0.entries[key].flatMap { $0.body == nil ? nil : $0.headerRules } }
     }
 
     /// True if the last body for this key, with any index, was small enough to be written within microseconds.
@@ -87,14 +87,14 @@ final class AnswerCache: Sendable {
 
     /// Returns the body if it is cached.
     func store(
-        _ body: ByteBuffer, as key: [UInt8], index: UInt64, _ outputs: Outputs, _ marking: Marking
+        _ body: ByteBuffer, as key: [UInt8], index: UInt64, _ outputs: Outputs, _ headerRules: HeaderRules
     ) -> CachedBody? {
         if self.limit <= 0 { return nil }
         // One very large body would displace all others.
         let cached = body.readableBytes <= self.limit / 8 ? CachedBody(body) : nil
         let entry = Entry(
             index: cached == nil ? .max : index, outputs: outputs, body: cached, size: body.readableBytes,
-            marking: marking)
+            headerRules: headerRules)
         let bytes = entry.cachedBytes + key.count + 128
         self.state.withLock { state in
             if let earlier = state.entries.removeValue(forKey: key) {
@@ -154,30 +154,32 @@ extension [UInt8] {
 extension HTTPAPI {
     /// True if the answer is probably a cached body, which takes only microseconds.
     func isCached(_ request: APIRequest) -> Bool {
-        request.method == .get && request.cacheKey.flatMap { self.answerCache.marking(of: $0) } != nil
+        request.method == .get && request.cacheKey.flatMap { self.answerCache.headerRules(of: $0) } != nil
     }
 
     /// The answer with a cached body. Nil if none is valid in this state, or if the client waits for a later one.
     func cachedAnswer(
-        _ key: [UInt8], _ marking: AnswerCache.Marking, _ request: APIRequest, _ options: ReadOptions, _ view: ReadView
+        _ key: [UInt8], _ headerRules: AnswerCache.HeaderRules, _ request: APIRequest, _ options: ReadOptions,
+        _ view: ReadView
     ) -> APIResponse? {
-        let index = view.reading { marking.index($0) }
-        guard index > options.index, let body = self.answerCache.body(key, index: index, self.outputs(for: marking))
+        let index = view.reading { headerRules.index($0) }
+        guard index > options.index, let body = self.answerCache.body(key, index: index, self.outputs(for: headerRules))
         else {
             return nil
         }
-        return APIResponse(cached: body, mark: self.mark(marking, request, options, view, index))
+        return APIResponse(cached: body, mark: self.mark(headerRules, request, options, view, index))
     }
 
-    private func outputs(for marking: AnswerCache.Marking) -> AnswerCache.Outputs {
+    private func outputs(for headerRules: AnswerCache.HeaderRules) -> AnswerCache.Outputs {
         AnswerCache.Outputs(
-            version: marking.showsOutputs ? self.outputs?.version ?? 0 : 0, time: self.surroundings.now())
+            version: headerRules.showsOutputs ? self.outputs?.version ?? 0 : 0, time: self.surroundings.now())
     }
 
     private func mark(
-        _ marking: AnswerCache.Marking, _ request: APIRequest, _ options: ReadOptions, _ view: ReadView, _ index: UInt64
+        _ headerRules: AnswerCache.HeaderRules, _ request: APIRequest, _ options: ReadOptions, _ view: ReadView,
+        _ index: UInt64
     ) -> ReadHeaders {
-        marking.isCatalog ? self.catalogMark(request, options, view, index: index) : ReadHeaders(view, index: index)
+        headerRules.isCatalog ? self.catalogMark(request, options, view, index: index) : ReadHeaders(view, index: index)
     }
 
     /// Like `read`, but with a cache for lists that are requested often.
@@ -199,17 +201,17 @@ extension HTTPAPI {
             }
         }
         let options = try ReadOptions(request.query, self.settings)
-        let marking = AnswerCache.Marking(isCatalog: isCatalog, showsOutputs: showsOutputs, index: index)
+        let headerRules = AnswerCache.HeaderRules(isCatalog: isCatalog, showsOutputs: showsOutputs, index: index)
         let write: @Sendable (Value, ReadHeaders) throws(APIError) -> APIResponse = { value, mark throws(APIError) in
             // The version is read before the body is written. So the body may contain newer outputs, but never older ones.
-            let shown = self.outputs(for: marking)
+            let shown = self.outputs(for: headerRules)
             // Nothing has changed while the request waited.
             if let index = mark.index, let body = self.answerCache.body(key, index: index, shown) {
                 return APIResponse(cached: body, mark: mark)
             }
             var response = try reply(value, mark)
             if response.status == 200, case .json = response.content, let index = mark.index {
-                response.cached = self.answerCache.store(response.body, as: key, index: index, shown, marking)
+                response.cached = self.answerCache.store(response.body, as: key, index: index, shown, headerRules)
             }
             return response
         }
@@ -217,20 +219,20 @@ extension HTTPAPI {
         let examinesAll = isSummary || request.query.has("filter")
         // If many requests wait for the same change, the first one writes the body and the others use it.
         let quick: QuickAnswer = { view in
-            if let response = self.cachedAnswer(key, marking, request, options, view) { return response }
+            if let response = self.cachedAnswer(key, headerRules, request, options, view) { return response }
             guard self.answerCache.isSmall(key), !examinesAll, let answer = try? query(view.registry),
                 answer.index > options.index
             else {
                 return nil
             }
-            return try? write(answer.value, self.mark(marking, request, options, view, answer.index))
+            return try? write(answer.value, self.mark(headerRules, request, options, view, answer.index))
         }
         if request.onlyParks {
             if examinesAll || self.answerCache.isLarge(key) { return .undecided }
             return try await self.read(request, isCatalog: isCatalog, quick: quick, query, write)
         }
         let view = try await self.firstView(request, options)
-        if let response = self.cachedAnswer(key, marking, request, options, view) { return response }
+        if let response = self.cachedAnswer(key, headerRules, request, options, view) { return response }
         return try await withTaskExecutorPreference(self.elsewhere) { () async throws(APIError) -> APIResponse in
             try await self.read(request, isCatalog: isCatalog, from: view, quick: quick, query, write)
         }

@@ -17,7 +17,7 @@ package enum ListKind: Sendable, Equatable {
     func hasRows(with query: Query) -> Bool { self != .keys || !query.has("keys") && !query.has("raw") }
 
     /// The fields that identify a row, each with its path.
-    private var identity: [(name: String, way: [String])] {
+    private var identity: [(name: String, path: [String])] {
         switch self {
         case .keys: [("Key", ["Key"])]
         case .nodes: [("Node", ["Node"])]
@@ -42,15 +42,15 @@ package enum ListKind: Sendable, Equatable {
         default: return nil
         }
         return rows.map { row in
-            let fields = self.identity.map { JSONValue.Field(name: $0.name, value: row.found(by: $0.way)) }
+            let fields = self.identity.map { JSONValue.Field(name: $0.name, value: row.found(by: $0.path)) }
             return (.object(fields), row)
         }
     }
 }
 
 extension JSONValue {
-    fileprivate func found(by way: [String]) -> JSONValue {
-        way.reduce(self) { value, name in
+    fileprivate func found(by path: [String]) -> JSONValue {
+        path.reduce(self) { value, name in
             guard case .object(let fields) = value else { return .null }
             return fields.first { $0.name == name }?.value ?? .null
         }

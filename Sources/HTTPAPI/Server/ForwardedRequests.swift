@@ -30,7 +30,7 @@ extension HTTPAPI {
         _ reply: @escaping @Sendable (PeerHTTPResponse) -> Void
     ) -> Bool {
         guard case .success(let request) = self.request(peer, origin: origin), request.isQuick,
-            // The server adds the header with an agent's proven id only on the usual way. An agent's own must not count.
+            // The server adds the header with an agent's proven id only on the general path. An agent's own must not count.
             request.originID.isEmpty, self.refuseTooLarge(request) == nil
         else { return false }
         return self.respondOnLoop(to: request, loop) { reply(self.encode(self.describeRefusal(request, $0))) }

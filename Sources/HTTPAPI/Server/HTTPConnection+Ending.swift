@@ -4,7 +4,7 @@ import NIOHTTP1
 extension HTTPConnection {
     func handlerAdded(context: ChannelHandlerContext) {
         self.sweep.add(self, context)
-        if !self.api.settings.takesFastWays { return }
+        if !self.api.settings.takesFastPaths { return }
         self.heads.takePlain = { self.receive($0, context: context) }
     }
 

@@ -122,7 +122,7 @@ final class HTTPConnection: ChannelInboundHandler, ChannelOutboundHandler {
     func receive(_ request: PlainRequest, context: ChannelHandlerContext) {
         self.lastActivity = .now()
         self.awaitsInput = false
-        self.api.settings.fastWayCounts?.note(.plainRequest)
+        self.api.settings.fastPathCounts?.note(.plainRequest)
         if case .idle = self.state, request.head.hostComplaint == nil,
             case .collect(let limit) = self.api.bodyRule(for: request.head), request.body.readableBytes <= limit
         {

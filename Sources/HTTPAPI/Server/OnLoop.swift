@@ -5,7 +5,7 @@ import Protocol
 import Units
 
 // The fast path: a quick request is read, answered and written on its connection's event loop, without a task. It only
-// saves the task. Routes, options, rights and consistency are decided by the functions that the usual way calls, too.
+// saves the task. Routes, options, rights and consistency are decided by the functions that the general path calls, too.
 extension HTTPAPI {
     /// `reply` is called once on `loop`. Returns false if nothing was done. Then the request must be processed normally.
     func respondOnLoop(
@@ -28,7 +28,7 @@ extension HTTPAPI {
     func respondOnLoop(
         to request: APIRequest, _ loop: any EventLoop, _ reply: @escaping @Sendable (APIResponse) -> Void
     ) -> Bool {
-        if !self.settings.takesFastWays { return false }
+        if !self.settings.takesFastPaths { return false }
         guard request.isQuick else { return self.respondFromCache(to: request, loop, reply) }
         if self.isAudited(request) { return self.respondAudited(to: request, loop, reply) }
         return self.respondUnaudited(to: request, loop, reply)
@@ -55,7 +55,7 @@ extension HTTPAPI {
         } catch {
             finish(error.response)
         }
-        self.settings.fastWayCounts?.note(.key)
+        self.settings.fastPathCounts?.note(.key)
         return true
     }
 
@@ -64,7 +64,8 @@ extension HTTPAPI {
     private func respondFromCache(
         to request: APIRequest, _ loop: any EventLoop, _ reply: @escaping @Sendable (APIResponse) -> Void
     ) -> Bool {
-        guard request.method == .get, let key = request.cacheKey, let marking = self.answerCache.marking(of: key),
+        guard request.method == .get, let key = request.cacheKey,
+            let headerRules = self.answerCache.headerRules(of: key),
             !request.query.has("stream"), self.callers.known(request.token)?.seesCatalog == true,
             let options = try? ReadOptions(request.query, self.settings), options.index == 0,
             let server = try? self.server
@@ -80,8 +81,8 @@ extension HTTPAPI {
             switch found {
             case .failure(let error): finish(APIError(error).response)
             case .success(let view):
-                if let response = self.cachedAnswer(key, marking, request, options, view) {
-                    self.settings.fastWayCounts?.note(.cachedAnswer)
+                if let response = self.cachedAnswer(key, headerRules, request, options, view) {
+                    self.settings.fastPathCounts?.note(.cachedAnswer)
                     return finish(response)
                 }
                 // The list has changed. Writing it may take longer.

@@ -60,7 +60,7 @@ final class ParkedRead: Sendable {
         self.watch = watch
         self.quick = quick
         self.unconfirmed = unconfirmed
-        api.settings.fastWayCounts?.note(.parkedRead)
+        api.settings.fastPathCounts?.note(.parkedRead)
     }
 
     deinit { self.api.endWaiting() }

@@ -50,7 +50,7 @@ extension HTTPAPI {
         case .success(var request):
             request.mayPark =
                 connection != nil && !request.query.isEmpty && !request.query.has("stream")
-                && self.settings.takesFastWays
+                && self.settings.takesFastPaths
             return await self.answer(request)
         case .failure(let error): return error.response
         }
@@ -116,7 +116,7 @@ extension HTTPAPI {
 
 extension APIRequest {
     /// True for a request that has a handler for the event loop and does not wait. It takes only microseconds of work.
-    /// Parameters that are not named here, also those of later versions, send a request the usual way.
+    /// Parameters that are not named here, also those of later versions, send a request to the general path.
     var isQuick: Bool {
         guard self.route?.onLoop != nil else { return false }
         return self.query.parameters.allSatisfy { parameter in

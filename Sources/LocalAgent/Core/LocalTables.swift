@@ -60,11 +60,11 @@ struct LocalServices: LocalTable {
 struct LocalChecks: LocalTable {
     typealias Iterator = [ByteKey: LocalCheck].Iterator
 
-    struct OutputTurn: Sendable, Comparable {
+    struct DueOutput: Sendable, Comparable {
         var dueAt: Instant
         var id: ByteKey
 
-        static func < (left: OutputTurn, right: OutputTurn) -> Bool { (left.dueAt, left.id) < (right.dueAt, right.id) }
+        static func < (left: DueOutput, right: DueOutput) -> Bool { (left.dueAt, left.id) < (right.dueAt, right.id) }
     }
 
     private(set) var all: [ByteKey: LocalCheck] = [:]
@@ -77,7 +77,7 @@ struct LocalChecks: LocalTable {
     /// The ids of the services whose checks or aliases have changed; "" stands for the node. The reader empties it.
     var changedTargets: Set<ByteKey> = []
     /// The checks that have an `outputDueAt`.
-    private var outputTurns = PersistentMap<OutputTurn, Void>()
+    private var outputQueue = PersistentMap<DueOutput, Void>()
     /// The ids of the checks that are critical and limit how long their service may be so.
     private var limited = PersistentMap<ByteKey, Void>()
 
@@ -90,8 +90,8 @@ struct LocalChecks: LocalTable {
             if new?.mark.isDue == true { self.due.insert(id) } else { self.due.remove(id) }
             if new?.mayBecomeOverdue == true { self.limited.set(id, ()) } else { self.limited.remove(id) }
             if old?.outputDueAt != new?.outputDueAt {
-                if let dueAt = old?.outputDueAt { self.outputTurns.remove(OutputTurn(dueAt: dueAt, id: id)) }
-                if let dueAt = new?.outputDueAt { self.outputTurns.set(OutputTurn(dueAt: dueAt, id: id), ()) }
+                if let dueAt = old?.outputDueAt { self.outputQueue.remove(DueOutput(dueAt: dueAt, id: id)) }
+                if let dueAt = new?.outputDueAt { self.outputQueue.set(DueOutput(dueAt: dueAt, id: id), ()) }
             }
             let (oldTarget, target) = (old?.localTarget, new?.localTarget)
             self.aliases.move(id, from: oldTarget, to: target)
@@ -103,7 +103,7 @@ struct LocalChecks: LocalTable {
     }
 
     /// The output that must be written to the catalog first.
-    var nextOutput: OutputTurn? { self.outputTurns.first?.key }
+    var nextOutput: DueOutput? { self.outputQueue.first?.key }
 
     /// The overdue check with the lowest id.
     func firstOverdue(at now: Instant) -> LocalCheck? {

@@ -3,7 +3,7 @@ import Units
 
 /// A service that is reachable through an ingress or a terminating gateway.
 public struct GatewayService: Sendable, Equatable {
-    public enum Way: Sendable, Equatable {
+    public enum Kind: Sendable, Equatable {
         /// An ingress gateway lets clients into the mesh, at one of its ports.
         case ingress(port: Int, `protocol`: ServiceProtocol, hosts: [String])
         /// A terminating gateway leads out of the mesh.
@@ -12,7 +12,7 @@ public struct GatewayService: Sendable, Equatable {
 
     public var gateway: String
     public var service: String
-    public var way: Way
+    public var kind: Kind
     /// True when the gateway selects the service with `*`.
     public var isFromWildcard: Bool
     /// The indexes of the gateway's entry.
@@ -60,7 +60,7 @@ extension Registry {
         func service(_ name: String, _ hosts: [String], isFromWildcard: Bool) -> GatewayService {
             GatewayService(
                 gateway: entry.name, service: name,
-                way: .ingress(port: listener.port, protocol: listener.protocol, hosts: hosts),
+                kind: .ingress(port: listener.port, protocol: listener.protocol, hosts: hosts),
                 isFromWildcard: isFromWildcard, createIndex: entry.createIndex, modifyIndex: entry.modifyIndex)
         }
         let named = listener.services.filter { $0.name != Intention.anyone }
@@ -82,7 +82,7 @@ extension Registry {
         guard let entry = found.value else { return answer }
         func service(_ name: String, _ link: TerminatingGateway.Link) -> GatewayService {
             GatewayService(
-                gateway: entry.name, service: name, way: .terminating(link.tls), isFromWildcard: link.isWildcard,
+                gateway: entry.name, service: name, kind: .terminating(link.tls), isFromWildcard: link.isWildcard,
                 createIndex: entry.createIndex, modifyIndex: entry.modifyIndex)
         }
         let links = TerminatingGateway(entry).links

@@ -33,39 +33,42 @@ struct StandingQueries {
 
     /// - Returns: the error. Nil if there is none.
     mutating func published(_ registry: Registry, touched: [Touch], everything: Bool) -> String? {
-        let news = News(touched: touched, everything: everything)
+        let changes = Changes(touched: touched, everything: everything)
         var wrong: String?
         func note(_ text: String?) { wrong = wrong ?? text }
-        note(self.checkKeys(registry, news))
-        note(Self.check("sessions", &self.sessions, registry.allSessions(), news))
-        note(Self.check("sessions of a node", &self.sessionsOfHost, registry.sessions(onNode: self.host), news))
-        note(Self.check("nodes", &self.nodes, registry.allNodes(), news))
-        note(Self.check("services", &self.services, registry.allServices(), news))
-        note(Self.check("services of a node", &self.servicesOfHost, registry.nodeServices(self.host), news))
-        note(Self.check("instances", &self.instances, registry.instances(ofService: "web"), news))
-        note(Self.check("health", &self.health, registry.health(ofService: "web"), news))
-        note(Self.check("passing", &self.passing, registry.health(ofService: "web", passingOnly: true), news))
-        note(Self.check("checks of a node", &self.checksOfHost, registry.checks(onNode: self.host), news))
-        note(Self.check("critical checks", &self.critical, registry.checks(inState: .critical), news))
+        note(self.checkKeys(registry, changes))
+        note(Self.check("sessions", &self.sessions, registry.allSessions(), changes))
+        note(Self.check("sessions of a node", &self.sessionsOfHost, registry.sessions(onNode: self.host), changes))
+        note(Self.check("nodes", &self.nodes, registry.allNodes(), changes))
+        note(Self.check("services", &self.services, registry.allServices(), changes))
+        note(Self.check("services of a node", &self.servicesOfHost, registry.nodeServices(self.host), changes))
+        note(Self.check("instances", &self.instances, registry.instances(ofService: "web"), changes))
+        note(Self.check("health", &self.health, registry.health(ofService: "web"), changes))
+        note(Self.check("passing", &self.passing, registry.health(ofService: "web", passingOnly: true), changes))
+        note(Self.check("checks of a node", &self.checksOfHost, registry.checks(onNode: self.host), changes))
+        note(Self.check("critical checks", &self.critical, registry.checks(inState: .critical), changes))
         return wrong
     }
 
-    private mutating func checkKeys(_ registry: Registry, _ news: News) -> String? {
+    private mutating func checkKeys(_ registry: Registry, _ changes: Changes) -> String? {
         var wrong: String?
         for key in 0..<self.keyCount {
-            wrong = wrong ?? Self.check("key", &self.keys, at: key, registry.kvEntry(Oracle.key(key)), news)
+            wrong = wrong ?? Self.check("key", &self.keys, at: key, registry.kvEntry(Oracle.key(key)), changes)
         }
         for lock in 0..<self.lockCount {
-            wrong = wrong ?? Self.check("lock", &self.locks, at: lock, registry.kvEntry(SessionModel.key(lock)), news)
+            wrong =
+                wrong ?? Self.check("lock", &self.locks, at: lock, registry.kvEntry(SessionModel.key(lock)), changes)
         }
         let prefix = ByteKey("key/")
         let isPatient = !self.clocksAgree
-        wrong = wrong ?? Self.check("tree", &self.tree, registry.kvEntries(prefix: prefix), news, mayGoBack: isPatient)
-        wrong = wrong ?? Self.check("names", &self.names, registry.kvKeys(prefix: prefix), news, mayGoBack: isPatient)
+        wrong =
+            wrong ?? Self.check("tree", &self.tree, registry.kvEntries(prefix: prefix), changes, mayGoBack: isPatient)
+        wrong =
+            wrong ?? Self.check("names", &self.names, registry.kvKeys(prefix: prefix), changes, mayGoBack: isPatient)
         return wrong
     }
 
-    private struct News {
+    private struct Changes {
         var touched: [Touch]
         var everything: Bool
 
@@ -75,15 +78,16 @@ struct StandingQueries {
     }
 
     private static func check(
-        _ name: String, _ known: inout [Answer<KVEntry?>], at place: Int, _ answer: Answer<KVEntry?>, _ news: News
+        _ name: String, _ known: inout [Answer<KVEntry?>], at place: Int, _ answer: Answer<KVEntry?>, _ changes: Changes
     ) -> String? {
         var before: Answer<KVEntry?>? = place < known.count ? known[place] : nil
         defer { if place < known.count { known[place] = answer } else { known.append(answer) } }
-        return Self.check(name, &before, answer, news)
+        return Self.check(name, &before, answer, changes)
     }
 
     private static func check<Value: Equatable & Sendable>(
-        _ name: String, _ known: inout Answer<Value>?, _ answer: Answer<Value>, _ news: News, mayGoBack: Bool = false
+        _ name: String, _ known: inout Answer<Value>?, _ answer: Answer<Value>, _ changes: Changes,
+        mayGoBack: Bool = false
     ) -> String? {
         defer { known = answer }
         guard let before = known else { return nil }
@@ -95,7 +99,7 @@ struct StandingQueries {
         if answer.index == before.index {
             return "the query for \(name) answers something new at the index \(answer.index) that it had before"
         }
-        return news.wakes(before.watch)
+        return changes.wakes(before.watch)
             ? nil : "nobody who waits for \(name) is woken by the change at \(answer.index)"
     }
 }

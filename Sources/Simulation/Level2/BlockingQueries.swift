@@ -36,7 +36,7 @@ final class BlockingQueries {
         /// True if the query arrived at a server that could show its state.
         var isReady = false
         /// The server's result at the time when the query arrived.
-        var seen: Sight?
+        var seen: Observation?
         var task: Task<Void, Never>?
         var answer: HTTPAnswer?
         var isOver = false
@@ -315,24 +315,24 @@ final class BlockingQueries {
     }
 
     /// The current result of the query.
-    private func look(_ subject: Subject, _ registry: Registry) -> Sight {
+    private func look(_ subject: Subject, _ registry: Registry) -> Observation {
         let (prefix, host) = (ByteKey("key/"), SessionModel.host(0))
         return switch subject {
-        case .key(let key): Sight(registry) { $0.kvEntry(Oracle.key(key)) }
-        case .lock(let lock): Sight(registry) { $0.kvEntry(SessionModel.key(lock)) }
-        case .tree: Sight(registry) { $0.kvEntries(prefix: prefix) }
-        case .names: Sight(registry) { $0.kvKeys(prefix: prefix) }
-        case .sessions: Sight(registry) { $0.allSessions() }
-        case .sessionsOfHost: Sight(registry) { $0.sessions(onNode: host) }
-        case .nodes: Sight(registry) { $0.allNodes() }
-        case .services: Sight(registry) { $0.allServices() }
-        case .instances: Sight(registry) { $0.instances(ofService: "web") }
-        case .health: Sight(registry) { $0.health(ofService: "web") }
+        case .key(let key): Observation(registry) { $0.kvEntry(Oracle.key(key)) }
+        case .lock(let lock): Observation(registry) { $0.kvEntry(SessionModel.key(lock)) }
+        case .tree: Observation(registry) { $0.kvEntries(prefix: prefix) }
+        case .names: Observation(registry) { $0.kvKeys(prefix: prefix) }
+        case .sessions: Observation(registry) { $0.allSessions() }
+        case .sessionsOfHost: Observation(registry) { $0.sessions(onNode: host) }
+        case .nodes: Observation(registry) { $0.allNodes() }
+        case .services: Observation(registry) { $0.allServices() }
+        case .instances: Observation(registry) { $0.instances(ofService: "web") }
+        case .health: Observation(registry) { $0.health(ofService: "web") }
         }
     }
 
     /// An earlier result, for comparing it with a later one.
-    private struct Sight {
+    private struct Observation {
         var index: UInt64
         var hasChanged: (Registry) -> Bool
 

@@ -9,7 +9,7 @@ final class AgentConnection: @unchecked Sendable {
     typealias Completion = (Result<PeerResponse, TransportError>) -> Void
 
     /// One direction.
-    private struct Way {
+    private struct Pipe {
         var waiting: [() -> Void] = []
         var isDue: Bool = false
     }
@@ -22,7 +22,7 @@ final class AgentConnection: @unchecked Sendable {
     private var server: SimulatedServer?
     private var calls: [Int: (completion: Completion, work: Task<Void, Never>?)] = [:]
     private var lastCall: Int = 0
-    private var ways: [Fleet.Direction: Way] = [.calls: Way(), .replies: Way()]
+    private var pipes: [Fleet.Direction: Pipe] = [.calls: Pipe(), .replies: Pipe()]
     private var isClosed: Bool = false
 
     init(_ fleet: Fleet, agent: Int, slot: Int, ended: @escaping () -> Void) {
@@ -47,7 +47,7 @@ final class AgentConnection: @unchecked Sendable {
 
     func close() {
         self.isClosed = true
-        (self.ways, self.server) = ([:], nil)
+        (self.pipes, self.server) = ([:], nil)
         for number in self.calls.keys.sorted() {
             self.calls[number]?.work?.cancel()
             self.fleet.later(0) { self.finish(number, .failure(.connectionLost(reason: "closed", sent: true))) }
@@ -84,17 +84,19 @@ final class AgentConnection: @unchecked Sendable {
     }
 
     private func send(_ direction: Fleet.Direction, _ arrival: @escaping () -> Void) {
-        self.ways[direction]?.waiting.append(arrival)
+        self.pipes[direction]?.waiting.append(arrival)
         self.flush(direction)
     }
 
     private func flush(_ direction: Fleet.Direction) {
-        guard let way = self.ways[direction], !way.waiting.isEmpty, !way.isDue, self.isOpen(direction) else { return }
-        self.ways[direction]?.isDue = true
+        guard let pipe = self.pipes[direction], !pipe.waiting.isEmpty, !pipe.isDue, self.isOpen(direction) else {
+            return
+        }
+        self.pipes[direction]?.isDue = true
         self.fleet.later(self.fleet.delay) {
-            self.ways[direction]?.isDue = false
-            guard self.isOpen(direction), let arrivals = self.ways[direction]?.waiting else { return }
-            self.ways[direction]?.waiting = []
+            self.pipes[direction]?.isDue = false
+            guard self.isOpen(direction), let arrivals = self.pipes[direction]?.waiting else { return }
+            self.pipes[direction]?.waiting = []
             for arrival in arrivals where !self.isClosed { arrival() }
         }
     }

@@ -37,8 +37,8 @@ final class AgentProcess: @unchecked Sendable {
     private var questions: [UInt64: (connection: AgentConnection, call: Int)?] = [:]
     private var wakesAt: Instant?
     /// Each of these ends its earlier timer or request by increasing.
-    private var saveTurn: Int = 0
-    private var followTurn: Int = 0
+    private var saveGeneration: Int = 0
+    private var followGeneration: Int = 0
     private var isChecking: Bool = false
     private var storedVersion: UInt64 = 0
     private var isOver: Bool = false
@@ -178,9 +178,9 @@ final class AgentProcess: @unchecked Sendable {
         case .changed, .serverIsBehind: break
         case .refused(let topic, let error): self.fleet.fail("I25", "a server refuses \(topic.text): \(error)")
         case .save(let time):
-            self.saveTurn += 1
-            let turn: Int = self.saveTurn
-            self.later(time) { if turn == self.saveTurn { self.write(self.encodedViews(), to: \.views) } }
+            self.saveGeneration += 1
+            let generation: Int = self.saveGeneration
+            self.later(time) { if generation == self.saveGeneration { self.write(self.encodedViews(), to: \.views) } }
         }
     }
 
@@ -230,7 +230,7 @@ final class AgentProcess: @unchecked Sendable {
         let request: PeerHTTPRequest = CallerQuestions.rights(of: SimulatedTokens.secret(token), since: question.since)
         let asked: UInt64 = self.fleet.now
         self.forward(request, until: self.now + KnownCallers.askingTime) { reply in
-            if reply?.status == 200 { self.fleet.agents[self.number].told(token, asked: asked) }
+            if reply?.status == 200 { self.fleet.agents[self.number].noteAnswer(token, asked: asked) }
             let answer: Result<Caller, ClusterError> = Result { () throws(ClusterError) in
                 guard let reply else { throw .noServers }
                 return try CallerQuestions.caller(in: reply)
@@ -241,15 +241,15 @@ final class AgentProcess: @unchecked Sendable {
     }
 
     private func follow() {
-        self.followTurn += 1
-        let (turn, inquiry): (Int, KnownCallers.Inquiry) = (
-            self.followTurn, self.callers.nextChange(wait: .seconds(60))
+        self.followGeneration += 1
+        let (generation, inquiry): (Int, KnownCallers.Inquiry) = (
+            self.followGeneration, self.callers.nextChange(wait: .seconds(60))
         )
         self.forward(inquiry.request, until: self.now + .seconds(75)) { reply in
-            guard turn == self.followTurn else { return }
+            guard generation == self.followGeneration else { return }
             let isHeard: Bool = reply.map { self.callers.heard(inquiry, $0, isNewMode: false) } ?? false
             self.noteRights()
-            self.later(isHeard ? .zero : .seconds(1)) { if turn == self.followTurn { self.follow() } }
+            self.later(isHeard ? .zero : .seconds(1)) { if generation == self.followGeneration { self.follow() } }
         }
     }
 

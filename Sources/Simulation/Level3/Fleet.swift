@@ -157,7 +157,7 @@ final class Fleet: @unchecked Sendable {
             let reached: [Int] = slots.filter { slot in
                 !Direction.allCases.contains { self.isCut(agent.number, slot, $0) }
             }
-            agent.look(ways: majority.intersection(reached), isTroubled: isTroubled || reached.count < slots.count)
+            agent.look(reachable: majority.intersection(reached), isTroubled: isTroubled || reached.count < slots.count)
         }
     }
 

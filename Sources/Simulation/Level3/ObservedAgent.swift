@@ -29,7 +29,7 @@ final class ObservedAgent {
     private var troubledAt: UInt64 = 0
     private var hadServerAt: UInt64 = 0
     /// The servers of the majority that it reaches, when it last had none, and when it has lost one of them.
-    private var ways: Set<Int> = []
+    private var reachable: Set<Int> = []
     private var strandedAt: UInt64 = 0
     private var lossTimes: [UInt64] = []
 
@@ -60,7 +60,7 @@ final class ObservedAgent {
         self.knownSince = self.knownSince.filter { $0.value <= saved }
     }
 
-    func told(_ token: Int, asked: UInt64) { self.learnt[token] = max(self.learnt[token], asked) }
+    func noteAnswer(_ token: Int, asked: UInt64) { self.learnt[token] = max(self.learnt[token], asked) }
 
     /// It may have had one for less than the time between two looks.
     func hasLostServer() { self.hadServerAt = self.fleet.now }
@@ -74,13 +74,13 @@ final class ObservedAgent {
 
     /// Called often.
     /// - Parameter isTroubled: true if any fault concerns the servers or this agent now.
-    func look(ways: Set<Int>, isTroubled: Bool) {
+    func look(reachable: Set<Int>, isTroubled: Bool) {
         let now: UInt64 = self.fleet.now
         if isTroubled || self.process == nil { self.troubledAt = now }
         if self.process?.link.server != nil { self.hadServerAt = now }
-        if ways.isEmpty || self.process == nil { self.strandedAt = now }
-        if !self.ways.isSubset(of: ways) { self.lossTimes.append(now) }
-        self.ways = ways
+        if reachable.isEmpty || self.process == nil { self.strandedAt = now }
+        if !self.reachable.isSubset(of: reachable) { self.lossTimes.append(now) }
+        self.reachable = reachable
         self.process?.look()
     }
 
@@ -88,7 +88,8 @@ final class ObservedAgent {
     func hasExpired() {
         let since: UInt64 = self.fleet.now - min(self.fleet.now, Self.leaseTime)
         guard self.strandedAt < since, self.lossTimes.filter({ $0 >= since }).count <= 1 else { return }
-        self.fail("I32", "is marked as dead, although it reaches the servers \(self.ways.sorted()) of the majority")
+        self.fail(
+            "I32", "is marked as dead, although it reaches the servers \(self.reachable.sorted()) of the majority")
     }
 
     // MARK: - Answers

@@ -53,7 +53,7 @@ package struct ClosingPlan {
     private static func holder(_ user: AccessUser, _ isForEverybody: Bool) -> Holder {
         if !user.accessor.isEmpty { return .token(user.accessor) }
         if isForEverybody { return .everybody }
-        switch user.way {
+        switch user.interface {
         case .dns: return .names
         case .proxy: return .proxies(node: user.node)
         case .registration: return .services(node: user.node)

@@ -128,7 +128,7 @@ extension DryRunAnswer.Refusal {
         let user =
             some(row["AccessorID"]).map { AccessUser(accessor: $0) }
             ?? AccessUser(
-                AccessUser.Way(rawValue: row["Way"]) ?? .http, node: row["Node"], address: row["Address"])
+                AccessUser.Interface(rawValue: row["Way"]) ?? .http, node: row["Node"], address: row["Address"])
         self.use = AccessUse(
             user, AccessQuestion(action, resource, scope), isJoined: row.fields["IsJoined"] == .bool(true))
         self.label = row["Description"]
@@ -143,7 +143,7 @@ extension DryRunAnswer.Refusal {
         if !user.accessor.isEmpty {
             return "token \(user.accessor.prefix(8))" + (self.label.isEmpty ? "" : " (\(self.label.printable))")
         }
-        switch user.way {
+        switch user.interface {
         case .dns: return "DNS on \(user.node)"
         case .proxy: return "proxies on \(user.node)"
         case .registration: return "services of \(user.node)"

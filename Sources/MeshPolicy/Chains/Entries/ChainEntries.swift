@@ -58,19 +58,19 @@ struct ChainEntries: Sendable {
     }
 
     private mutating func look<Value: Sendable>(
-        _ kind: ConfigEntry.Kind, _ name: String, in shelf: WritableKeyPath<ChainEntries, [String: Found<Value>]>,
+        _ kind: ConfigEntry.Kind, _ name: String, in cache: WritableKeyPath<ChainEntries, [String: Found<Value>]>,
         _ read: (EntryFields) -> Value
     ) -> Value? {
         let name = ConfigEntry.documentName(name)
         let found: Found<Value>
-        if let known = self[keyPath: shelf][name] {
+        if let known = self[keyPath: cache][name] {
             found = known
         } else {
             let answer = self.registry.configEntry(kind, name)
             let isChanged = self.change.map { $0.kind == kind && ConfigEntry.documentName($0.name) == name } ?? false
             let entry = isChanged ? self.change?.entry : answer.value
             found = Found(value: entry.map { read($0.fields) }, index: answer.index, watch: answer.watch)
-            self[keyPath: shelf][name] = found
+            self[keyPath: cache][name] = found
         }
         self.index = max(self.index, found.index)
         self.watch.formUnion(found.watch)

@@ -1,6 +1,6 @@
 import Certificates
 
-/// Keeps a keeper's certificates across restarts. They include private keys, so the implementation must encrypt them.
+/// Keeps a manager's certificates across restarts. They include private keys, so the implementation must encrypt them.
 public protocol MeshStore: Sendable {
     /// Nil if nothing was saved yet.
     func load() async throws -> [UInt8]?
@@ -18,7 +18,7 @@ struct CachedLeaf: Codable, Sendable {
     var renewAt: UnixSeconds
 }
 
-extension MeshKeeper {
+extension MeshCertificateManager {
     private struct Saved: Codable {
         var roots: MeshRoots?
         var leaves: [CachedLeaf]
@@ -30,10 +30,10 @@ extension MeshKeeper {
             self.logger.warning("the saved mesh certificates have an unknown format: requesting new ones")
             return
         }
-        self.kept = saved.roots
+        self.cached = saved.roots
         self.lastIndex = saved.lastIndex
         for leaf in saved.leaves.prefix(self.mostLeaves) where self.entries[leaf.leaf.service] == nil {
-            self.entries[leaf.leaf.service] = Entry(kept: leaf, lastUse: 0)
+            self.entries[leaf.leaf.service] = Entry(cached: leaf, lastUse: 0)
         }
     }
 
@@ -48,7 +48,7 @@ extension MeshKeeper {
         while self.isUnsaved {
             self.isUnsaved = false
             let saved = Saved(
-                roots: self.kept, leaves: self.entries.values.filter { !$0.isUnregistered }.compactMap(\.kept),
+                roots: self.cached, leaves: self.entries.values.filter { !$0.isUnregistered }.compactMap(\.cached),
                 lastIndex: self.lastIndex)
             do {
                 try await self.store.save(MeshWire.encode(saved))

@@ -3,7 +3,7 @@ import ClusterAPI
 import Logging
 import Units
 
-extension MeshKeeper {
+extension MeshCertificateManager {
     /// Runs until it is cancelled or no entry is left.
     func renewInTime() async {
         defer { self.renewing = nil }
@@ -11,7 +11,7 @@ extension MeshKeeper {
             self.askForDue()
             self.warn()
             // Check more often if a service has no leaf yet, because someone waits for it.
-            let isMissing = self.entries.values.contains { $0.kept == nil }
+            let isMissing = self.entries.values.contains { $0.cached == nil }
             do {
                 if isMissing {
                     try await self.surroundings.pause(.milliseconds(100))
@@ -63,12 +63,12 @@ extension MeshKeeper {
         self.wakeAll()
     }
 
-    private func take(_ kept: CachedLeaf, for name: String) {
+    private func take(_ cached: CachedLeaf, for name: String) {
         if self.warnings.removeValue(forKey: name) != nil {
             self.logger.info("a service has a new mesh certificate again", metadata: ["service": "\(name)"])
         }
         guard self.entries[name] != nil else { return }
-        self.entries[name]?.kept = kept
+        self.entries[name]?.cached = cached
         self.entries[name]?.failures = 0
         self.entries[name]?.error = nil
         self.entries[name]?.lastWarning = nil
@@ -84,8 +84,8 @@ extension MeshKeeper {
         let metadata: Logger.Metadata = ["service": "\(name)", "reason": "\(error)"]
         let hasLeaf = self.valid(name) != nil
         // If a proxy waits for its first leaf, xDS gets the error and writes the warning.
-        let isToldByXds = !hasLeaf && entry.client == nil && self.waiting[name] != nil
-        guard entry.failures + 1 >= Self.patience, !isToldByXds, self.warnings[name] != "\(error)" else {
+        let isLoggedByXds = !hasLeaf && entry.client == nil && self.waiting[name] != nil
+        guard entry.failures + 1 >= Self.patience, !isLoggedByXds, self.warnings[name] != "\(error)" else {
             return self.logger.debug("no certificate for a service", metadata: metadata)
         }
         if self.warnings.count >= self.mostLeaves {
@@ -156,7 +156,7 @@ extension MeshKeeper {
                 self.rootsError = error
                 self.logger.log(
                     level: failures + 1 == Self.patience ? .warning : .debug,
-                    self.kept == nil
+                    self.cached == nil
                         ? "the mesh's root certificates can't be read: proxies of this agent wait for them"
                         : "the mesh's root certificates can't be read: proxies of this agent keep those that they have",
                     metadata: ["reason": "\(error)"])
@@ -169,11 +169,11 @@ extension MeshKeeper {
     private func take(_ roots: MeshRoots) {
         // Leaves are looked at even if the roots are known: servers that waited for their backup had another CA.
         self.hurryLeaves(notUnder: roots)
-        if self.kept == roots { return }
+        if self.cached == roots { return }
         var roots: MeshRoots = roots
         // In another history, other roots can have the same index. Those who wait must see a difference.
-        if roots.index == self.kept?.index { roots.index += 1 }
-        self.kept = roots
+        if roots.index == self.cached?.index { roots.index += 1 }
+        self.cached = roots
         self.save()
         self.wakeAll()
     }
@@ -181,13 +181,13 @@ extension MeshKeeper {
     private func hurryLeaves(notUnder roots: MeshRoots) {
         let now = self.clock()
         for (name, entry) in self.entries {
-            guard let kept = entry.kept, kept.rootID != roots.activeID else { continue }
+            guard let cached = entry.cached, cached.rootID != roots.activeID else { continue }
             // All agents learn of a new root at the same time. While the old root is still trusted, there is time to
             // spread the renewals. After a restored backup, the old root may not be trusted.
-            let isTrusted = roots.roots.contains { $0.id == kept.rootID }
-            let spread = isTrusted ? min(30, max(1, kept.life / 10)) : 1
+            let isTrusted = roots.roots.contains { $0.id == cached.rootID }
+            let spread = isTrusted ? min(30, max(1, cached.life / 10)) : 1
             let soon = now.adding(seconds: Int64(self.surroundings.random(UInt64(spread))))
-            self.entries[name]?.kept?.renewAt = min(kept.renewAt, soon)
+            self.entries[name]?.cached?.renewAt = min(cached.renewAt, soon)
         }
     }
 
@@ -198,10 +198,10 @@ extension MeshKeeper {
     private func warn() {
         let now = self.clock()
         for (name, entry) in self.entries {
-            guard let kept = entry.kept else { continue }
-            let left = kept.leaf.notAfter.rawValue - now.rawValue
-            guard left <= kept.life / 5 else { continue }
-            if let last = entry.lastWarning, now.rawValue - last.rawValue < max(60, kept.life / 20) { continue }
+            guard let cached = entry.cached else { continue }
+            let left = cached.leaf.notAfter.rawValue - now.rawValue
+            guard left <= cached.life / 5 else { continue }
+            if let last = entry.lastWarning, now.rawValue - last.rawValue < max(60, cached.life / 20) { continue }
             self.entries[name]?.lastWarning = now
             self.logger.warning(
                 left > 0
@@ -214,8 +214,8 @@ extension MeshKeeper {
     }
 }
 
-extension MeshKeeper.Entry {
+extension MeshCertificateManager.Entry {
     /// An entry without a leaf is always due.
-    var renewAt: UnixSeconds { self.kept?.renewAt ?? UnixSeconds(.min) }
+    var renewAt: UnixSeconds { self.cached?.renewAt ?? UnixSeconds(.min) }
     func isDue(at time: UnixSeconds) -> Bool { self.renewAt <= time }
 }

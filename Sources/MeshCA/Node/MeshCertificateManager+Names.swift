@@ -1,7 +1,7 @@
 import Certificates
 import Units
 
-extension MeshKeeper {
+extension MeshCertificateManager {
     public func want(_ names: [String], inLeafOf service: String) async {
         let name = service.asciiLowercased
         if self.entries[name]?.names ?? [] == names { return }
@@ -14,13 +14,13 @@ extension MeshKeeper {
     }
 
     /// The servers decide which names a service may have. A server leaves names out if it does not know the config entry yet,
-    /// or if it runs an older version. So the keeper asks again at once, then after 2 s, 4 s and so on, up to an hour.
+    /// or if it runs an older version. So the manager asks again at once, then after 2 s, 4 s and so on, up to an hour.
     func renewIfShort(_ name: String) {
-        guard let entry = self.entries[name], let kept = entry.kept, !entry.names.isEmpty,
-            !Set(entry.names).isSubset(of: kept.leaf.hostNames)
+        guard let entry = self.entries[name], let cached = entry.cached, !entry.names.isEmpty,
+            !Set(entry.names).isSubset(of: cached.leaf.hostNames)
         else { return }
         let pause = entry.shortages == 0 ? 0 : min(3600, Int64(1) << Int64(min(entry.shortages, 12)))
         self.entries[name]?.shortages += 1
-        self.entries[name]?.kept?.renewAt = min(kept.renewAt, self.clock().adding(seconds: pause))
+        self.entries[name]?.cached?.renewAt = min(cached.renewAt, self.clock().adding(seconds: pause))
     }
 }

@@ -7,10 +7,10 @@ import Units
 /// Keeps the leaf certificates of this machine's services and the roots of the mesh. It requests them from servers, renews them
 /// in time, and saves them on disk, so that they survive a restart without any server. It creates each leaf's private key
 /// itself and gives it only to the service's own proxy. It does nothing until someone asks for the first certificate.
-public actor MeshKeeper: MeshCredentials {
+public actor MeshCertificateManager: MeshCredentials {
     /// The state of one service.
     struct Entry {
-        var kept: CachedLeaf?
+        var cached: CachedLeaf?
         /// Taken from a counter that increases with each use of any entry.
         var lastUse: UInt64
         var isAsked = false
@@ -37,7 +37,7 @@ public actor MeshKeeper: MeshCredentials {
     let logger: Logger
 
     var entries: [String: Entry] = [:]
-    var kept: MeshRoots?
+    var cached: MeshRoots?
     /// Why the last request for the roots failed.
     var rootsError: ClusterError?
     /// The index of the newest leaf.
@@ -111,13 +111,13 @@ public actor MeshKeeper: MeshCredentials {
         await self.saving?.value
     }
 
-    /// Called at each use. From the first one on, the keeper follows the roots.
+    /// Called at each use. From the first one on, the manager follows the roots.
     func beUsed() {
         guard self.following == nil, !self.isStopped else { return }
         self.following = Task { [weak self] in await self?.followRoots() }
     }
 
-    /// The cluster has begun another history, and may have another CA. The keeper asks for the roots without an index, and
+    /// The cluster has begun another history, and may have another CA. The manager asks for the roots without an index, and
     /// repeats failed requests for leaves at once.
     public func startAnew() {
         for name in self.entries.keys {
@@ -185,7 +185,7 @@ public actor MeshKeeper: MeshCredentials {
             let left = deadline.since(self.surroundings.now())
             if left == .zero || self.isStopped || Task.isCancelled || (leaf == nil && self.isHopeless(name)) {
                 if let leaf { return leaf }
-                if self.entries[name]?.kept == nil, self.entries[name]?.isAsked == false { self.entries[name] = nil }
+                if self.entries[name]?.cached == nil, self.entries[name]?.isAsked == false { self.entries[name] = nil }
                 throw error ?? (self.isStopped ? .shuttingDown : .noServers)
             }
             self.askForDue()
@@ -203,10 +203,10 @@ public actor MeshKeeper: MeshCredentials {
         self.beUsed()
         let deadline = self.surroundings.now() + timeout
         while true {
-            if let kept, index == 0 || kept.index != index { return kept }
+            if let cached, index == 0 || cached.index != index { return cached }
             let left = deadline.since(self.surroundings.now())
             if left == .zero || self.isStopped || Task.isCancelled {
-                if let kept { return kept }
+                if let cached { return cached }
                 throw self.isStopped ? .shuttingDown : self.rootsError ?? .noServers
             }
             await self.waitForChange(left)
@@ -214,15 +214,15 @@ public actor MeshKeeper: MeshCredentials {
     }
 
     public func isThere(_ service: String?, after index: UInt64) async -> Bool {
-        let found = service.map { self.valid($0.asciiLowercased)?.index } ?? self.kept?.index
+        let found = service.map { self.valid($0.asciiLowercased)?.index } ?? self.cached?.index
         return found.map { index == 0 || $0 != index } ?? false
     }
 
     public func certificates() async -> [CertificateTimes] {
-        let roots = (self.kept?.roots ?? []).map {
+        let roots = (self.cached?.roots ?? []).map {
             CertificateTimes(kind: .root, name: $0.name, notBefore: $0.notBefore, notAfter: $0.notAfter)
         }
-        let leaves = self.entries.values.compactMap(\.kept?.leaf).sorted { $0.service < $1.service }.map {
+        let leaves = self.entries.values.compactMap(\.cached?.leaf).sorted { $0.service < $1.service }.map {
             CertificateTimes(kind: .leaf, name: $0.service, notBefore: $0.notBefore, notAfter: $0.notAfter)
         }
         return roots + leaves
@@ -232,7 +232,7 @@ public actor MeshKeeper: MeshCredentials {
 
     /// Nil if there is no leaf or it has expired.
     func valid(_ name: String) -> MeshLeaf? {
-        guard let leaf = self.entries[name]?.kept?.leaf, self.clock() < leaf.notAfter else { return nil }
+        guard let leaf = self.entries[name]?.cached?.leaf, self.clock() < leaf.notAfter else { return nil }
         return leaf
     }
 

@@ -1,8 +1,8 @@
 import Registry
 
-/// Says quickly that nobody watches a key or its prefixes. Every server asks this for every write, and nearly always nobody
+/// A counting Bloom filter. It says quickly that nobody watches a key or its prefixes. Every server asks this for every write, and nearly always nobody
 /// does. It counts the watches by a cheap hash, so it may mistake a key for a watched one, but never the other way round.
-struct WatchSieve {
+struct WatchFilter {
     private var counts = [Int32](repeating: 0, count: 4096)
     /// The lengths of watched prefixes in ascending order, each with the number of its watches.
     private var lengths: [(length: Int, watches: Int)] = []
@@ -39,7 +39,7 @@ struct WatchSieve {
 
     /// Calls `prefix` with the length of each prefix of the key that may be watched.
     /// - Returns: true if the key itself may be watched.
-    func sift(_ touch: Touch, prefix: (Int) -> Void) -> Bool {
+    func mayMatch(_ touch: Touch, prefix: (Int) -> Void) -> Bool {
         let bytes = touch.key.bytes
         var (hash, done) = (Hash(touch.table), 0)
         for (length, _) in self.lengths {

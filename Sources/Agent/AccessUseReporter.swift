@@ -11,7 +11,7 @@ import Units
 
 /// Collects which rights are used on this node. A client agent reports them to its server. A server keeps the last day
 /// of itself and its agents, also in a file, and tells the other servers when tokens were used.
-final class AccessUseKeeper: Sendable {
+final class AccessUseReporter: Sendable {
     let uses: AccessUses
     private let role: Facilities.Role
     private let path: String

@@ -3,7 +3,7 @@ import Cryptography
 import IdentityProviders
 import Testing
 
-@Suite("Keys that a provider publishes", .timeLimit(.minutes(1))) struct KeptKeysTests {
+@Suite("Keys that a provider publishes", .timeLimit(.minutes(1))) struct CachedKeysTests {
     private static let url = "https://provider.test/keys"
     private static let unknownKey = "no known key successfully validated the token signature"
     /// Valid for a long time, so that only the keys decide.

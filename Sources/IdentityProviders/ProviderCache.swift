@@ -1,5 +1,5 @@
-/// Keeps what a provider publishes. Many logins at once cause one request.
-actor KeptProvider {
+/// Caches what a provider publishes. Many logins at once cause one request.
+actor ProviderCache {
     typealias Load = @Sendable () async throws(IdentityError) -> ProviderFacts
 
     private let load: Load
@@ -7,7 +7,7 @@ actor KeptProvider {
     private let report: @Sendable (IdentityError?) -> Void
     private let clock: @Sendable () -> Duration
     private var renewal: Renewal
-    private var kept: ProviderFacts?
+    private var cached: ProviderFacts?
     private var failure: IdentityError?
     private var running: Task<Void, Never>?
     /// The logins that wait for `running`.
@@ -30,7 +30,7 @@ actor KeptProvider {
     func facts(
         when isEnough: @Sendable (ProviderFacts) -> Bool
     ) async throws(IdentityError) -> ProviderFacts {
-        let known = self.kept.flatMap { isEnough($0) ? $0 : nil }
+        let known = self.cached.flatMap { isEnough($0) ? $0 : nil }
         switch self.renewal.step(isKnown: known != nil, now: self.clock()) {
         case .use: if let known { return known }
         case .useAndRenew:
@@ -43,11 +43,11 @@ actor KeptProvider {
             self.waiting -= 1
         case .refuse: break
         }
-        guard let kept = self.kept, !self.renewal.isOver(now: self.clock()) else {
+        guard let cached = self.cached, !self.renewal.isOver(now: self.clock()) else {
             throw self.failure ?? .provider("it has not answered yet")
         }
-        guard isEnough(kept) else { throw .unknownKey(renewal: self.failure?.reason) }
-        return kept
+        guard isEnough(cached) else { throw .unknownKey(renewal: self.failure?.reason) }
+        return cached
     }
 
     /// The request that runs, or a new one. Its end is bounded by the client's deadline.
@@ -68,7 +68,7 @@ actor KeptProvider {
         self.running = nil
         if (failure == nil) != (self.failure == nil) { self.report(failure) }
         self.failure = failure
-        if let facts { self.kept = facts }
+        if let facts { self.cached = facts }
         self.renewal.finished(hasFailed: failure != nil, now: self.clock())
     }
 }

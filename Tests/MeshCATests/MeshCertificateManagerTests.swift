@@ -79,12 +79,12 @@ private final class MeshWorld: MeshStore {
     func load() async throws -> [UInt8]? { self.disk }
     func save(_ bytes: [UInt8]) async throws { self.state.withLock { $0.disk = bytes } }
 
-    func keeper(mostLeaves: Int = 512) -> MeshKeeper {
+    func manager(mostLeaves: Int = 512) -> MeshCertificateManager {
         // Pauses are short to make the tests fast. Deadlines use the real clock.
         let surroundings = ClusterSurroundings(
             now: { SystemClock.now() }, pause: { _ in try await Task.sleep(for: .milliseconds(3)) }, random: { _ in 0 },
             executor: nil)
-        return MeshKeeper(
+        return MeshCertificateManager(
             store: self, isRegistered: { !$0.hasPrefix("stranger") }, clock: { self.state.withLock { $0.now } },
             surroundings: surroundings, mostLeaves: mostLeaves,
             logger: Logger(label: "test", factory: { _ in Warnings.Handler(warnings: self.log) }),
@@ -129,109 +129,109 @@ private final class MeshWorld: MeshStore {
     }
 }
 
-@Suite struct MeshKeeperTests {
+@Suite struct MeshCertificateManagerTests {
     private let long = Nanoseconds.seconds(30)
 
     @Test func anotherCAWithTheSameIndexArrivesInANewHistory() async throws {
         let world: MeshWorld = try MeshWorld()
-        let keeper: MeshKeeper = world.keeper()
-        let before: MeshRoots = try await keeper.roots(after: 0, timeout: self.long)
+        let manager: MeshCertificateManager = world.manager()
+        let before: MeshRoots = try await manager.roots(after: 0, timeout: self.long)
         try world.rotate(step: 0)
-        await keeper.startAnew()
-        let after: MeshRoots = try await keeper.roots(after: before.index, timeout: self.long)
+        await manager.startAnew()
+        let after: MeshRoots = try await manager.roots(after: before.index, timeout: self.long)
         #expect(after.activeID != before.activeID && after.index != before.index)
-        await keeper.stop()
+        await manager.stop()
     }
 
     @Test func aServiceGetsALeafWithItsNameAndTheRootsThatLeadToIt() async throws {
-        let keeper = try MeshWorld().keeper()
-        let leaf = try await keeper.leaf(of: "Web", after: 0, timeout: self.long)
-        let roots = try await keeper.roots(after: 0, timeout: self.long)
+        let manager = try MeshWorld().manager()
+        let leaf = try await manager.leaf(of: "Web", after: 0, timeout: self.long)
+        let roots = try await manager.roots(after: 0, timeout: self.long)
         #expect(leaf.service == "web")
         #expect(leaf.identity == "spiffe://\(roots.trustDomain)/ns/default/dc/dc1/svc/web")
         #expect(leaf.privateKey.contains("PRIVATE KEY"))
         #expect(!"\(leaf)".contains("PRIVATE"))
         // A second request returns the same certificate.
-        #expect(try await keeper.leaf(of: "web", after: 0, timeout: self.long).serial == leaf.serial)
-        #expect(await keeper.isThere("web", after: 0))
-        #expect(await keeper.isThere("web", after: leaf.index) == false)
-        #expect(await keeper.certificates().map(\.kind) == [.root, .leaf])
-        await keeper.stop()
+        #expect(try await manager.leaf(of: "web", after: 0, timeout: self.long).serial == leaf.serial)
+        #expect(await manager.isThere("web", after: 0))
+        #expect(await manager.isThere("web", after: leaf.index) == false)
+        #expect(await manager.certificates().map(\.kind) == [.root, .leaf])
+        await manager.stop()
     }
 
     @Test func aServiceThatIsNotOfThisNodeIsRefusedWithoutAskingAServer() async throws {
         let world = try MeshWorld()
-        let keeper = world.keeper()
+        let manager = world.manager()
         await #expect(throws: ClusterError.self) {
-            try await keeper.leaf(of: "stranger", after: 0, timeout: self.long)
+            try await manager.leaf(of: "stranger", after: 0, timeout: self.long)
         }
         #expect(world.signed.isEmpty)
     }
 
     @Test func whoWaitsGetsTheNextLeafWhenTheOldOneIsHalfThrough() async throws {
         let world = try MeshWorld()
-        let keeper = world.keeper()
-        let first = try await keeper.leaf(of: "web", after: 0, timeout: self.long)
-        async let next = keeper.leaf(of: "web", after: first.index, timeout: self.long)
+        let manager = world.manager()
+        let first = try await manager.leaf(of: "web", after: 0, timeout: self.long)
+        async let next = manager.leaf(of: "web", after: first.index, timeout: self.long)
         world.pass(hours: 37)
         let renewed = try await next
         #expect(renewed.index > first.index)
         #expect(renewed.serial != first.serial)
         #expect(renewed.privateKey != first.privateKey)
-        await keeper.stop()
+        await manager.stop()
     }
 
     /// The first server may not know the gateway's host names yet.
     @Test func aLeafThatLacksWantedNamesIsRenewedUntilItHasThem() async throws {
         let world = try MeshWorld()
-        let keeper = world.keeper()
-        let first = try await keeper.leaf(of: "edge", after: 0, timeout: self.long)
-        await keeper.want(["www.example.com"], inLeafOf: "edge")
-        let second = try await keeper.leaf(of: "edge", after: first.index, timeout: self.long)
+        let manager = world.manager()
+        let first = try await manager.leaf(of: "edge", after: 0, timeout: self.long)
+        await manager.want(["www.example.com"], inLeafOf: "edge")
+        let second = try await manager.leaf(of: "edge", after: first.index, timeout: self.long)
         #expect(second.hostNames.isEmpty)
         world.name(["www.example.com"])
         world.pass(hours: 1)
-        let third = try await keeper.leaf(of: "edge", after: second.index, timeout: self.long)
+        let third = try await manager.leaf(of: "edge", after: second.index, timeout: self.long)
         #expect(third.hostNames == ["www.example.com"])
         // The certificate has all names, so it is not renewed.
-        await keeper.want(["www.example.com"], inLeafOf: "edge")
+        await manager.want(["www.example.com"], inLeafOf: "edge")
         world.pass(hours: 1)
         #expect(
-            try await keeper.leaf(of: "edge", after: third.index, timeout: .milliseconds(50)).serial == third.serial)
-        await keeper.stop()
+            try await manager.leaf(of: "edge", after: third.index, timeout: .milliseconds(50)).serial == third.serial)
+        await manager.stop()
     }
 
     @Test func whenTheTimeIsOverTheOldLeafComesAgain() async throws {
-        let keeper = try MeshWorld().keeper()
-        let first = try await keeper.leaf(of: "web", after: 0, timeout: self.long)
-        let again = try await keeper.leaf(of: "web", after: first.index, timeout: .milliseconds(20))
+        let manager = try MeshWorld().manager()
+        let first = try await manager.leaf(of: "web", after: 0, timeout: self.long)
+        let again = try await manager.leaf(of: "web", after: first.index, timeout: .milliseconds(20))
         #expect(again.serial == first.serial)
-        await keeper.stop()
+        await manager.stop()
     }
 
     @Test func anotherRootBringsNewLeavesUnderIt() async throws {
         let world = try MeshWorld()
-        let keeper = world.keeper()
-        let first = try await keeper.leaf(of: "web", after: 0, timeout: self.long)
-        let roots = try await keeper.roots(after: 0, timeout: self.long)
+        let manager = world.manager()
+        let first = try await manager.leaf(of: "web", after: 0, timeout: self.long)
+        let roots = try await manager.roots(after: 0, timeout: self.long)
         try world.rotate()
-        let others = try await keeper.roots(after: roots.index, timeout: self.long)
+        let others = try await manager.roots(after: roots.index, timeout: self.long)
         #expect(others.roots.count == 2)
         #expect(others.activeID != roots.activeID)
-        let next = try await keeper.leaf(of: "web", after: first.index, timeout: self.long)
+        let next = try await manager.leaf(of: "web", after: first.index, timeout: self.long)
         // The leaf, its intermediate, and the certificate that connects the new root to the old one.
         #expect(next.certificateChain.split(separator: "BEGIN CERTIFICATE").count == 4)
-        await keeper.stop()
+        await manager.stop()
     }
 
     @Test func aRestartWithoutServersFindsLeafAndRootsOnDisk() async throws {
         let world = try MeshWorld()
-        let before = world.keeper()
+        let before = world.manager()
         let leaf = try await before.leaf(of: "web", after: 0, timeout: self.long)
         let roots = try await before.roots(after: 0, timeout: self.long)
         await before.stop()
         world.setDown(true)
-        let after = world.keeper()
+        let after = world.manager()
         await after.start()
         #expect(try await after.leaf(of: "web", after: 0, timeout: .milliseconds(50)).serial == leaf.serial)
         #expect(try await after.roots(after: 0, timeout: .milliseconds(50)) == roots)
@@ -249,103 +249,105 @@ private final class MeshWorld: MeshStore {
     @Test func whatIsNoSavedStateIsMadeAnew() async throws {
         let world = try MeshWorld()
         try await world.save(Array("junk".utf8))
-        let keeper = world.keeper()
-        await keeper.start()
-        #expect(try await keeper.leaf(of: "web", after: 0, timeout: self.long).service == "web")
-        await keeper.stop()
+        let manager = world.manager()
+        await manager.start()
+        #expect(try await manager.leaf(of: "web", after: 0, timeout: self.long).service == "web")
+        await manager.stop()
     }
 
     @Test func aServerThatRefusesIsBelievedAfterSomeAttempts() async throws {
         let world = try MeshWorld()
         world.refuse("no service \"web\" is registered on node \"n1\"")
-        let keeper = world.keeper()
+        let manager = world.manager()
         await #expect(
             throws: ClusterError.refused(status: 403, text: "no service \"web\" is registered on node \"n1\"")
         ) {
-            try await keeper.leaf(of: "web", after: 0, timeout: self.long)
+            try await manager.leaf(of: "web", after: 0, timeout: self.long)
         }
         // A service that was just registered soon appears in the catalog.
         world.refuse(nil)
-        #expect(try await keeper.leaf(of: "web", after: 0, timeout: self.long).service == "web")
-        await keeper.stop()
+        #expect(try await manager.leaf(of: "web", after: 0, timeout: self.long).service == "web")
+        await manager.stop()
     }
 
     @Test func leavesAreRenewedAgainAfterATimeWithoutAny() async throws {
         let world = try MeshWorld()
         world.refuse("not yet")
-        let keeper = world.keeper()
+        let manager = world.manager()
         await #expect(throws: ClusterError.refused(status: 403, text: "not yet")) {
-            try await keeper.leaf(of: "web", after: 0, timeout: self.long)
+            try await manager.leaf(of: "web", after: 0, timeout: self.long)
         }
         // The refusal removes the only entry, so the renewal task ends.
         try await Task.sleep(for: .milliseconds(100))
         world.refuse(nil)
-        _ = try await keeper.leaf(of: "web", after: 0, timeout: self.long)
-        // The keeper must renew the leaf by itself, without a request for it.
+        _ = try await manager.leaf(of: "web", after: 0, timeout: self.long)
+        // The manager must renew the leaf by itself, without a request for it.
         let before = world.signed.count
         world.pass(hours: 37)
         for _ in 0..<3000 where world.signed.count == before { try await Task.sleep(for: .milliseconds(10)) }
         #expect(world.signed.count > before)
-        await keeper.stop()
+        await manager.stop()
     }
 
     @Test func beyondTheBoundTheLeafGoesThatNobodyAskedForTheLongest() async throws {
         let world = try MeshWorld()
-        let keeper = world.keeper(mostLeaves: 2)
-        for service in ["a", "b", "a", "c"] { _ = try await keeper.leaf(of: service, after: 0, timeout: self.long) }
+        let manager = world.manager(mostLeaves: 2)
+        for service in ["a", "b", "a", "c"] { _ = try await manager.leaf(of: service, after: 0, timeout: self.long) }
         #expect(world.signed == ["a", "b", "c"])
-        #expect(await keeper.isThere("a", after: 0))
-        #expect(await keeper.isThere("b", after: 0) == false)
+        #expect(await manager.isThere("a", after: 0))
+        #expect(await manager.isThere("b", after: 0) == false)
         #expect(
-            await keeper.certificates().filter { $0.kind == .leaf }.map(\.name) == ["a", "c"])
-        await keeper.stop()
+            await manager.certificates().filter { $0.kind == .leaf }.map(\.name) == ["a", "c"])
+        await manager.stop()
     }
 
     // MARK: - Services that are not registered
 
     @Test func aTokenGetsALeafThatIsRenewedWhileItsClientAsks() async throws {
         let world = try MeshWorld()
-        let keeper = world.keeper()
-        let first = try await keeper.leaf(of: "stranger", token: "a", after: 0, timeout: self.long)
+        let manager = world.manager()
+        let first = try await manager.leaf(of: "stranger", token: "a", after: 0, timeout: self.long)
         world.pass(hours: 37)
-        let second = try await keeper.leaf(of: "stranger", token: "b", after: first.index, timeout: self.long)
+        let second = try await manager.leaf(of: "stranger", token: "b", after: first.index, timeout: self.long)
         #expect(second.serial != first.serial)
         #expect(world.tokens == ["a", "b"])
         // A proxy needs a registration, even if the leaf is here.
-        await #expect(throws: ClusterError.self) { try await keeper.leaf(of: "stranger", after: 0, timeout: self.long) }
+        await #expect(throws: ClusterError.self) {
+            try await manager.leaf(of: "stranger", after: 0, timeout: self.long)
+        }
         world.pass(hours: 37)
-        try await eventually("nobody asks, so the leaf is gone") { await !keeper.isThere("stranger", after: 0) }
+        try await eventually("nobody asks, so the leaf is gone") { await !manager.isThere("stranger", after: 0) }
         #expect(world.signed.count == 2)
-        await keeper.stop()
+        await manager.stop()
     }
 
     @Test func suchLeavesHaveABoundAndNeverDisplaceThoseOfRegisteredServices() async throws {
-        let keeper = try MeshWorld().keeper(mostLeaves: 4)
-        for name in ["a", "b", "c"] { _ = try await keeper.leaf(of: name, after: 0, timeout: self.long) }
+        let manager = try MeshWorld().manager(mostLeaves: 4)
+        for name in ["a", "b", "c"] { _ = try await manager.leaf(of: name, after: 0, timeout: self.long) }
         for number in 1...5 {
-            _ = try await keeper.leaf(of: "stranger\(number)", token: "t", after: 0, timeout: self.long)
+            _ = try await manager.leaf(of: "stranger\(number)", token: "t", after: 0, timeout: self.long)
         }
-        #expect(await keeper.certificates().filter { $0.kind == .leaf }.map(\.name) == ["a", "b", "c", "stranger5"])
-        _ = try await keeper.leaf(of: "d", after: 0, timeout: self.long)
+        #expect(await manager.certificates().filter { $0.kind == .leaf }.map(\.name) == ["a", "b", "c", "stranger5"])
+        _ = try await manager.leaf(of: "d", after: 0, timeout: self.long)
         let error = await #expect(throws: ClusterError.self) {
-            try await keeper.leaf(of: "stranger6", token: "t", after: 0, timeout: self.long)
+            try await manager.leaf(of: "stranger6", token: "t", after: 0, timeout: self.long)
         }
         guard case .refused(let status, _)? = error else { throw CancellationError() }
         #expect(status == 429)
-        #expect(await keeper.certificates().filter { $0.kind == .leaf }.map(\.name) == ["a", "b", "c", "d"])
-        await keeper.stop()
+        #expect(await manager.certificates().filter { $0.kind == .leaf }.map(\.name) == ["a", "b", "c", "d"])
+        await manager.stop()
     }
 
     @Test func aLeafThatCantBeHadIsOneWarningHoweverOftenAClientAsks() async throws {
         let world = try MeshWorld()
         world.refuse("ACL not found")
-        let keeper = world.keeper()
+        let manager = world.manager()
         for _ in 0..<2 {
             await #expect(throws: ClusterError.refused(status: 403, text: "ACL not found")) {
-                try await keeper.leaf(of: "stranger", token: "t", after: 0, timeout: self.long)
+                try await manager.leaf(of: "stranger", token: "t", after: 0, timeout: self.long)
             }
         }
         #expect(world.log.all == ["a service gets no mesh certificate, so it can't call or be called: ACL not found"])
-        await keeper.stop()
+        await manager.stop()
     }
 }

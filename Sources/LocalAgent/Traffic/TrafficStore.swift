@@ -2,8 +2,8 @@ import FoundationEssentials
 import Synchronization
 
 /// The traffic that agents have reported to a server: of the last minutes in minutes, and of the last day in hours.
-public final class TrafficBook: Sendable {
-    private struct Shelf {
+public final class TrafficStore: Sendable {
+    private struct Buckets {
         /// In seconds.
         let step: UInt64
         let count: UInt64
@@ -14,7 +14,7 @@ public final class TrafficBook: Sendable {
             let now = second / self.step
             if self.times[now] == nil { self.times = self.times.filter { $0.key + self.count > now } }
             // Changes the sums in place. There may be many, and each agent reports every few seconds.
-            self.times[now, default: [:]].add(traffic, upTo: TrafficBook.mostPairs)
+            self.times[now, default: [:]].add(traffic, upTo: TrafficStore.mostPairs)
         }
 
         func sum(since second: UInt64) -> Traffic {
@@ -24,9 +24,9 @@ public final class TrafficBook: Sendable {
         }
     }
 
-    private struct Shelves {
-        var minutes = Shelf(step: 60, count: 15)
-        var hours = Shelf(step: 3600, count: 25)
+    private struct State {
+        var minutes = Buckets(step: 60, count: 15)
+        var hours = Buckets(step: 3600, count: 25)
     }
 
     /// The content of the file.
@@ -38,33 +38,33 @@ public final class TrafficBook: Sendable {
     /// For each minute and each hour. Further pairs are not counted.
     private static let mostPairs = 20_000
 
-    private let shelves = Mutex(Shelves())
+    private let state = Mutex(State())
 
     public init() {}
 
-    public var isEmpty: Bool { self.shelves.withLock { $0.hours.times.isEmpty } }
+    public var isEmpty: Bool { self.state.withLock { $0.hours.times.isEmpty } }
 
     /// - Parameter second: since 1970.
     public func take(_ traffic: Traffic, at second: UInt64) {
         if traffic.isEmpty { return }
-        self.shelves.withLock { shelves in
-            shelves.minutes.take(traffic, at: second)
-            shelves.hours.take(traffic, at: second)
+        self.state.withLock { state in
+            state.minutes.take(traffic, at: second)
+            state.hours.take(traffic, at: second)
         }
     }
 
     /// The traffic of the last `seconds`, rounded up to minutes, or to hours if these are more than 14 minutes.
     public func traffic(ofLast seconds: UInt64, at now: UInt64) -> Traffic {
-        self.shelves.withLock { shelves in
-            let shelf = seconds <= 14 * 60 ? shelves.minutes : shelves.hours
-            return shelf.sum(since: now - min(now, seconds))
+        self.state.withLock { state in
+            let buckets = seconds <= 14 * 60 ? state.minutes : state.hours
+            return buckets.sum(since: now - min(now, seconds))
         }
     }
 
     // MARK: - The file
 
     public var stored: [UInt8] {
-        let (minutes, hours) = self.shelves.withLock { ($0.minutes.times, $0.hours.times) }
+        let (minutes, hours) = self.state.withLock { ($0.minutes.times, $0.hours.times) }
         let stored = Stored(
             minutes: minutes.mapValues { TrafficReport($0) }, hours: hours.mapValues { TrafficReport($0) })
         return (try? JSONEncoder().encode(stored)).map(Array.init) ?? []
@@ -73,9 +73,9 @@ public final class TrafficBook: Sendable {
     /// Returns false for bytes that can't be read.
     public func restore(_ bytes: [UInt8]) -> Bool {
         guard let stored = try? JSONDecoder().decode(Stored.self, from: Data(bytes)) else { return false }
-        self.shelves.withLock { shelves in
-            shelves.minutes.times = stored.minutes.mapValues(\.traffic)
-            shelves.hours.times = stored.hours.mapValues(\.traffic)
+        self.state.withLock { state in
+            state.minutes.times = stored.minutes.mapValues(\.traffic)
+            state.hours.times = stored.hours.mapValues(\.traffic)
         }
         return true
     }

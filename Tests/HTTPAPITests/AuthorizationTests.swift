@@ -9,7 +9,7 @@ import TestSupport
 import Testing
 import Units
 
-@Suite(.inBothRoles) struct AccessGateTests {
+@Suite(.inBothRoles) struct AuthorizationTests {
     let access = AccessDesk()
 
     // MARK: - Routes with one right
