@@ -23,37 +23,16 @@ public enum HealthStatus: String, Sendable, Hashable, CaseIterable, Comparable {
 }
 
 /// The definition of one check, ready to run.
-public struct CheckPlan: Sendable, Equatable {
-    public enum Kind: Sendable, Equatable {
-        case http(HTTPProbe)
-        case tcp(TCPProbe)
-        case udp(UDPProbe)
-        case grpc(GRPCProbe)
-        case h2ping(H2PingProbe)
-        case script(ScriptProbe)
-        case osService(OSServiceProbe)
-        case docker(DockerProbe)
+public struct CheckPlan: Sendable {
+    public enum Kind: Sendable {
+        case probe(any Probe)
         /// Becomes critical if the application does not report within `remaining`. The report then includes `lastOutput`.
         case ttl(remaining: Nanoseconds, lastOutput: String)
 
-        /// The TLS settings; nil for checks that never use TLS. Every HTTP check may need them, because a redirect can
-        /// lead to https.
-        public var tls: ProbeTLS? {
-            switch self {
-            case .http(let probe): probe.tls
-            case .tcp(let probe): probe.tls
-            case .grpc(let probe): probe.tls
-            case .h2ping(let probe): probe.tls
-            case .udp, .script, .osService, .docker, .ttl: nil
-            }
-        }
+        public var mayUseTLS: Bool { if case .probe(let probe) = self { probe.mayUseTLS } else { false } }
 
-        /// The time limit of a probe whose definition has none.
-        public var defaultTimeout: Nanoseconds {
-            switch self {
-            case .http, .tcp, .udp, .grpc, .h2ping, .ttl: .seconds(10)
-            case .script, .osService, .docker: .seconds(30)
-            }
+        var defaultTimeout: Nanoseconds {
+            if case .probe(let probe) = self { probe.defaultTimeout } else { CheckPlan.defaultTimeout }
         }
     }
 
@@ -70,6 +49,7 @@ public struct CheckPlan: Sendable, Equatable {
     public var failuresBeforeCritical: UInt32
 
     public static let defaultOutputLimit = 4096
+    static let defaultTimeout = Nanoseconds.seconds(10)
 
     /// - Parameter timeout: zero selects the default for this kind of check.
     public init(

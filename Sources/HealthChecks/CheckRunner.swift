@@ -57,10 +57,12 @@ public final class CheckRunner: Sendable {
             let sink = self.sink
             state = .running(
                 Task {
-                    if case .ttl(let remaining, let lastOutput) = plan.kind {
+                    switch plan.kind {
+                    case .ttl(let remaining, let lastOutput):
                         await CheckRunner.expire(
                             plan: plan, run: run, remaining: remaining, lastOutput: lastOutput, sink: sink)
-                    } else if let prober = plan.prober(group: group) {
+                    case .probe(let probe):
+                        let prober = probe.prober(plan: plan, group: group)
                         await CheckRunner.poll(
                             plan: plan, run: run, delay: delay, logger: logger, sink: sink, prober)
                         await prober.close()
@@ -121,41 +123,6 @@ public final class CheckRunner: Sendable {
             return false
         }
     }
-}
-
-/// Probes one target repeatedly.
-protocol Prober: Sendable {
-    /// Takes no longer than the plan's timeout, apart from a short time for cleaning up.
-    func probe() async -> ProbeResult
-    /// Releases everything that is kept between probes.
-    func close() async
-}
-
-extension Prober {
-    func close() async {}
-}
-
-extension CheckPlan {
-    /// Nil for a TTL check, because it has no probes.
-    fileprivate func prober(group: any EventLoopGroup) -> (any Prober)? {
-        switch self.kind {
-        case .http(let probe): HTTPProber(probe: probe, plan: self, group: group)
-        case .tcp(let probe): TCPProber(probe: probe, plan: self, group: group)
-        case .udp(let probe): UDPProber(probe: probe, plan: self, group: group)
-        case .grpc(let probe): GRPCProber(probe: probe, plan: self, group: group)
-        case .h2ping(let probe): H2PingProber(probe: probe, plan: self, group: group)
-        case .script(let probe): ScriptProber(probe: probe, plan: self)
-        case .osService(let probe): OSServiceProber(probe: probe, plan: self)
-        case .docker(let probe): DockerProber(probe: probe, plan: self, group: group)
-        case .ttl: nil
-        }
-    }
-}
-
-/// The result of one probe, before the thresholds are applied.
-struct ProbeResult: Sendable, Equatable {
-    var status: HealthStatus
-    var output: String
 }
 
 /// A probe has exceeded its time limit.

@@ -8,6 +8,30 @@ import FoundationEssentials
 import Foundation
 #endif
 
+/// Runs a program in a container through the Docker Engine API. Exit codes have the same meaning as for scripts.
+public struct DockerProbe: Probe, Equatable {
+    public var container: String
+    /// Not empty.
+    public var arguments: [String]
+    /// `unix:///path` or `tcp://host:port`.
+    public var engine: String
+
+    public static let defaultEngine = "unix:///var/run/docker.sock"
+
+    public init(container: String, arguments: [String], engine: String = DockerProbe.defaultEngine) {
+        self.container = container
+        self.arguments = arguments
+        self.engine = engine
+    }
+
+    public var mayUseTLS: Bool { false }
+    public var defaultTimeout: Nanoseconds { .seconds(30) }
+
+    public func prober(plan: CheckPlan, group: any EventLoopGroup) -> any Prober {
+        DockerProber(probe: self, plan: plan, group: group)
+    }
+}
+
 /// Runs a program in a container through the Docker Engine API (exec create, start, inspect). The exit code determines
 /// the result.
 struct DockerProber: Prober {

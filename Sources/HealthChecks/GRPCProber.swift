@@ -4,6 +4,35 @@ import Protocol
 import SwiftProtobuf
 import Units
 
+/// Calls `grpc.health.v1.Health/Check`. Passing when the response is SERVING.
+public struct GRPCProbe: Probe, Equatable {
+    public var address: HostPort
+    /// "" for the server as a whole.
+    public var service: String
+    public var tls: ProbeTLS?
+
+    public init(address: HostPort, service: String = "", tls: ProbeTLS? = nil) {
+        self.address = address
+        self.service = service
+        self.tls = tls
+    }
+
+    /// Parses `host:port` or `host:port/service`; nil for any other text.
+    public init?(_ target: String, tls: ProbeTLS? = nil) {
+        let parts = target.split(separator: "/", maxSplits: 1, omittingEmptySubsequences: false)
+        guard let address = HostPort(parts[0]) else { return nil }
+        self.init(address: address, service: parts.count > 1 ? String(parts[1]) : "", tls: tls)
+    }
+
+    public var target: String { self.service.isEmpty ? self.address.text : "\(self.address.text)/\(self.service)" }
+
+    public var mayUseTLS: Bool { self.tls != nil }
+
+    public func prober(plan: CheckPlan, group: any EventLoopGroup) -> any Prober {
+        GRPCProber(probe: self, plan: plan, group: group)
+    }
+}
+
 /// Calls the gRPC health service, with a new connection for each probe.
 struct GRPCProber: Prober {
     private let target: GRPCProbe

@@ -4,6 +4,23 @@ import NIOPosix
 import Synchronization
 import Units
 
+/// Passing when an HTTP/2 PING is acknowledged.
+public struct H2PingProbe: Probe, Equatable {
+    public var address: HostPort
+    public var tls: ProbeTLS?
+
+    public init(address: HostPort, tls: ProbeTLS? = nil) {
+        self.address = address
+        self.tls = tls
+    }
+
+    public var mayUseTLS: Bool { self.tls != nil }
+
+    public func prober(plan: CheckPlan, group: any EventLoopGroup) -> any Prober {
+        H2PingProber(probe: self, plan: plan, group: group)
+    }
+}
+
 /// Opens an HTTP/2 connection, sends a PING (RFC 9113 §6.7) and waits for its acknowledgement.
 struct H2PingProber: Prober {
     private let target: H2PingProbe

@@ -2,7 +2,45 @@ import NIOCore
 import Units
 import WebClient
 
-extension HTTPProbe {
+/// Passing for 2xx, warning for 429, critical for everything else (see Consul's health check definitions).
+public struct HTTPProbe: Probe, Equatable {
+    public struct Header: Sendable, Equatable {
+        public var name: String
+        public var values: [String]
+
+        public init(name: String, values: [String]) {
+            self.name = name
+            self.values = values
+        }
+    }
+
+    /// `http://…` or `https://…`.
+    public var url: String
+    public var method: String
+    public var headers: [Header]
+    public var body: String
+    public var followsRedirects: Bool
+    public var tls: ProbeTLS
+
+    public init(
+        url: String, method: String = "GET", headers: [Header] = [], body: String = "", followsRedirects: Bool = true,
+        tls: ProbeTLS = ProbeTLS()
+    ) {
+        self.url = url
+        self.method = method
+        self.headers = headers
+        self.body = body
+        self.followsRedirects = followsRedirects
+        self.tls = tls
+    }
+
+    /// A redirect can lead to https.
+    public var mayUseTLS: Bool { true }
+
+    public func prober(plan: CheckPlan, group: any EventLoopGroup) -> any Prober {
+        HTTPProber(probe: self, plan: plan, group: group)
+    }
+
     /// A URL without its password and tokens. It works for invalid URLs, too.
     public static func shown(_ url: String) -> String { Redaction.of(url) }
 }

@@ -1,3 +1,4 @@
+import NIOCore
 import Processes
 import Units
 
@@ -8,6 +9,24 @@ import Musl
 #elseif canImport(Darwin)
 import Darwin
 #endif
+
+/// Asks systemd about a unit.
+public struct OSServiceProbe: Probe, Equatable {
+    public var unit: String
+    /// The command that prints a unit's state. The unit's name is appended.
+    package var query = ["systemctl", "is-active", "--"]
+    /// This path exists when systemd has started the machine (sd_booted(3)).
+    package var marker = "/run/systemd/system"
+
+    public init(unit: String) { self.unit = unit }
+
+    public var mayUseTLS: Bool { false }
+    public var defaultTimeout: Nanoseconds { .seconds(30) }
+
+    public func prober(plan: CheckPlan, group: any EventLoopGroup) -> any Prober {
+        OSServiceProber(probe: self, plan: plan)
+    }
+}
 
 /// Asks systemd whether a unit is active. Consul's agent supports this check only on Windows, but its documentation
 /// also promises systemd.

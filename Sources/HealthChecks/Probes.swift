@@ -1,3 +1,37 @@
+import NIOCore
+import Units
+
+/// What a check of one type asks, and whom. Each probe stands in the file of its prober.
+public protocol Probe: Sendable {
+    /// True if the check must start again when the agent's certificates change.
+    var mayUseTLS: Bool { get }
+    /// The time limit of one probe if the definition has none.
+    var defaultTimeout: Nanoseconds { get }
+    func prober(plan: CheckPlan, group: any EventLoopGroup) -> any Prober
+}
+
+extension Probe {
+    public var defaultTimeout: Nanoseconds { CheckPlan.defaultTimeout }
+}
+
+/// Probes one target repeatedly.
+public protocol Prober: Sendable {
+    /// Takes no longer than the plan's timeout, apart from a short time for cleaning up.
+    func probe() async -> ProbeResult
+    /// Releases everything that is kept between probes.
+    func close() async
+}
+
+extension Prober {
+    public func close() async {}
+}
+
+/// The result of one probe, before the thresholds are applied.
+public struct ProbeResult: Sendable, Equatable {
+    var status: HealthStatus
+    var output: String
+}
+
 /// The TLS settings of a probe.
 public struct ProbeTLS: Sendable, Equatable {
     /// The name to request and verify; nil for the host of the connection.
@@ -10,39 +44,6 @@ public struct ProbeTLS: Sendable, Equatable {
         self.serverName = serverName
         self.skipVerify = skipVerify
         self.credentials = credentials
-    }
-}
-
-/// Passing for 2xx, warning for 429, critical for everything else (see Consul's health check definitions).
-public struct HTTPProbe: Sendable, Equatable {
-    public struct Header: Sendable, Equatable {
-        public var name: String
-        public var values: [String]
-
-        public init(name: String, values: [String]) {
-            self.name = name
-            self.values = values
-        }
-    }
-
-    /// `http://…` or `https://…`.
-    public var url: String
-    public var method: String
-    public var headers: [Header]
-    public var body: String
-    public var followsRedirects: Bool
-    public var tls: ProbeTLS
-
-    public init(
-        url: String, method: String = "GET", headers: [Header] = [], body: String = "", followsRedirects: Bool = true,
-        tls: ProbeTLS = ProbeTLS()
-    ) {
-        self.url = url
-        self.method = method
-        self.headers = headers
-        self.body = body
-        self.followsRedirects = followsRedirects
-        self.tls = tls
     }
 }
 
@@ -73,102 +74,4 @@ public struct HostPort: Sendable, Equatable {
 
     /// `host:port`, with brackets around an IPv6 address.
     public var text: String { self.host.contains(":") ? "[\(self.host)]:\(self.port)" : "\(self.host):\(self.port)" }
-}
-
-/// Passing when a connection can be established. With `tls`, the handshake must also succeed.
-public struct TCPProbe: Sendable, Equatable {
-    public var address: HostPort
-    public var tls: ProbeTLS?
-
-    public init(host: String, port: Int, tls: ProbeTLS? = nil) {
-        self.address = HostPort(host: host, port: port)
-        self.tls = tls
-    }
-
-    /// Nil when the target does not have the form `host:port`.
-    public init?(_ target: String, tls: ProbeTLS? = nil) {
-        guard let address = HostPort(target) else { return nil }
-        self.address = address
-        self.tls = tls
-    }
-
-    public var target: String { self.address.text }
-}
-
-/// Sends an empty datagram. Critical when the target rejects it. Passing when there is a response, and also when there
-/// is none within the timeout, because many services ignore messages that they do not understand.
-public struct UDPProbe: Sendable, Equatable {
-    public var address: HostPort
-
-    public init(_ address: HostPort) { self.address = address }
-}
-
-/// Calls `grpc.health.v1.Health/Check`. Passing when the response is SERVING.
-public struct GRPCProbe: Sendable, Equatable {
-    public var address: HostPort
-    /// "" for the server as a whole.
-    public var service: String
-    public var tls: ProbeTLS?
-
-    public init(address: HostPort, service: String = "", tls: ProbeTLS? = nil) {
-        self.address = address
-        self.service = service
-        self.tls = tls
-    }
-
-    /// Parses `host:port` or `host:port/service`; nil for any other text.
-    public init?(_ target: String, tls: ProbeTLS? = nil) {
-        let parts = target.split(separator: "/", maxSplits: 1, omittingEmptySubsequences: false)
-        guard let address = HostPort(parts[0]) else { return nil }
-        self.init(address: address, service: parts.count > 1 ? String(parts[1]) : "", tls: tls)
-    }
-
-    public var target: String { self.service.isEmpty ? self.address.text : "\(self.address.text)/\(self.service)" }
-}
-
-/// Passing when an HTTP/2 PING is acknowledged.
-public struct H2PingProbe: Sendable, Equatable {
-    public var address: HostPort
-    public var tls: ProbeTLS?
-
-    public init(address: HostPort, tls: ProbeTLS? = nil) {
-        self.address = address
-        self.tls = tls
-    }
-}
-
-/// Runs a program. Exit code 0 means passing, 1 means warning, and any other code means critical.
-public struct ScriptProbe: Sendable, Equatable {
-    /// The program and its arguments; not empty. The program is searched in `PATH` unless it contains a slash.
-    public var arguments: [String]
-
-    public init(arguments: [String]) { self.arguments = arguments }
-}
-
-/// Asks systemd about a unit.
-public struct OSServiceProbe: Sendable, Equatable {
-    public var unit: String
-    /// The command that prints a unit's state. The unit's name is appended.
-    package var query = ["systemctl", "is-active", "--"]
-    /// This path exists when systemd has started the machine (sd_booted(3)).
-    package var marker = "/run/systemd/system"
-
-    public init(unit: String) { self.unit = unit }
-}
-
-/// Runs a program in a container through the Docker Engine API. Exit codes have the same meaning as for scripts.
-public struct DockerProbe: Sendable, Equatable {
-    public var container: String
-    /// Not empty.
-    public var arguments: [String]
-    /// `unix:///path` or `tcp://host:port`.
-    public var engine: String
-
-    public static let defaultEngine = "unix:///var/run/docker.sock"
-
-    public init(container: String, arguments: [String], engine: String = DockerProbe.defaultEngine) {
-        self.container = container
-        self.arguments = arguments
-        self.engine = engine
-    }
 }

@@ -1,5 +1,21 @@
+import NIOCore
 import Processes
 import Units
+
+/// Runs a program. Exit code 0 means passing, 1 means warning, and any other code means critical.
+public struct ScriptProbe: Probe, Equatable {
+    /// The program and its arguments; not empty. The program is searched in `PATH` unless it contains a slash.
+    public var arguments: [String]
+
+    public init(arguments: [String]) { self.arguments = arguments }
+
+    public var mayUseTLS: Bool { false }
+    public var defaultTimeout: Nanoseconds { .seconds(30) }
+
+    public func prober(plan: CheckPlan, group: any EventLoopGroup) -> any Prober {
+        ScriptProber(probe: self, plan: plan)
+    }
+}
 
 /// Runs a program. Its exit code determines the result.
 struct ScriptProber: Prober {

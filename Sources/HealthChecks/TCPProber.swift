@@ -10,6 +10,32 @@ import Musl
 import Darwin
 #endif
 
+/// Passing when a connection can be established. With `tls`, the handshake must also succeed.
+public struct TCPProbe: Probe, Equatable {
+    public var address: HostPort
+    public var tls: ProbeTLS?
+
+    public init(host: String, port: Int, tls: ProbeTLS? = nil) {
+        self.address = HostPort(host: host, port: port)
+        self.tls = tls
+    }
+
+    /// Nil when the target does not have the form `host:port`.
+    public init?(_ target: String, tls: ProbeTLS? = nil) {
+        guard let address = HostPort(target) else { return nil }
+        self.address = address
+        self.tls = tls
+    }
+
+    public var target: String { self.address.text }
+
+    public var mayUseTLS: Bool { self.tls != nil }
+
+    public func prober(plan: CheckPlan, group: any EventLoopGroup) -> any Prober {
+        TCPProber(probe: self, plan: plan, group: group)
+    }
+}
+
 /// Opens a connection and closes it again. If a name has IPv4 and IPv6 addresses, both are tried.
 struct TCPProber: Prober {
     private let target: TCPProbe

@@ -10,6 +10,20 @@ import Musl
 import Darwin
 #endif
 
+/// Sends an empty datagram. Critical when the target rejects it. Passing when there is a response, and also when there
+/// is none within the timeout, because many services ignore messages that they do not understand.
+public struct UDPProbe: Probe, Equatable {
+    public var address: HostPort
+
+    public init(_ address: HostPort) { self.address = address }
+
+    public var mayUseTLS: Bool { false }
+
+    public func prober(plan: CheckPlan, group: any EventLoopGroup) -> any Prober {
+        UDPProber(probe: self, plan: plan, group: group)
+    }
+}
+
 /// Sends an empty datagram and waits for a response until the timeout. The socket is connected, because only then does
 /// it receive ICMP errors.
 struct UDPProber: Prober {

@@ -98,10 +98,10 @@ struct OutputTests {
     }
 
     @Test func programsMayTakeLongerThanConnections() {
-        #expect(CheckPlan(id: "a", kind: .script(ScriptProbe(arguments: ["x"]))).timeout == .seconds(30))
-        #expect(CheckPlan(id: "a", kind: .tcp(TCPProbe(host: "h", port: 1))).timeout == .seconds(10))
+        #expect(CheckPlan(id: "a", kind: .probe(ScriptProbe(arguments: ["x"]))).timeout == .seconds(30))
+        #expect(CheckPlan(id: "a", kind: .probe(TCPProbe(host: "h", port: 1))).timeout == .seconds(10))
         #expect(
-            CheckPlan(id: "a", kind: .osService(OSServiceProbe(unit: "x")), timeout: .seconds(2)).timeout == .seconds(2)
+            CheckPlan(id: "a", kind: .probe(OSServiceProbe(unit: "x")), timeout: .seconds(2)).timeout == .seconds(2)
         )
     }
 }

@@ -12,7 +12,7 @@ import Units
     private func report(_ engine: TestEngine, container: String = "web", limit: Int = 4096) async -> CheckReport? {
         let probe = DockerProbe(container: container, arguments: ["/check", "a b"], engine: engine.address)
         let plan = CheckPlan(
-            id: "docker", kind: .docker(probe), interval: .milliseconds(5), timeout: .seconds(10), outputLimit: limit)
+            id: "docker", kind: .probe(probe), interval: .milliseconds(5), timeout: .seconds(10), outputLimit: limit)
         return await reports(plan).first
     }
 
@@ -62,11 +62,11 @@ import Units
 
     @Test func anEngineThatIsNotThereIsCritical() async throws {
         let probe = DockerProbe(container: "web", arguments: ["x"], engine: "unix:///no/such/socket")
-        let found = await reports(CheckPlan(id: "docker", kind: .docker(probe), timeout: .seconds(10)))
+        let found = await reports(CheckPlan(id: "docker", kind: .probe(probe), timeout: .seconds(10)))
         #expect(found[0].status == .critical)
         #expect(found[0].output.hasPrefix("create exec failed for container web: unix:///no/such/socket: "))
         let odd = DockerProbe(container: "web", arguments: ["x"], engine: "nonsense")
-        let refused = await reports(CheckPlan(id: "docker", kind: .docker(odd)))
+        let refused = await reports(CheckPlan(id: "docker", kind: .probe(odd)))
         #expect(refused[0].output == "unable to parse docker host `nonsense`")
     }
 }

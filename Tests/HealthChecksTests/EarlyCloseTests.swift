@@ -55,14 +55,14 @@ import Units
     }
 
     @Test(arguments: [false, true]) func aServiceThatAcceptsAndClosesAtOncePasses(resets: Bool) async throws {
-        #expect(try await self.failures(resets: resets) { .tcp(TCPProbe(host: "127.0.0.1", port: $0)) } == [])
+        #expect(try await self.failures(resets: resets) { .probe(TCPProbe(host: "127.0.0.1", port: $0)) } == [])
     }
 
     /// If the request arrives before the service closes, the answer is followed by RST.
     @Test func aServiceThatAnswersWithoutReadingPasses() async throws {
         let reply = "HTTP/1.0 200 OK\r\nContent-Length: 2\r\n\r\nok"
         let failures = try await self.failures(reply: reply, resets: false) {
-            .http(HTTPProbe(url: "http://127.0.0.1:\($0)/"))
+            .probe(HTTPProbe(url: "http://127.0.0.1:\($0)/"))
         }
         #expect(failures == [])
     }
@@ -78,7 +78,7 @@ import Units
             .bind(host: "127.0.0.1", port: 0).get()
         let probe = TCPProbe(host: "127.0.0.1", port: server.localAddress?.port ?? 0, tls: ProbeTLS(skipVerify: true))
         // TLS waits 5 s for the answer to its closing message.
-        let report = await reports(CheckPlan(id: "deaf", kind: .tcp(probe), timeout: .seconds(4))).first
+        let report = await reports(CheckPlan(id: "deaf", kind: .probe(probe), timeout: .seconds(4))).first
         try await server.close()
         #expect(report?.status == .passing, "\(report?.output ?? "")")
     }

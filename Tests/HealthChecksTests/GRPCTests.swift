@@ -15,7 +15,7 @@ import Units
         timeout: Nanoseconds = .seconds(20)
     ) -> CheckPlan {
         let probe = GRPCProbe(address: HostPort(host: host, port: port), service: service, tls: tls)
-        return CheckPlan(id: "grpc", kind: .grpc(probe), interval: .milliseconds(5), timeout: timeout)
+        return CheckPlan(id: "grpc", kind: .probe(probe), interval: .milliseconds(5), timeout: timeout)
     }
 
     @Test func whatServesIsPassing() async throws {

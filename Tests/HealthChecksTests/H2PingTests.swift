@@ -10,7 +10,7 @@ import Units
 @Suite(.timeLimit(.minutes(1))) struct H2PingTests {
     private func plan(_ port: Int, tls: ProbeTLS? = nil, timeout: Nanoseconds = .seconds(10)) -> CheckPlan {
         let probe = H2PingProbe(address: HostPort(host: "127.0.0.1", port: port), tls: tls)
-        return CheckPlan(id: "h2", kind: .h2ping(probe), interval: .milliseconds(5), timeout: timeout)
+        return CheckPlan(id: "h2", kind: .probe(probe), interval: .milliseconds(5), timeout: timeout)
     }
 
     private func server(tls: TLSConfiguration? = nil) async throws -> any Channel {

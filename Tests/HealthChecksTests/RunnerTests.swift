@@ -8,7 +8,7 @@ import Units
 /// Tests runners with real sockets on loopback.
 @Suite(.timeLimit(.minutes(1))) struct RunnerTests {
     private func http(_ probe: HTTPProbe, timeout: Nanoseconds = .seconds(10), limit: Int = 4096) -> CheckPlan {
-        CheckPlan(id: "web", kind: .http(probe), interval: .milliseconds(5), timeout: timeout, outputLimit: limit)
+        CheckPlan(id: "web", kind: .probe(probe), interval: .milliseconds(5), timeout: timeout, outputLimit: limit)
     }
 
     @Test func anAnswerOf200IsPassingWithItsBody() async throws {
@@ -82,7 +82,7 @@ import Units
         let http = await reports(self.http(HTTPProbe(url: url)))
         #expect(http[0].status == .critical)
         #expect(http[0].output == "Get \"\(url)\": dial tcp \(target.target): connect: connection refused")
-        let tcp = await reports(CheckPlan(id: "tcp", kind: .tcp(target), interval: .milliseconds(5)))
+        let tcp = await reports(CheckPlan(id: "tcp", kind: .probe(target), interval: .milliseconds(5)))
         #expect(tcp[0].status == .critical)
         #expect(tcp[0].output == "dial tcp \(target.target): connect: connection refused")
     }
@@ -90,7 +90,7 @@ import Units
     @Test func aConnectionThatIsMadeIsPassing() async throws {
         let server = try await TestWebServer()
         let target = TCPProbe(host: "127.0.0.1", port: server.port)
-        let found = await reports(CheckPlan(id: "tcp", kind: .tcp(target), interval: .milliseconds(5)), count: 2)
+        let found = await reports(CheckPlan(id: "tcp", kind: .probe(target), interval: .milliseconds(5)), count: 2)
         #expect(found.map(\.status) == [.passing, .passing])
         #expect(found[0].output == "TCP connect \(target.target): Success")
         try await server.close()
@@ -100,7 +100,7 @@ import Units
         let server = try await TestWebServer()
         // The server speaks plain HTTP and answers the client's TLS hello with an error.
         let target = TCPProbe(host: "127.0.0.1", port: server.port, tls: ProbeTLS(skipVerify: true))
-        let plan = CheckPlan(id: "tcp", kind: .tcp(target), interval: .milliseconds(5), timeout: .seconds(5))
+        let plan = CheckPlan(id: "tcp", kind: .probe(target), interval: .milliseconds(5), timeout: .seconds(5))
         let found = await reports(plan)
         #expect(found[0].status == .critical)
         let reason = "tls: first record does not look like a TLS handshake"

@@ -9,7 +9,7 @@ import Units
         _ arguments: [String], timeout: Nanoseconds = .seconds(30), limit: Int = 4096
     ) -> CheckPlan {
         CheckPlan(
-            id: "script", kind: .script(ScriptProbe(arguments: arguments)), interval: .milliseconds(5),
+            id: "script", kind: .probe(ScriptProbe(arguments: arguments)), interval: .milliseconds(5),
             timeout: timeout,
             outputLimit: limit)
     }
@@ -151,7 +151,7 @@ import Units
         var probe = OSServiceProbe(unit: "web")
         probe.query = ["/bin/sh", "-c", line, "sh"]
         probe.marker = marker
-        return await reports(CheckPlan(id: "os", kind: .osService(probe), timeout: timeout)).first
+        return await reports(CheckPlan(id: "os", kind: .probe(probe), timeout: timeout)).first
     }
 
     @Test(

@@ -32,7 +32,7 @@ import Units
         // Nothing happens for some time now. The checks make the last attempts.
         for _ in 0..<11_000 { _ = self.connect(to: port) }
         let plan = CheckPlan(
-            id: "tcp", kind: .tcp(TCPProbe(host: "127.0.0.1", port: Int(port))), interval: .zero)
+            id: "tcp", kind: .probe(TCPProbe(host: "127.0.0.1", port: Int(port))), interval: .zero)
         let wrong = await withTaskGroup { group in
             for _ in 0..<8 {
                 group.addTask { await reports(plan, count: 1000).filter { $0.status != .critical }.count }

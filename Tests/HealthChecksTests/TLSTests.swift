@@ -22,10 +22,10 @@ import Units
     @Test func anUnknownCertificateIsCriticalUnlessItIsNotVerified() async throws {
         let server = try await TestWebServer(tls: try selfSigned("localhost"))
         let url = "https://127.0.0.1:\(server.port)/ok"
-        let strict = await self.report(.http(HTTPProbe(url: url)))
+        let strict = await self.report(.probe(HTTPProbe(url: url)))
         #expect(strict?.status == .critical)
         #expect(strict?.output == "Get \"\(url)\": tls: failed to verify certificate")
-        let lenient = await self.report(.http(HTTPProbe(url: url, tls: ProbeTLS(skipVerify: true))))
+        let lenient = await self.report(.probe(HTTPProbe(url: url, tls: ProbeTLS(skipVerify: true))))
         #expect(lenient?.status == .passing)
         #expect(lenient?.output == "HTTP GET \(url): 200 OK Output: fine")
         try await server.close()
@@ -34,7 +34,7 @@ import Units
     @Test func aServerNameTakesTheHostsPlaceInTheHandshakeAlone() async throws {
         let server = try await TestWebServer(tls: try selfSigned("web.internal"))
         let tls = ProbeTLS(serverName: "web.internal", skipVerify: true)
-        let report = await self.report(.http(HTTPProbe(url: "https://127.0.0.1:\(server.port)/ok", tls: tls)))
+        let report = await self.report(.probe(HTTPProbe(url: "https://127.0.0.1:\(server.port)/ok", tls: tls)))
         #expect(report?.status == .passing)
         #expect(server.requests.first?.headers["host"] == "127.0.0.1:\(server.port)")
         try await server.close()
@@ -42,10 +42,10 @@ import Units
 
     @Test func aTCPCheckWithTLSNeedsItsHandshake() async throws {
         let server = try await TestWebServer(tls: try selfSigned("localhost"))
-        let strict = await self.report(.tcp(TCPProbe(host: "127.0.0.1", port: server.port, tls: ProbeTLS())))
+        let strict = await self.report(.probe(TCPProbe(host: "127.0.0.1", port: server.port, tls: ProbeTLS())))
         #expect(strict?.status == .critical)
         let lenient = TCPProbe(host: "127.0.0.1", port: server.port, tls: ProbeTLS(skipVerify: true))
-        let report = await self.report(.tcp(lenient))
+        let report = await self.report(.probe(lenient))
         #expect(report?.status == .passing)
         #expect(report?.output == "TCP+TLS connect 127.0.0.1:\(server.port): Success")
         try await server.close()
@@ -56,7 +56,7 @@ import Units
         let server = try await TestWebServer(tls: try pair.server())
         let url = "https://127.0.0.1:\(server.port)/ok"
         func status(_ tls: ProbeTLS) async -> HealthStatus? {
-            await self.report(.http(HTTPProbe(url: url, tls: tls)))?.status
+            await self.report(.probe(HTTPProbe(url: url, tls: tls)))?.status
         }
         #expect(try await status(pair.probe()) == .passing)
         #expect(try await status(pair.probe(shows: false)) == .critical)
@@ -66,9 +66,9 @@ import Units
         lenient.skipVerify = true
         #expect(await status(lenient) == .passing)
         let tcp = TCPProbe(host: "127.0.0.1", port: server.port, tls: try pair.probe())
-        #expect(await self.report(.tcp(tcp))?.status == .passing)
+        #expect(await self.report(.probe(tcp))?.status == .passing)
         let other = TCPProbe(host: "127.0.0.1", port: server.port, tls: try pair.probe(name: "other.internal"))
-        #expect(await self.report(.tcp(other))?.status == .critical)
+        #expect(await self.report(.probe(other))?.status == .critical)
         try await server.close()
     }
 

@@ -9,7 +9,7 @@ import Units
 @Suite(.timeLimit(.minutes(1))) struct UDPTests {
     private func plan(_ port: Int, timeout: Nanoseconds) -> CheckPlan {
         let probe = UDPProbe(HostPort(host: "127.0.0.1", port: port))
-        return CheckPlan(id: "udp", kind: .udp(probe), interval: .milliseconds(5), timeout: timeout)
+        return CheckPlan(id: "udp", kind: .probe(probe), interval: .milliseconds(5), timeout: timeout)
     }
 
     @Test func anAnswerIsPassingAtOnce() async throws {
@@ -42,7 +42,7 @@ import Units
 
     @Test func aNameThatDoesNotExistIsCritical() async {
         let probe = UDPProbe(HostPort(host: "no-such-host.invalid", port: 9))
-        let found = await reports(CheckPlan(id: "udp", kind: .udp(probe), timeout: .seconds(30)))
+        let found = await reports(CheckPlan(id: "udp", kind: .probe(probe), timeout: .seconds(30)))
         #expect(found.map(\.status) == [.critical])
         #expect(found[0].output.hasPrefix("dial udp no-such-host.invalid:9: "))
     }

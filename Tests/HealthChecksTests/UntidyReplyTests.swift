@@ -36,7 +36,7 @@ import Units
             }
             .bind(host: "127.0.0.1", port: 0).get()
         let address = "127.0.0.1:\(server.localAddress?.port ?? 0)/"
-        let plan = CheckPlan(id: "web", kind: .http(HTTPProbe(url: "http://\(user)\(address)")), timeout: timeout)
+        let plan = CheckPlan(id: "web", kind: .probe(HTTPProbe(url: "http://\(user)\(address)")), timeout: timeout)
         let report = try #require(await reports(plan).first)
         try await server.close()
         return (report.status, report.output.replacing("http://" + address, with: "URL"))

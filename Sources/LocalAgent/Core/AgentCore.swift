@@ -180,7 +180,7 @@ extension AgentCore {
         guard self.isRunning else { return [] }
         for key in self.rows.checks.keys.sorted() {
             guard var check = self.rows.checks[key], check.hasRunner,
-                let plan = try? check.definition.polledPlan(self.settings), plan.kind.tls != nil
+                let plan = try? check.definition.polledPlan(self.settings), plan.kind.mayUseTLS
             else { continue }
             self.run(&check, remaining: .zero)
             self.rows.checks[key] = check

@@ -27,23 +27,23 @@ extension CheckDefinition {
 
     private func polledKind(_ settings: LocalAgentSettings) throws(LocalAgentError) -> CheckPlan.Kind? {
         switch self.type {
-        case "http": return .http(try self.httpProbe(settings))
+        case "http": return .probe(try self.httpProbe(settings))
         case "tcp":
             let probe = TCPProbe(self.tcp, tls: self.tcpUseTLS ? self.tls(settings) : nil)
-            return .tcp(try CheckDefinition.known(probe, "TCP must be host:port", self.tcp))
+            return .probe(try CheckDefinition.known(probe, "TCP must be host:port", self.tcp))
         case "udp":
-            return .udp(UDPProbe(try CheckDefinition.known(HostPort(self.udp), "UDP must be host:port", self.udp)))
+            return .probe(UDPProbe(try CheckDefinition.known(HostPort(self.udp), "UDP must be host:port", self.udp)))
         case "grpc":
             let probe = GRPCProbe(self.grpc, tls: self.grpcUseTLS ? self.tls(settings) : nil)
-            return .grpc(try CheckDefinition.known(probe, "GRPC must be host:port or host:port/service", self.grpc))
+            return .probe(try CheckDefinition.known(probe, "GRPC must be host:port or host:port/service", self.grpc))
         case "h2ping":
             let address = try CheckDefinition.known(HostPort(self.h2ping), "H2PING must be host:port", self.h2ping)
-            return .h2ping(H2PingProbe(address: address, tls: self.h2pingUseTLS ? self.tls(settings) : nil))
-        case "script": return .script(ScriptProbe(arguments: self.args))
+            return .probe(H2PingProbe(address: address, tls: self.h2pingUseTLS ? self.tls(settings) : nil))
+        case "script": return .probe(ScriptProbe(arguments: self.args))
         case "docker":
-            return .docker(
+            return .probe(
                 DockerProbe(container: self.dockerContainerID, arguments: self.args, engine: settings.dockerEngine))
-        case "os_service": return .osService(OSServiceProbe(unit: self.osService))
+        case "os_service": return .probe(OSServiceProbe(unit: self.osService))
         default: return nil
         }
     }
