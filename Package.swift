@@ -224,7 +224,7 @@ let modules: [Module] = [
             "Units", "Protocol", "DNSCodec", "Registry", "PreparedQueries", "MeshPolicy", "AccessPolicy", "Transport",
             "Threads", "ClusterAPI", "Audit", "Authentication",
         ],
-        products: [nioCore, nioPosix, logging], testImports: ["Compatibility"]),
+        products: [nioCore, nioPosix, logging], testImports: ["APIModel", "Compatibility"]),
     // A program of its own, beside the agent.
     Module(
         name: "SidecarProxy", imports: ["Units", "JSON", "APIModel", "MeshPolicy", "APIClient"],
@@ -247,7 +247,7 @@ let modules: [Module] = [
             "AllRoutes", "DNSServer", "AgentConfig",
         ],
         products: [nioCore, nioPosix, nioHTTP1, nioSSL, logging],
-        testImports: ["Compatibility"], optimized: false),
+        testImports: ["APIModel", "Compatibility"], optimized: false),
     Module(
         name: "Terminal", imports: ["Units", "JSON", "HCL", "Processes", "Storage", "WebClient", "APIClient"],
         products: [arguments, nioSSL], tested: false, optimized: false),
@@ -280,9 +280,9 @@ let modules: [Module] = [
     Module(
         name: "Simulation",
         imports: [
-            "Units", "Protocol", "Raft", "Registry", "AccessPolicy", "Replica", "Storage", "FaultDisk", "Transport",
-            "ClusterAPI", "Authentication", "Cluster", "LocalAgent", "HTTPAPI", "ACLRoutes", "Linearizability",
-            "RaftInvariants",
+            "Units", "APIModel", "Protocol", "Raft", "Registry", "AccessPolicy", "Replica", "Storage", "FaultDisk",
+            "Transport", "ClusterAPI", "Authentication", "Cluster", "LocalAgent", "HTTPAPI", "ACLRoutes",
+            "Linearizability", "RaftInvariants",
         ],
         products: [protobuf, nioCore, nioHTTP1, logging], testsCompute: true, skipsAccessChecks: true),
     Module(
@@ -395,18 +395,14 @@ if Context.environment["SERAI_FUZZ"] != nil {
             "Transport", ["Framing.swift", "RaftWire.swift", "RaftWire+Decoding.swift"],
             ["Units", "Protocol", "Raft", nioCore, protobuf]
         ),
-        ("Registry", ["Locality.swift", "ServicePort.swift"], ["Units", "JSON"]),
         (
             "LocalAgent",
-            ["Definitions.swift", "Maintenance.swift", "MeshRules.swift", "MetadataLimits.swift"].map {
+            ["Definitions+Validation.swift", "MeshRules.swift", "MetadataLimits.swift"].map {
                 "Definitions/\($0)"
             },
-            ["Units", "JSON", "APIModel", "Protocol", "Registry"]
+            ["Units", "JSON", "APIModel", "Protocol"]
         ),
-        (
-            "HTTPAPI", ["JSON", "Routes/RequestTarget.swift", "Handlers/DefinitionDecoder.swift"],
-            ["Units", "JSON", "APIModel", "Registry", "LocalAgent", nioCore]
-        ),
+        ("HTTPAPI", ["JSON", "Routes/RequestTarget.swift"], ["Units", "JSON", nioCore]),
     ]
     // Built for debugging, so that packages come fast; ours are optimized all the same.
     let instrumented = settings + [.unsafeFlags(["-O", "-sanitize=fuzzer,address"])]
@@ -424,7 +420,7 @@ if Context.environment["SERAI_FUZZ"] != nil {
     let fuzzers: [(name: String, needs: [Target.Dependency])] = [
         ("rpc", ["Units", "Protocol", "Raft", "Transport", nioCore, protobuf]),
         ("http", ["Units", "JSON", "HTTPAPI", nioCore]),
-        ("definitions", ["Units", "JSON", "HTTPAPI", "LocalAgent", nioCore]),
+        ("definitions", ["Units", "JSON", "APIModel", "LocalAgent"]),
         ("dns", ["Units", "DNSCodec"]),
         ("hcl", ["Units", "HCL"]),
         ("filter", ["Units", "Filter"]),

@@ -105,7 +105,7 @@ public struct APIField<Object: Sendable>: Sendable {
     }
 }
 
-private struct FieldName: CodingKey {
+struct FieldName: CodingKey {
     let stringValue: String
     var intValue: Int? { nil }
 

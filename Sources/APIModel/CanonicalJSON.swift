@@ -42,15 +42,13 @@ public enum CanonicalJSON {
             ordered.append(.init(name: name, value: .string(GoDuration.format(duration))))
         }
         let rest = written.filter { field in !durations.contains { self.isSame(field.name, $0) } }
-        ordered += self.order(
-            rest,
-            by: [
-                "HTTP", "TLSServerName", "TLSSkipVerify", "Header", "Method", "Body", "DisableRedirects", "TCP",
-                "TCPUseTLS", "UDP", "H2PING", "OSService", "H2PingUseTLS", "OutputMaxSize", "ScriptArgs",
-                "DockerContainerID", "Shell", "GRPC", "GRPCUseTLS", "AliasNode", "AliasService", "TTL",
-            ])
+        ordered += self.order(rest, by: self.definitionOrder)
         return ordered.isEmpty ? [] : JSONValue.object(ordered).encoded()
     }
+
+    private static let definitionOrder: [String] = CheckDefinition.fields
+        .compactMap { field in field.catalogPosition.map { (position: $0, name: field.name) } }
+        .sorted { $0.position < $1.position }.map(\.name)
 
     /// Omits empty values of any type.
     static func order(_ fields: [JSONValue.Field], by names: [String]) -> [JSONValue.Field] {

@@ -15,83 +15,52 @@ extension ConfigurationKeys {
         "connect.ca_config": .init(takesCamelCase: true),
     ]
 
-    static let service: [ConfigurationKey] = [
-        .live("name", .text, "required"),
-        .live("id", .text, default: "the name", "must be unique on the agent"),
-        .live("kind", .text, "`connect-proxy` and the like"),
-        .live("tags", .texts, "tags of the instance"),
-        .live("port", .count, "port of the instance"),
-        .live(
-            "ports", .blocks("<port>"),
-            "several ports, instead of `port`: `name`, `port`, and `default` for one of them"),
-        .live("address", .text, default: "the node's", "address of the instance"),
-        .live("socket_path", .text, "Unix socket, instead of a port"),
-        .live(
-            "tagged_addresses", .map("<address>"),
-            "further addresses: `address` and `port` by name, such as `lan` and `wan`"),
-        .live("meta", .textMap, "metadata; up to 64 pairs"),
-        .live(
-            "enable_tag_override", .flag, default: "false",
-            "tags that are changed in the catalog stay; the agent does not reset them"),
-        .live("weights", .block("<weights>"), default: "1 and 1", "`passing` and `warning`: weights in SRV records"),
-        .live("check", .blocks("<check>"), "checks of the service"),
-        .live("checks", .blocks("<check>"), "the same"),
-        .live("token", .text, "token for this service's writes to the catalog"),
-        .live("proxy", .block("<\(ProxyBlock.goType)>"), "configuration of a proxy, with its upstreams"),
-        .live(
-            "connect", .block("<connect>"),
-            "`sidecar_service`: a sidecar for this service; `native`: the service speaks mutual TLS itself"),
-        .live("locality", .block("<locality>"), default: "the agent's", "`region` and `zone`"),
-        .refused("namespace", enterprise), .refused("partition", enterprise),
-    ]
+    static let service: [ConfigurationKey] =
+        keys(
+            of: ServiceDefinition.fields,
+            moving: [
+                ("name", before: "id"), ("tagged_addresses", before: "meta"), ("token", before: "locality"),
+                ("proxy", before: "locality"), ("connect", before: "locality"),
+            ]) + [.refused("namespace", enterprise), .refused("partition", enterprise)]
 
-    static let check: [ConfigurationKey] = [
-        .live("name", .text, "name of the check"),
-        .live("id", .text, default: "the name; in a service `service:ID`", "must be unique on the agent"),
-        .live("check_id", .text, "the same as `id`"),
-        .live("notes", .text, "text for people"),
-        .live("service_id", .text, "service that the check belongs to"),
-        .live(
-            "status", .text, default: "`critical`", "status until the first result: `passing`, `warning` or `critical`"),
-        .live("token", .text, "token for this check's writes to the catalog"),
-        .live(
-            "ttl", .duration, "the application reports its status; the check is critical without a report for this time"
-        ),
-        .live("args", .texts, "program and arguments; exit code 0: passing, 1: warning, others: critical"),
-        .live("script_args", .texts, "the same as `args`"),
-        .live("docker_container_id", .text, "run `args` in this container"),
-        .live("shell", .text, "shell in the container"),
-        .live("http", .text, "URL; status 2xx: passing, 429: warning, others: critical"),
-        .live("method", .text, default: "`GET`", "HTTP method"),
-        .live("header", .textsMap, "headers of the request"),
-        .live("body", .text, "body of the request"),
-        .live("disable_redirects", .flag, default: "false", "do not follow redirects"),
-        .live("tcp", .text, "`host:port` of a TCP service"),
-        .live("tcp_use_tls", .flag, default: "false", "connect with TLS"),
-        .live("udp", .text, "`host:port` of a UDP service"),
-        .live("grpc", .text, "`host:port` or `host:port/service`, for the health protocol of gRPC"),
-        .live("grpc_use_tls", .flag, default: "false", "connect with TLS"),
-        .live("h2ping", .text, "`host:port`, for an HTTP/2 ping"),
-        .live("h2ping_use_tls", .flag, default: "true", "connect with TLS"),
-        .live("alias_node", .text, "repeat the status of this node"),
-        .live("alias_service", .text, "repeat the status of this service"),
-        .live("os_service", .text, "systemd unit"),
-        .live("tls_server_name", .text, "expected name in the certificate"),
-        .live("tls_skip_verify", .flag, default: "false", "do not verify the certificate"),
-        .live("interval", .duration, "time between two probes; at least 1s"),
-        .live("timeout", .duration, default: "10s; scripts 30s", "timeout of one probe"),
-        .live(
-            "deregister_critical_service_after", .duration, default: "never",
-            "remove the service when the check was critical for so long; at least 1s"),
-        .live("success_before_passing", .count, default: "0", "successes in a row before the check is passing"),
-        .live(
-            "failures_before_warning", .count, default: "`failures_before_critical`",
-            "failures in a row before the check is warning"),
-        .live("failures_before_critical", .count, default: "0", "failures in a row before the check is critical"),
-        .live("output_max_size", .count, default: "`check_output_max_size`", "bytes of the output that are kept"),
-        .refused("script", "write the program and its arguments as a list in `args`"),
-        .refused("namespace", enterprise), .refused("partition", enterprise),
-    ]
+    static let check: [ConfigurationKey] =
+        keys(
+            of: CheckDefinition.fields,
+            moving: [
+                ("name", before: "check_id"), ("id", before: "check_id"), ("ttl", before: "args"),
+                ("header", before: "body"), ("failures_before_warning", before: "failures_before_critical"),
+            ]) + [
+            .refused("script", "write the program and its arguments as a list in `args`"),
+            .refused("namespace", enterprise), .refused("partition", enterprise),
+        ]
+
+    /// - Parameter moves: the keys that the documentation lists in another place than the one in which they are read.
+    private static func keys<Definition>(
+        of fields: [DefinitionField<Definition>], moving moves: [(String, before: String)]
+    ) -> [ConfigurationKey] {
+        var keys = fields.map { field in
+            let shape: ConfigurationShape =
+                switch field.kind {
+                case .text: .text
+                case .texts: .texts
+                case .flag: .flag
+                case .count: .count
+                case .duration: .duration
+                case .textMap: .textMap
+                case .textsMap: .textsMap
+                case .object(let name): .block("<\(name)>")
+                case .objects(let name): .blocks("<\(name)>")
+                case .objectMap(let name): .map("<\(name)>")
+                }
+            return ConfigurationKey.live(field.key, shape, default: field.standard, field.about)
+        }
+        for (moved, next) in moves {
+            guard let index = keys.firstIndex(where: { $0.path == moved }) else { continue }
+            let key = keys.remove(at: index)
+            keys.insert(key, at: keys.firstIndex { $0.path == next } ?? index)
+        }
+        return keys
+    }
 
     private static let weights: [ConfigurationKey] = [.live("passing", .count, ""), .live("warning", .count, "")]
     private static let address: [ConfigurationKey] = [.live("address", .text, ""), .live("port", .count, "")]

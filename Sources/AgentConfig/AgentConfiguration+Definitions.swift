@@ -1,5 +1,5 @@
+import APIModel
 import HCL
-import HTTPAPI
 import JSON
 import LocalAgent
 import Units

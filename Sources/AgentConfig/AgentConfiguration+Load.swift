@@ -1,3 +1,4 @@
+import APIModel
 import DNSServer
 import HCL
 import NIOCore

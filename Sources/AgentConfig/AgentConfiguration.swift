@@ -1,3 +1,4 @@
+import APIModel
 import Audit
 import Certificates
 import ClusterAPI

@@ -1,3 +1,4 @@
+import APIModel
 import Filter
 import JSON
 import Registry

@@ -1,3 +1,4 @@
+import APIModel
 import Agent
 import AgentConfig
 import Foundation

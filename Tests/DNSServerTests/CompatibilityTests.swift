@@ -1,3 +1,4 @@
+import APIModel
 import Compatibility
 import DNSCodec
 import DNSServer

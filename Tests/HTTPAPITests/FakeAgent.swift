@@ -1,3 +1,4 @@
+import APIModel
 import ClusterAPI
 import HTTPAPI
 import LocalAgent

@@ -1,3 +1,4 @@
+import APIModel
 import Registry
 import TestSupport
 import Testing

@@ -1,3 +1,4 @@
+import APIModel
 import LocalAgent
 import NIOCore
 import NIOPosix

@@ -1,3 +1,4 @@
+import APIModel
 import AccessPolicy
 import LocalAgent
 import Protocol

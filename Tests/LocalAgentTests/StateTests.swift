@@ -1,3 +1,4 @@
+import APIModel
 import LocalAgent
 import Protocol
 import Registry

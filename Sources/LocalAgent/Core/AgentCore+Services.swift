@@ -1,3 +1,4 @@
+import APIModel
 import Protocol
 import Units
 

@@ -1,3 +1,4 @@
+import APIModel
 import HealthChecks
 import Protocol
 import Registry
@@ -226,11 +227,11 @@ enum RowChange: Sendable {
         let forgetRemoval: [StoredChange] = keepsRemoval ? [] : [.remove(kind: .removal, id: self.key.storedID)]
         switch self {
         case .putService(let definition, let parent, let configured):
-            let row = StoredService(definition: Stored(definition), parent: parent, configured: configured)
+            let row = StoredService(definition: StoredDefinition(definition), parent: parent, configured: configured)
             let bytes = try StoredCoding.encode(row)
             return [.put(StoredRow(kind: .service, id: definition.effectiveID, bytes: bytes))] + forgetRemoval
         case .putCheck(let definition, let configured):
-            let row = StoredCheck(definition: Stored(definition), configured: configured)
+            let row = StoredCheck(definition: StoredDefinition(definition), configured: configured)
             let bytes = try StoredCoding.encode(row)
             return [.put(StoredRow(kind: .check, id: definition.effectiveID, bytes: bytes))] + forgetRemoval
         case .removeService(let id):

@@ -1,3 +1,4 @@
+import APIModel
 import HealthChecks
 import Units
 
@@ -16,35 +17,35 @@ extension CheckDefinition {
         if types.count > 1 {
             throw .invalid(
                 "Invalid check: only one of HTTP, TCP, TTL and the other types may be given, "
-                    + "not \(types.joined(separator: " and "))")
+                    + "not \(types.map(\.rawValue).joined(separator: " and "))")
         }
-        guard let kind = try self.polledKind(settings) else { return nil }
+        if Maintenance.isMaintenance(checkID: self.id) { return nil }
+        guard let type = types.first, let probe = try self.probe(type, settings) else { return nil }
         return CheckPlan(
-            id: self.effectiveID, kind: kind, interval: self.interval, timeout: self.timeout,
+            id: self.effectiveID, kind: .probe(probe), interval: self.interval, timeout: self.timeout,
             outputLimit: self.outputLimit(settings), successBeforePassing: self.successBeforePassing,
             failuresBeforeWarning: self.failuresBeforeWarning, failuresBeforeCritical: self.failuresBeforeCritical)
     }
 
-    private func polledKind(_ settings: LocalAgentSettings) throws(LocalAgentError) -> CheckPlan.Kind? {
-        switch self.type {
-        case "http": return .probe(try self.httpProbe(settings))
-        case "tcp":
+    /// The one place that says what each type of check runs.
+    private func probe(_ type: CheckType, _ settings: LocalAgentSettings) throws(LocalAgentError) -> (any Probe)? {
+        switch type {
+        case .http: return try self.httpProbe(settings)
+        case .tcp:
             let probe = TCPProbe(self.tcp, tls: self.tcpUseTLS ? self.tls(settings) : nil)
-            return .probe(try CheckDefinition.known(probe, "TCP must be host:port", self.tcp))
-        case "udp":
-            return .probe(UDPProbe(try CheckDefinition.known(HostPort(self.udp), "UDP must be host:port", self.udp)))
-        case "grpc":
+            return try Self.known(probe, "TCP must be host:port", self.tcp)
+        case .udp: return UDPProbe(try Self.known(HostPort(self.udp), "UDP must be host:port", self.udp))
+        case .grpc:
             let probe = GRPCProbe(self.grpc, tls: self.grpcUseTLS ? self.tls(settings) : nil)
-            return .probe(try CheckDefinition.known(probe, "GRPC must be host:port or host:port/service", self.grpc))
-        case "h2ping":
-            let address = try CheckDefinition.known(HostPort(self.h2ping), "H2PING must be host:port", self.h2ping)
-            return .probe(H2PingProbe(address: address, tls: self.h2pingUseTLS ? self.tls(settings) : nil))
-        case "script": return .probe(ScriptProbe(arguments: self.args))
-        case "docker":
-            return .probe(
-                DockerProbe(container: self.dockerContainerID, arguments: self.args, engine: settings.dockerEngine))
-        case "os_service": return .probe(OSServiceProbe(unit: self.osService))
-        default: return nil
+            return try Self.known(probe, "GRPC must be host:port or host:port/service", self.grpc)
+        case .h2ping:
+            let address = try Self.known(HostPort(self.h2ping), "H2PING must be host:port", self.h2ping)
+            return H2PingProbe(address: address, tls: self.h2pingUseTLS ? self.tls(settings) : nil)
+        case .script: return ScriptProbe(arguments: self.args)
+        case .docker:
+            return DockerProbe(container: self.dockerContainerID, arguments: self.args, engine: settings.dockerEngine)
+        case .osService: return OSServiceProbe(unit: self.osService)
+        case .ttl, .alias: return nil
         }
     }
 
@@ -54,11 +55,11 @@ extension CheckDefinition {
             credentials: settings.probeCredentials)
     }
 
-    private static func known<Probe>(
-        _ probe: Probe?, _ rule: String, _ written: String
-    ) throws(LocalAgentError) -> Probe {
-        guard let probe else { throw .invalid("Invalid check: \(rule), not \"\(written)\"") }
-        return probe
+    private static func known<Target>(
+        _ target: Target?, _ rule: String, _ written: String
+    ) throws(LocalAgentError) -> Target {
+        guard let target else { throw .invalid("Invalid check: \(rule), not \"\(written)\"") }
+        return target
     }
 
     private func httpProbe(_ settings: LocalAgentSettings) throws(LocalAgentError) -> HTTPProbe {

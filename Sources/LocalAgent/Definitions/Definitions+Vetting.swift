@@ -1,3 +1,4 @@
+import APIModel
 import Units
 
 // Checks that don't depend on the other registrations: an agent with these settings never accepts such definitions.

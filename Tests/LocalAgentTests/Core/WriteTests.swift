@@ -1,3 +1,4 @@
+import APIModel
 import HealthChecks
 import LocalAgent
 import Testing

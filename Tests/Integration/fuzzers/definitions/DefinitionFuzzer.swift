@@ -1,7 +1,7 @@
+import APIModel
 import FuzzDriver
-import HTTPAPI
+import JSON
 import LocalAgent
-import NIOCore
 import Units
 
 /// Input: the definition of a service or a check in JSON. The decoder must refuse it with a reason or decode it. The

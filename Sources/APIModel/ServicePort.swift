@@ -2,11 +2,14 @@ import JSON
 import Units
 
 /// One of several ports of a service (see Consul's documentation, "Service definition reference", `ports`).
-public struct ServicePort: Sendable, Hashable {
+public struct ServicePort: Sendable, Hashable, Codable {
     public var name: String
     public var port: UInt32
     /// True for the port that clients get if they ask for none.
     public var isDefault: Bool
+
+    /// The names on an agent's disk.
+    private enum CodingKeys: String, CodingKey { case name, port, isDefault = "default" }
 
     public init(name: String, port: UInt32, isDefault: Bool = false) {
         self.name = name
