@@ -262,11 +262,11 @@ let modules: [Module] = [
         imports: [
             "Units", "JSON", "Pattern", "HCL", "Protocol", "Raft", "Registry", "MeshPolicy", "AccessPolicy", "Replica",
             "Processes", "Allocator", "Gzip", "Storage", "Certificates", "WebClient", "APIClient", "ClusterAPI",
-            "Audit", "Cluster", "LocalAgent", "SnapshotArchive", "HTTPAPI", "SidecarProxy", "AgentConfig", "Agent",
-            "Terminal", "MeshCommands",
+            "Audit", "Cluster", "LocalAgent", "SnapshotArchive", "SidecarProxy", "AgentConfig", "Agent", "Terminal",
+            "MeshCommands",
         ],
         products: [arguments, nioCore, nioPosix, nioHTTP1, nioSSL, protobuf, logging],
-        testImports: ["Compatibility"], optimized: false, kind: .executable),
+        testImports: ["Compatibility", "HTTPAPI"], optimized: false, kind: .executable),
     // beside
     Module(name: "Compatibility", optimized: false),
     // Shared by the tests of several modules.

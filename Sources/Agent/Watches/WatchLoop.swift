@@ -1,6 +1,5 @@
 import APIClient
 import AgentConfig
-import HTTPAPI
 import JSON
 import NIOCore
 import Units

@@ -3,7 +3,6 @@ import Agent
 import AgentConfig
 import ArgumentParser
 import Glibc
-import HTTPAPI
 import JSON
 import NIOCore
 import Terminal
