@@ -234,8 +234,9 @@ let modules: [Module] = [
     Module(
         name: "AgentConfig",
         imports: [
-            "Units", "JSON", "APIModel", "Pattern", "HCL", "Registry", "MeshPolicy", "AccessPolicy", "Storage",
-            "Certificates", "WebClient", "HealthChecks", "ClusterAPI", "Audit", "LocalAgent", "HTTPAPI", "DNSServer",
+            "Units", "JSON", "APIModel", "Pattern", "HCL", "Registry", "MeshPolicy", "AccessPolicy", "Replica",
+            "Storage", "Certificates", "WebClient", "HealthChecks", "ClusterAPI", "Audit", "LocalAgent", "HTTPAPI",
+            "DNSServer",
         ], products: [nioCore, nioSSL], tested: false, optimized: false),
     Module(
         name: "Agent",

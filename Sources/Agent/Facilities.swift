@@ -165,7 +165,7 @@ final class Facilities: AgentFacilities {
         stats.append(("runtime", Self.runtime))
         var description = AgentDescription(
             version: ReplicaVersion.reported, revision: "serai", buildDate: "2026-01-01T00:00:00Z",
-            sessionTTLMinimum: self.configuration.sessionTTLMin, grpcPort: self.configuration.ports.grpc ?? -1,
+            sessionTTLMinimum: self.configuration.http.sessionTTLMinimum, grpcPort: self.configuration.ports.grpc ?? -1,
             grpcTLSPort: self.configuration.ports.grpcTLS ?? -1, connectEnabled: true, stats: stats,
             nodeMeta: self.nodeMeta.withLock { $0 }.merging(["consul-network-segment": ""]) { $1 })
         description.xdsListeners = self.xdsListeners

@@ -10,13 +10,12 @@ import HTTPAPI
 import HealthChecks
 import LocalAgent
 import Logging
-import Raft
 import Replica
 import Storage
 import Transport
 import Units
 
-// Converts the configuration to the settings of each module.
+// Completes the settings of each module with the values that several modules share.
 extension RunningAgent {
     /// The text of the join token, from the configuration or from its file. A missing file matters only if the node has
     /// not joined yet, and the modules below check that.
@@ -65,16 +64,10 @@ extension RunningAgent {
         settings.joinToken = token
         settings.joinTokenFile = configuration.joinTokenFile
         settings.journalRetention = configuration.journalRetention
+        settings.replica = configuration.replica
         settings.replica.datacenter = configuration.datacenter
-        settings.replica.snapshotThreshold = configuration.raft.snapshotThreshold
-        settings.replica.reconnectTimeout = configuration.reconnectTimeout
-        settings.replica.trailingLogs = configuration.raft.trailingLogs
-        settings.replica.raft.heartbeatInterval = configuration.raft.heartbeatInterval
-        settings.replica.raft.electionTimeoutMin = configuration.raft.electionTimeoutMin
-        settings.replica.raft.electionTimeoutMax = configuration.raft.electionTimeoutMax
-        settings.replica.raft.storageStallMax = configuration.raft.storageStallMax
         settings.autopilot = configuration.autopilot
-        settings.transport.handshakeTimeout = configuration.limits.rpcHandshakeTimeout
+        settings.transport.handshakeTimeout = configuration.rpcHandshakeTimeout
         // Checkpoints delay a disk for some milliseconds. The offset makes it unlikely that a quorum does them at the
         // same time.
         settings.storage.checkpointPagesOffset = Int(self.seed(configuration.nodeName) % 601) - 300
@@ -119,7 +112,7 @@ extension RunningAgent {
     /// Reads files. This call blocks.
     static func probeCredentials(_ configuration: AgentConfiguration) throws(AgentFailure) -> ProbeCredentials? {
         do throws(ServerTLSError) {
-            return try configuration.checks.tls?.credentials()
+            return try configuration.checkTLS?.credentials()
         } catch {
             throw AgentFailure("enable_agent_tls_for_checks: \(error)")
         }
@@ -131,19 +124,16 @@ extension RunningAgent {
         let address = identity.advertiseAddress
         let family = address.contains(":") ? "ipv6" : "ipv4"
         let advertised = ["lan": address, "lan_\(family)": address, "wan": address, "wan_\(family)": address]
-        var settings = LocalAgentSettings(
-            nodeName: identity.nodeName, nodeUUID: identity.nodeUUID, datacenter: identity.datacenter, address: address,
-            taggedAddresses: configuration.taggedAddresses.merging(advertised) { $1 },
-            nodeMeta: self.nodeMeta(configuration), seed: .random(in: .min ... .max),
-            wallClock: { SystemClock.wallTime() })
+        var settings = configuration.local
+        settings.nodeName = identity.nodeName
+        settings.nodeUUID = identity.nodeUUID
+        settings.datacenter = identity.datacenter
+        settings.address = address
+        settings.taggedAddresses = configuration.taggedAddresses.merging(advertised) { $1 }
+        settings.nodeMeta = self.nodeMeta(configuration)
+        settings.seed = .random(in: .min ... .max)
+        settings.wallClock = { SystemClock.wallTime() }
         settings.locality = configuration.locality
-        settings.sidecarPorts = configuration.sidecarPorts
-        settings.checkUpdateInterval = configuration.checks.updateInterval
-        settings.catalogWait = configuration.checks.catalogWait
-        settings.checkOutputLimit = configuration.checks.outputMaxSize.rawValue
-        settings.discardsCheckOutput = configuration.checks.discardsOutput
-        settings.allowsScripts = configuration.checks.enableScripts
-        settings.allowsLocalScripts = configuration.checks.enableLocalScripts
         settings.probeCredentials = credentials
         if let engine = getenv("DOCKER_HOST"), engine[0] != 0 { settings.dockerEngine = String(cString: engine) }
         return settings
@@ -158,14 +148,8 @@ extension RunningAgent {
     }
 
     static func httpSettings(_ configuration: AgentConfiguration) -> HTTPAPISettings {
-        var settings = HTTPAPISettings()
-        settings.defaultWait = configuration.defaultQueryTime
-        settings.maximumWait = configuration.maxQueryTime
-        settings.kvMaximumValue = configuration.limits.kvMaxValueSize
-        settings.txnMaximumBody = configuration.limits.txnMaxRequestLength
-        settings.sessionTTLMinimum = configuration.sessionTTLMin
+        var settings = configuration.http
         settings.hasCoordinates = configuration.hasCoordinates
-        settings.intentionFallback = configuration.intentionFallback
         settings.listsKeysByRight = configuration.access.listsKeysByRight
         settings.refusesExposedTokens = configuration.access.requiresHTTPS
         settings.downPolicy = configuration.access.downPolicy.rawValue
@@ -175,13 +159,7 @@ extension RunningAgent {
         settings.metrics = configuration.metricsProxy.map { MetricsSource($0) }
         settings.isPretty = configuration.development
         settings.bootstrapReset = .file(in: configuration.dataDirectory)
-        settings.blockedPaths = configuration.http.blockEndpoints
-        settings.allowedHosts = Set(configuration.http.allowedHosts.map(\.asciiLowercased))
-        settings.refusesUnprintablePaths = !configuration.http.allowsUnprintablePaths
-        settings.maximumConnectionsPerClient = configuration.limits.httpMaxConnectionsPerClient
-        settings.responseHeaders = configuration.http.responseHeaders.sorted { $0.key < $1.key }
-            .map { (name: $0.key, value: $0.value) }
-        let writers = configuration.http.allowWriteFrom.compactMap { AddressRange($0) }
+        let writers = configuration.allowWriteFrom.compactMap { AddressRange($0) }
         if !writers.isEmpty { settings.mayWrite = { address in writers.contains { $0.contains(address) } } }
         return settings
     }
@@ -200,34 +178,17 @@ extension RunningAgent {
 
     static func dnsListener(_ configuration: AgentConfiguration, _ address: String, _ port: Int) -> DNSListenerSettings
     {
-        var listener = DNSListenerSettings(host: address, port: port)
-        listener.allowsStale = configuration.dns.allowStale
-        listener.maximumStaleness = configuration.dns.maxStale
-        listener.recursion.recursors = configuration.dns.recursors.compactMap { DNSRecursor($0) }
-        listener.recursion.timeout = configuration.dns.recursorTimeout
-        listener.recursion.strategy = .init(rawValue: configuration.dns.recursorStrategy) ?? .sequential
+        var listener = configuration.dnsListener
+        listener.host = address
+        listener.port = port
         return listener
     }
 
     static func dnsSettings(_ configuration: AgentConfiguration) throws(DNSCodecError) -> DNSSettings {
-        func seconds(_ time: Nanoseconds) -> UInt32 { UInt32(clamping: time.rawValue / 1_000_000_000) }
-        var settings = try DNSSettings(
+        var settings = configuration.dns
+        try settings.setNames(
             datacenter: configuration.datacenter, domain: "\(configuration.domain).",
             alternativeDomain: configuration.alternativeDomain.isEmpty ? "" : "\(configuration.alternativeDomain).")
-        settings.nodeTimeToLive = seconds(configuration.dns.nodeTTL)
-        for (name, time) in configuration.dns.serviceTTL {
-            settings.serviceTimeToLive[name.lowercased()] = seconds(time)
-        }
-        settings.onlyPassing = configuration.dns.onlyPassing
-        settings.udpAnswerLimit = configuration.dns.udpAnswerLimit
-        settings.addressRecordLimit = configuration.dns.aRecordLimit
-        settings.marksLimitedAnswers = configuration.dns.enableTruncate
-        settings.compressesNames = !configuration.dns.disableCompression
-        settings.nodeMetaInAdditional = configuration.dns.nodeMetaTXT
-        settings.authorityRefresh = UInt32(clamping: configuration.dns.soa.refresh)
-        settings.authorityRetry = UInt32(clamping: configuration.dns.soa.retry)
-        settings.authorityExpire = UInt32(clamping: configuration.dns.soa.expire)
-        settings.authorityMinimum = UInt32(clamping: configuration.dns.soa.minTTL)
         return settings
     }
 }

@@ -367,7 +367,7 @@ package final class RunningAgent: Sendable {
         for server in self.listeners.withLock({ $0.names }) { server.take(names) }
         if let tls { self.listeners.withLock({ $0.tls })?.take(tls) }
         await self.local.setProbeCredentials(credentials)
-        await self.local.setDiscardsCheckOutput(new.checks.discardsOutput)
+        await self.local.setDiscardsCheckOutput(new.local.discardsCheckOutput)
         await self.local.setNodeMeta(Self.nodeMeta(new))
         self.facilities.take(nodeMeta: new.nodeMeta)
         self.watches.set(new.watches)

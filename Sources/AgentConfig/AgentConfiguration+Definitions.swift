@@ -116,7 +116,7 @@ extension AgentConfiguration {
         var settings = LocalAgentSettings(
             nodeName: self.nodeName, nodeUUID: "", datacenter: self.datacenter, address: self.advertiseAddress, seed: 0,
             wallClock: { 0 })
-        settings.sidecarPorts = self.sidecarPorts
+        settings.sidecarPorts = self.local.sidecarPorts
         do throws(LocalAgentError) {
             try vet(settings)
         } catch {
@@ -126,7 +126,7 @@ extension AgentConfiguration {
 
     /// Scripts run as the user of this process, so the configuration must allow them explicitly.
     private func vet(_ check: CheckDefinition, _ key: String, _ place: String) throws(AgentConfigurationError) {
-        if check.args.isEmpty || self.checks.enableLocalScripts || self.checks.enableScripts { return }
+        if check.args.isEmpty || self.local.allowsLocalScripts || self.local.allowsScripts { return }
         throw .invalid(
             key: key,
             why: "Scripts are disabled on this agent; to enable, configure 'enable_script_checks' or "

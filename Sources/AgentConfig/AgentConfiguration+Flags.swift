@@ -33,64 +33,45 @@ public enum AgentFlags {
         }
     }
 
-    static let all: [Flag] = [
-        Flag("advertise", .text, "advertise_addr", "address at which other nodes reach this one"),
-        Flag("advertise-wan", .text, "advertise_addr_wan", "accepted without effect"),
-        Flag(
-            "allow-write-http-from", .list, "http_config.allow_write_http_from",
-            "address range that may write; repeatable"),
-        Flag("alt-domain", .text, "alt_domain", "a second domain for DNS names"),
-        Flag("auto-reload-config", .flag, "auto_reload_config", "not offered: reload with SIGHUP"),
-        Flag("bind", .text, "bind_addr", "address for server RPC"),
-        Flag("bootstrap", .flag, "bootstrap", "the same as -bootstrap-expect 1"),
-        Flag("bootstrap-expect", .count, "bootstrap_expect", "number of servers that create the cluster together"),
-        Flag("check_output_max_size", .count, "check_output_max_size", "bytes of a check's output that are kept"),
-        Flag("client", .text, "client_addr", "addresses for HTTP, DNS and xDS, separated by spaces"),
+    /// Sorted by name. The flags of supported keys are declared with their keys.
+    static let all: [Flag] = (withoutKey + consulOnly + ConfigurationKeys.all.flatMap(flags(of:))).sorted {
+        $0.name < $1.name
+    }
+
+    private static func flags(of key: ConfigurationKey) -> [Flag] {
+        let kind: Kind =
+            switch key.shape {
+            case .flag: .flag
+            case .count: .count
+            case .texts: .list
+            case .textMap: .pair
+            case .text, .duration, .textsMap, .block, .blocks, .map, .any: .text
+            }
+        return key.flags.map { name, help in Flag(name, kind, key.path, help) }
+    }
+
+    private static let withoutKey: [Flag] = [
         Flag("config-dir", .configDirectory, "", "folder whose .hcl and .json files are read in order; repeatable"),
         Flag("config-file", .configFile, "", "HCL or JSON file, or a folder with such files; repeatable"),
         Flag("config-format", .configFormat, "", "hcl or json: format of all files, whatever their names"),
-        Flag("data-dir", .text, "data_dir", "folder for data that must survive a restart"),
-        Flag("datacenter", .text, "datacenter", "name of the datacenter, dc1 by default"),
-        Flag("default-query-time", .text, "default_query_time", "how long a blocking query waits without ?wait"),
         Flag("dev", .flag, "", "a single server on loopback for tests; its data is deleted at the end"),
+        Flag("hcl", .fragment, "", "configuration as HCL text, read after the files; repeatable"),
+    ]
+
+    /// Consul's flags for keys that are ignored or refused.
+    private static let consulOnly: [Flag] = [
+        Flag("advertise-wan", .text, "advertise_addr_wan", "accepted without effect"),
+        Flag("auto-reload-config", .flag, "auto_reload_config", "not offered: reload with SIGHUP"),
         Flag("disable-host-node-id", .flag, "disable_host_node_id", "accepted without effect"),
         Flag("disable-keyring-file", .flag, "disable_keyring_file", "accepted without effect"),
-        Flag("dns-port", .count, "ports.dns", "DNS port, 8600 by default; -1 turns it off"),
-        Flag("domain", .text, "domain", "domain of all DNS names, consul by default"),
-        Flag(
-            "enable-local-script-checks", .flag, "enable_local_script_checks",
-            "allow script checks from configuration files"),
-        Flag("enable-script-checks", .flag, "enable_script_checks", "allow script checks from files and from the API"),
         Flag("encrypt", .text, "encrypt", "accepted without effect"),
-        Flag("grpc-port", .count, "ports.grpc", "xDS port; off by default"),
-        Flag("grpc-tls-port", .count, "ports.grpc_tls", "xDS port with TLS; off by default"),
-        Flag("hcl", .fragment, "", "configuration as HCL text, read after the files; repeatable"),
-        Flag("http-port", .count, "ports.http", "HTTP port, 8500 by default; -1 turns it off"),
-        Flag("https-port", .count, "ports.https", "HTTPS port; off by default"),
-        Flag("join", .list, "retry_join", "the same as -retry-join"),
-        Flag("join-token", .text, "join_token", "token for joining the cluster; other users can see it"),
-        Flag("join-token-file", .text, "join_token_file", "file with this token"),
-        Flag("log-file", .text, "log_file", "also write the log to this file"),
-        Flag("log-json", .flag, "log_json", "log as JSON"),
-        Flag("log-level", .text, "log_level", "trace, debug, info, warn or error"),
-        Flag("log-rotate-bytes", .count, "log_rotate_bytes", "size at which the log file is renamed"),
-        Flag("log-rotate-duration", .text, "log_rotate_duration", "age at which it is renamed, 24h by default"),
-        Flag("log-rotate-max-files", .count, "log_rotate_max_files", "renamed files that are kept; 0: all"),
-        Flag("max-query-time", .text, "max_query_time", "maximum of ?wait"),
-        Flag("node", .text, "node_name", "this node's name, the host's by default"),
         Flag("node-id", .text, "node_id", "accepted without effect"),
-        Flag("node-meta", .pair, "node_meta", "key:value of the node; repeatable"),
-        Flag("pid-file", .text, "pid_file", "file for the process id"),
         Flag("primary-gateway", .list, "primary_gateways", "not offered"),
         Flag("protocol", .count, "protocol", "accepted without effect"),
         Flag("raft-protocol", .count, "raft_protocol", "accepted without effect"),
-        Flag("recursor", .list, "recursors", "DNS server for all other names; repeatable"),
         Flag("rejoin", .flag, "rejoin_after_leave", "accepted without effect"),
-        Flag("retry-interval", .text, "retry_interval", "unit of -retry-max, 30s by default"),
         Flag("retry-interval-wan", .text, "retry_interval_wan", "accepted without effect"),
-        Flag("retry-join", .list, "retry_join", "address of a server to join; repeatable"),
         Flag("retry-join-wan", .list, "retry_join_wan", "not offered"),
-        Flag("retry-max", .count, "retry_max", "how many -retry-interval without a server until the agent exits"),
         Flag("retry-max-wan", .count, "retry_max_wan", "accepted without effect"),
         Flag("segment", .text, "segment", "not offered"),
         Flag("serf-lan-allowed-cidrs", .list, "serf_lan_allowed_cidrs", "accepted without effect"),
@@ -99,11 +80,7 @@ public enum AgentFlags {
         Flag("serf-wan-allowed-cidrs", .list, "serf_wan_allowed_cidrs", "accepted without effect"),
         Flag("serf-wan-bind", .text, "serf_wan", "accepted without effect"),
         Flag("serf-wan-port", .count, "ports.serf_wan", "accepted without effect"),
-        Flag("server", .flag, "server", "run as a server"),
-        Flag("server-port", .count, "ports.server", "server RPC port, 8300 by default"),
         Flag("syslog", .flag, "enable_syslog", "accepted without effect"),
-        Flag("ui", .flag, "ui_config.enabled", "serve the web interface; on by default with -dev"),
-        Flag("ui-content-path", .text, "ui_config.content_path", "path of the web interface, /ui/ by default"),
         Flag("ui-dir", .text, "ui_dir", "accepted without effect"),
     ]
 

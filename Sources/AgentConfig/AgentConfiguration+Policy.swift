@@ -1,18 +1,9 @@
-import Certificates
 import HCL
 import MeshPolicy
-import Units
 
 extension AgentConfiguration {
     mutating func takePolicy(_ reader: ConfigurationReader) throws(AgentConfigurationError) {
-        if let text = reader.text("default_intention_policy") {
-            guard let action = Intention.Action(rawValue: text) else {
-                throw .invalid(
-                    key: "default_intention_policy", why: "must be allow or deny, not \(text)", place: nil)
-            }
-            self.intentionFallback = action
-        }
-        try self.takeAuthority(reader)
+        try self.validateAuthority(reader)
         let ports = try [("ports.sidecar_min_port", 21_000), ("ports.sidecar_max_port", 21_255)].map {
             key, standard throws(AgentConfigurationError) in
             let port = try reader.count(key) ?? standard
@@ -21,13 +12,13 @@ extension AgentConfiguration {
         }
         if ports.contains(0) {
             // A port of 0 turns the automatic choice off, so each sidecar must specify its own port.
-            self.sidecarPorts = nil
+            self.local.sidecarPorts = nil
         } else if ports[0] > ports[1] {
             throw .invalid(
                 key: "ports.sidecar_min_port", why: "\(ports[0]) is more than sidecar_max_port, \(ports[1])", place: nil
             )
         } else {
-            self.sidecarPorts = ports[0]...ports[1]
+            self.local.sidecarPorts = ports[0]...ports[1]
         }
         let key = "config_entries.bootstrap"
         let written: [ConfigurationValue] =
@@ -47,38 +38,50 @@ extension AgentConfiguration {
         }
     }
 
-    /// The settings of the mesh's CA. The keys are those of `serai connect ca`, in lower case.
-    private mutating func takeAuthority(_ reader: ConfigurationReader) throws(AgentConfigurationError) {
+    private func validateAuthority(_ reader: ConfigurationReader) throws(AgentConfigurationError) {
         if let provider = reader.text("connect.ca_provider"), provider != "consul" {
             let way = "for your own CA, set root_cert, intermediate_cert and private_key in ca_config"
             throw .invalid(
                 key: "connect.ca_provider", why: "\"\(provider)\" is not offered, only \"consul\"; \(way)", place: nil)
         }
-        let place = "connect.ca_config."
-        func seconds(_ key: String, _ target: inout Int64) throws(AgentConfigurationError) {
-            guard let time = try reader.duration(place + key) else { return }
-            target = Int64(clamping: time.rawValue / 1_000_000_000)
-        }
-        try seconds("leaf_cert_ttl", &self.meshAuthority.leafLife)
-        try seconds("intermediate_cert_ttl", &self.meshAuthority.intermediateLife)
-        try seconds("root_cert_ttl", &self.meshAuthority.rootLife)
-        if let rate = try reader.count(place + "csr_max_per_second") {
-            self.meshAuthority.requestsPerSecond = Double(rate)
-        }
-        self.meshMaterial = MeshAuthorityMaterial(
-            privateKey: reader.text(place + "private_key") ?? "",
-            rootCertificate: reader.text(place + "root_cert") ?? "",
-            intermediateCertificate: reader.text(place + "intermediate_cert") ?? "")
-        if let id = reader.text(place + "cluster_id") {
-            guard Self.isLabel(id) else {
-                throw .invalid(
-                    key: place + "cluster_id", why: "must be at most 63 letters, digits, - and _, not \(id)",
-                    place: nil)
-            }
-            self.meshClusterID = id.lowercased()
-        }
         if let complaint = self.meshAuthority.complaint {
             throw .invalid(key: "connect.ca_config", why: complaint, place: nil)
         }
     }
+}
+
+extension ConfigurationKeys {
+    static let policy: [ConfigurationKey] = [
+        .used(
+            "default_intention_policy", .choice(\.http.intentionFallback, "allow or deny"), default: "`deny`",
+            "`allow` or `deny` for calls that no intention matches; must be the same on every node"),
+        .used("connect.ca_provider", .text, default: "`consul`", "only `consul` exists"),
+        .used(
+            "connect.ca_config.leaf_cert_ttl", .seconds(\.meshAuthority.leafLife), default: "72h",
+            "lifetime of service certificates. The `ca_config` keys count only when the mesh's CA is created; later use "
+                + "`serai connect ca set-config`"),
+        .used(
+            "connect.ca_config.cluster_id", .label(\.meshClusterID), default: "the cluster's id",
+            "the trust domain is this id and `.consul`, and never changes; set it to continue the CA of another cluster"
+        ),
+        .used(
+            "connect.ca_config.intermediate_cert_ttl", .seconds(\.meshAuthority.intermediateLife), default: "8760h",
+            "lifetime of the intermediate"),
+        .used(
+            "connect.ca_config.root_cert_ttl", .seconds(\.meshAuthority.rootLife), default: "87600h",
+            "lifetime of the root"),
+        .used(
+            "connect.ca_config.csr_max_per_second", .count(\.meshAuthority.requestsPerSecond, as: { Double($0) }),
+            default: "50", "certificates that one server signs in a second; 0: no limit"),
+        .used(
+            "connect.ca_config.private_key", .text(\.meshMaterial.privateKey),
+            "key in PEM for [your own CA](../guides/mesh/certificates.md#use-your-own-ca)"),
+        .used("connect.ca_config.root_cert", .text(\.meshMaterial.rootCertificate), "its root certificate in PEM"),
+        .used(
+            "connect.ca_config.intermediate_cert", .text(\.meshMaterial.intermediateCertificate),
+            "its intermediate certificate in PEM"),
+        .used(
+            "config_entries.bootstrap", .any,
+            "configuration entries that a server creates at its start if they do not exist"),
+    ]
 }

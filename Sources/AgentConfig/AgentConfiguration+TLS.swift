@@ -13,7 +13,7 @@ extension AgentConfiguration {
         let certificate = text("cert_file")
         let key = text("key_file")
         guard self.ports.https != nil else {
-            if self.checks.tls == nil, certificate != nil || text("ca_file") != nil {
+            if self.checkTLS == nil, certificate != nil || text("ca_file") != nil {
                 self.warnings.append(
                     "tls: certificates have no effect without ports.https: RPC is always mutual TLS under the "
                         + "cluster's own CA")
@@ -75,10 +75,7 @@ extension AgentConfiguration {
         }
     }
 
-    mutating func takeUnixSockets(_ reader: ConfigurationReader) throws(AgentConfigurationError) {
-        self.unixSockets = UnixSocketPermissions(
-            user: reader.text("unix_sockets.user"), group: reader.text("unix_sockets.group"),
-            mode: reader.text("unix_sockets.mode"))
+    func validateUnixSockets() throws(AgentConfigurationError) {
         do throws(UnixSocketPermissions.Failure) {
             try self.unixSockets.validate()
         } catch {
@@ -87,4 +84,55 @@ extension AgentConfiguration {
             throw .invalid(key: parts[0], why: parts.count > 1 ? parts[1] : "can't be used", place: nil)
         }
     }
+}
+
+extension ConfigurationKeys {
+    static let tls: [ConfigurationKey] = httpsTLS + otherTLS
+
+    private static let httpsTLS: [ConfigurationKey] =
+        ["tls.https.", "tls.defaults.", ""].flatMap { place -> [ConfigurationKey] in
+            func words(_ text: String, isForXds: Bool = true) -> String {
+                switch place {
+                case "tls.https.": text
+                case "tls.defaults." where isForXds: "default for `tls.https` and `tls.grpc`"
+                default: "default for `tls.https`"
+                }
+            }
+            return [
+                .live("\(place)cert_file", .text, words("PEM file with the certificate and its intermediates")),
+                .live("\(place)key_file", .text, words("PEM file with the private key")),
+                .live("\(place)ca_file", .text, words("PEM file with the CAs of client certificates")),
+                .live("\(place)ca_path", .text, words("folder with such files", isForXds: false)),
+                .live("\(place)verify_incoming", .flag, words("clients must present a certificate")),
+                .live(
+                    "\(place)tls_min_version", .text,
+                    words("`TLSv1_2` or `TLSv1_3`; older versions mean `TLSv1_2`", isForXds: false)),
+            ]
+        }
+
+    private static let otherTLS: [ConfigurationKey] = [
+        .used(
+            "tls.grpc.cert_file", .text,
+            "for `ports.grpc_tls`: PEM file with the certificate and its intermediates"),
+        .used("tls.grpc.key_file", .text, "PEM file with the private key"),
+        .used("tls.grpc.ca_file", .text, "PEM file with the CAs of client certificates"),
+        .used("tls.grpc.verify_incoming", .flag, default: "false", "clients must present a certificate"),
+        .live(
+            "tls.internal_rpc.ca_file", .text, default: "`tls.defaults`", "only for `enable_agent_tls_for_checks`"),
+        .live(
+            "tls.internal_rpc.ca_path", .text, default: "`tls.defaults`", "only for `enable_agent_tls_for_checks`"),
+        .live(
+            "tls.internal_rpc.cert_file", .text, default: "`tls.defaults`",
+            "only for `enable_agent_tls_for_checks`"),
+        .live(
+            "tls.internal_rpc.key_file", .text, default: "`tls.defaults`", "only for `enable_agent_tls_for_checks`"),
+        .live("verify_incoming_https", .flag, "the same as `tls.https.verify_incoming`"),
+        .used(
+            "unix_sockets.user", .optionalText(\.unixSockets.user),
+            "owner of the Unix sockets for HTTP: a name or a number"),
+        .used("unix_sockets.group", .optionalText(\.unixSockets.group), "group of these sockets: a name or a number"),
+        .used(
+            "unix_sockets.mode", .optionalText(\.unixSockets.mode),
+            "mode of these sockets in octal digits, such as `0660`"),
+    ]
 }

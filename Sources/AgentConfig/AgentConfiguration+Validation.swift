@@ -1,4 +1,3 @@
-import DNSServer
 import Units
 
 #if canImport(Glibc)
@@ -10,8 +9,14 @@ import Darwin
 extension AgentConfiguration {
     /// The first invalid setting, with its key. Nil when all settings are valid.
     public var complaint: AgentConfigurationError? {
-        self.identityComplaint ?? self.roleComplaint ?? self.addressComplaint ?? self.joinComplaint
-            ?? self.timingComplaint ?? self.limitComplaint
+        if self.dataDirectory.isEmpty, !self.development {
+            return self.no("data_dir", "must be set (-data-dir DIR); only serai agent -dev, for tests, needs none")
+        }
+        for key in ConfigurationKeys.all {
+            if let why = key.setting?.complaint(self) { return self.no(key.path, why) }
+        }
+        // The rest checks keys against each other.
+        return self.identityComplaint ?? self.addressComplaint ?? self.secretComplaint ?? self.timingComplaint
     }
 
     private func no(_ key: String, _ why: String) -> AgentConfigurationError {
@@ -19,37 +24,9 @@ extension AgentConfiguration {
     }
 
     private var identityComplaint: AgentConfigurationError? {
-        if self.dataDirectory.isEmpty, !self.development {
-            return self.no("data_dir", "must be set (-data-dir DIR); only serai agent -dev, for tests, needs none")
-        }
-        if !(1...128).contains(self.nodeName.utf8.count)
-            || !self.nodeName.utf8.allSatisfy({ Self.isLabelByte($0) || $0 == UInt8(ascii: ".") })
-        {
-            return self.no("node_name", "must be 1 to 128 letters, digits, ., - and _, not \"\(self.nodeName)\"")
-        }
-        if !Self.isLabel(self.datacenter) {
-            return self.no("datacenter", "must be at most 63 letters, digits, - and _, not \(self.datacenter)")
-        }
-        if !Self.isDomain(self.domain) { return self.no("domain", "must be a domain name, not \(self.domain)") }
-        if !self.alternativeDomain.isEmpty, !Self.isDomain(self.alternativeDomain) {
-            return self.no("alt_domain", "must be a domain name, not \(self.alternativeDomain)")
-        }
         if self.locality?.region.isEmpty == true {
             return self.no("locality.zone", "needs a region: set locality.region")
         }
-        if self.nodeMeta.count > 64 { return self.no("node_meta", "has more than 64 pairs") }
-        for (key, value) in self.nodeMeta.sorted(by: { $0.key < $1.key }) {
-            if key.isEmpty || key.utf8.count > 128 || !Self.isLabelText(key) {
-                return self.no("node_meta", "key \"\(key)\" must be 1 to 128 letters, digits, - and _")
-            }
-            if key.hasPrefix("consul-") { return self.no("node_meta", "key \"\(key)\": consul- is reserved") }
-            if value.utf8.count > 512 { return self.no("node_meta", "value of \(key) is longer than 512 bytes") }
-        }
-        return nil
-    }
-
-    private var roleComplaint: AgentConfigurationError? {
-        if self.bootstrapExpect < 0 { return self.no("bootstrap_expect", "must not be negative") }
         if self.bootstrapExpect > 0, !self.server {
             return self.no("bootstrap_expect", "is only for servers: set server")
         }
@@ -100,15 +77,11 @@ extension AgentConfiguration {
         return nil
     }
 
-    private var joinComplaint: AgentConfigurationError? {
-        for address in self.retryJoin {
-            // Such a text may contain the credentials for the provider, under any name.
-            if address.contains("=") {
-                return self.no("retry_join", "Serai can't search servers at a cloud provider; set their addresses")
-            }
-            if HostAndPort.parse(address, defaultPort: self.ports.server) == nil {
-                return self.no("retry_join", "\"\(address)\" is not a host, host:port or [address]:port")
-            }
+    private var secretComplaint: AgentConfigurationError? {
+        let slots = self.accessTokens
+        if !slots.recovery.isEmpty, [slots.standard, slots.agent, slots.dns].contains(slots.recovery) {
+            return self.no(
+                "acl.tokens.agent_recovery", "must differ from the other tokens, because its rights would hide theirs")
         }
         if self.joinToken != nil, self.joinTokenFile != nil {
             return self.no("join_token", "and join_token_file are both set; remove one")
@@ -134,10 +107,7 @@ extension AgentConfiguration {
     }
 
     private var timingComplaint: AgentConfigurationError? {
-        let raft = self.raft
-        if raft.heartbeatInterval < .milliseconds(10) {
-            return self.no("raft.heartbeat_interval", "must be at least 10ms")
-        }
+        let raft = self.replica.raft
         // One lost heartbeat must not make a follower start an election.
         if raft.electionTimeoutMin.rawValue < 2 * raft.heartbeatInterval.rawValue {
             return self.no("raft.election_timeout_min", "must be at least twice raft.heartbeat_interval")
@@ -145,32 +115,6 @@ extension AgentConfiguration {
         if raft.electionTimeoutMax <= raft.electionTimeoutMin {
             return self.no("raft.election_timeout_max", "must exceed raft.election_timeout_min")
         }
-        if raft.snapshotThreshold < 16 { return self.no("raft.snapshot_threshold", "must be at least 16") }
-        if raft.trailingLogs < 0 { return self.no("raft.trailing_logs", "must not be negative") }
-        if self.sessionTTLMin == .zero { return self.no("session_ttl_min", "must be positive") }
-        if self.defaultQueryTime == .zero { return self.no("default_query_time", "must be positive") }
-        return nil
-    }
-
-    private var limitComplaint: AgentConfigurationError? {
-        if self.limits.kvMaxValueSize < ByteCount(1) || self.limits.kvMaxValueSize > .mebibytes(14) {
-            return self.no("limits.kv_max_value_size", "must be from 1 byte to 14 MiB")
-        }
-        if self.limits.txnMaxRequestLength < ByteCount(1) || self.limits.txnMaxRequestLength > .mebibytes(14) {
-            return self.no("limits.txn_max_req_len", "must be from 1 byte to 14 MiB")
-        }
-        if self.checks.outputMaxSize < ByteCount(1) || self.checks.outputMaxSize > .mebibytes(1) {
-            return self.no("check_output_max_size", "must be from 1 byte to 1 MiB")
-        }
-        if self.dns.udpAnswerLimit < 1 { return self.no("dns_config.udp_answer_limit", "must be at least 1") }
-        for recursor in self.dns.recursors where DNSRecursor(recursor) == nil {
-            return self.no("recursors", "must be addresses or known hosts, with or without a port, not \(recursor)")
-        }
-        if DNSRecursionSettings.Strategy(rawValue: self.dns.recursorStrategy) == nil {
-            return self.no(
-                "dns_config.recursor_strategy", "must be sequential or random, not \(self.dns.recursorStrategy)")
-        }
-        if self.dns.aRecordLimit < 0 { return self.no("dns_config.a_record_limit", "must not be negative") }
         return nil
     }
 
@@ -212,22 +156,4 @@ extension AgentConfiguration {
     static func isUnspecified(_ text: String) -> Bool { AddressRange.unspecified.contains { $0.contains(text) } }
 
     static func isLoopback(_ text: String) -> Bool { text == "::1" || (text.hasPrefix("127.") && isAddress(text)) }
-
-    private static func isDomain(_ text: String) -> Bool {
-        text.split(separator: ".", omittingEmptySubsequences: false).allSatisfy { self.isLabel(String($0)) }
-    }
-
-    static func isLabel(_ text: String) -> Bool { (1...63).contains(text.utf8.count) && isLabelText(text) }
-
-    static func isLabelText(_ text: String) -> Bool { text.utf8.allSatisfy(self.isLabelByte) }
-
-    private static func isLabelByte(_ byte: UInt8) -> Bool {
-        switch byte {
-        case UInt8(ascii: "a")...UInt8(ascii: "z"), UInt8(ascii: "A")...UInt8(ascii: "Z"),
-            UInt8(ascii: "0")...UInt8(ascii: "9"), UInt8(ascii: "-"), UInt8(ascii: "_"):
-            true
-        default:
-            false
-        }
-    }
 }

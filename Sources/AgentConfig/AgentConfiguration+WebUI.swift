@@ -52,10 +52,37 @@ extension AgentConfiguration {
     /// The path with a slash at both ends.
     private static func contentPath(_ text: String, _ key: String) throws(AgentConfigurationError) -> String {
         let parts = text.split(separator: "/")
-        guard parts.allSatisfy({ isLabelText(String($0)) }) else {
+        guard parts.allSatisfy(\.isLabelText) else {
             throw .invalid(key: key, why: "can only have letters, digits, -, _ and /, not \(text)", place: nil)
         }
         if parts.first == "v1" { throw .invalid(key: key, why: "can't begin with /v1: the API is there", place: nil) }
         return parts.isEmpty ? "/" : "/" + parts.joined(separator: "/") + "/"
     }
+}
+
+extension ConfigurationKeys {
+    static let webUI: [ConfigurationKey] = [
+        .used(
+            "ui_config.enabled", .flag, default: "false; with `-dev`: true",
+            "serve the [web interface](../guides/ui.md)",
+            flags: ["ui": "serve the web interface; on by default with -dev"]),
+        .used(
+            "ui_config.content_path", .text, default: "`/ui/`", "path of the web interface",
+            flags: ["ui-content-path": "path of the web interface, /ui/ by default"]),
+        .used(
+            "ui_config.dashboard_url_templates", .textMap,
+            "`service`: address of a dashboard for one service, with `{{Service.Name}}` and `{{Datacenter}}`"),
+        .used(
+            "ui_config.metrics_proxy.base_url", .text,
+            "address of the Prometheus from which the web interface has requests and failures"),
+        .used(
+            "ui_config.metrics_proxy.path_allowlist", .texts, default: "`/api/v1/query`, `/api/v1/query_range`",
+            "paths below it that may be asked"),
+        .used(
+            "ui_config.metrics_proxy.add_headers", .any,
+            "headers for these requests: a list of objects with `name` and `value`"),
+        .used("ui_config.metrics_provider", .text, default: "`prometheus`", "can only be `prometheus`"),
+        .used("ui", .flag, "the same as `ui_config.enabled`"),
+        .used("ui_content_path", .text, "the same as `ui_config.content_path`"),
+    ]
 }

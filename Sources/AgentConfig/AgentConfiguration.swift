@@ -2,11 +2,13 @@ import APIModel
 import Audit
 import Certificates
 import ClusterAPI
+import DNSServer
 import HTTPAPI
 import LocalAgent
 import MeshPolicy
 import NIOCore
 import Registry
+import Replica
 import Units
 
 /// All settings of an agent, from flags, files and defaults. `AgentConfiguration.load` creates and validates them, so
@@ -14,7 +16,7 @@ import Units
 ///
 /// Keys and flags have Consul's names if they have the same meaning. Our own include `join_token`, `join_token_file`
 /// and `raft`.
-public struct AgentConfiguration: Sendable, Equatable {
+public struct AgentConfiguration: Sendable {
     /// True for a server, which takes part in consensus. False for a client agent.
     public var server = false
     /// `-dev`: a single server without access control. It listens only on loopback, and its state is deleted when the
@@ -65,13 +67,21 @@ public struct AgentConfiguration: Sendable, Equatable {
     /// True to only stop on SIGINT, without leaving the cluster. The default is true for servers and false for client agents.
     public var skipLeaveOnInterrupt = false
 
-    public var raft = RaftTuning()
+    // The settings of the agent's parts. Keys are stored straight into them. When the agent starts a part, it adds what
+    // several parts share, such as the node's name and the datacenter.
+    public var replica = ReplicaSettings()
+    public var http = HTTPAPISettings()
+    public var dns = DNSSettings()
+    public var dnsListener = DNSListenerSettings()
+    public var local = LocalAgentSettings(
+        nodeName: "", nodeUUID: "", datacenter: "", address: "", seed: 0, wallClock: { 0 })
+
     /// The initial settings for a new cluster.
     public var autopilot = AutopilotSettings()
     public var performance = Performance()
-    public var limits = Limits()
-    public var dns = DNSSettings()
-    public var http = HTTPSettings()
+    public var rpcHandshakeTimeout: Nanoseconds = .seconds(5)
+    /// The address ranges that may write over HTTP. Empty to allow all.
+    public var allowWriteFrom: [String] = []
     /// Not nil if `ports.https` is set.
     public var https: TLSListenerSettings?
     /// Not nil if `ports.grpc_tls` is set.
@@ -83,7 +93,8 @@ public struct AgentConfiguration: Sendable, Equatable {
     /// `ui_config.metrics_proxy`. Nil without a `base_url`.
     public var metricsProxy: MetricsProxy?
     public var unixSockets = UnixSocketPermissions()
-    public var checks = CheckSettings()
+    /// Not nil with `enable_agent_tls_for_checks`.
+    public var checkTLS: CheckTLSFiles?
 
     /// False when this node does not take part in the network coordinates.
     public var hasCoordinates = true
@@ -96,24 +107,15 @@ public struct AgentConfiguration: Sendable, Equatable {
     /// True to store tokens that were set over the API.
     public var keepsTokens = false
 
-    /// The action for connections in the mesh that match no intention.
-    public var intentionFallback = Intention.Action.deny
     /// The initial settings of the mesh's CA. Later changes go through the API.
     public var meshAuthority = MeshAuthoritySettings()
     public var meshMaterial = MeshAuthorityMaterial()
     /// The first part of the trust domain. Nil to use the cluster's id.
     public var meshClusterID: String?
-    /// The range from which sidecars without a port get one.
-    public var sidecarPorts: ClosedRange<UInt32>? = 21_000...21_255
     /// The config entries that a server creates at its start, unless an entry with the same kind and name exists.
     public var configEntries: [ConfigEntry] = []
 
-    /// The minimum TTL for sessions.
-    public var sessionTTLMin: Nanoseconds = .seconds(10)
-    public var reconnectTimeout: Nanoseconds = .seconds(72 * 3600)
     public var journalRetention: Nanoseconds = .seconds(24 * 3600)
-    public var defaultQueryTime: Nanoseconds = .seconds(300)
-    public var maxQueryTime: Nanoseconds = .seconds(600)
 
     /// The `service` and `services` definitions of all files in the order read. All have passed `validate()`, and their
     /// ids are unique.
@@ -135,6 +137,9 @@ public struct AgentConfiguration: Sendable, Equatable {
         case info = "INFO"
         case warn = "WARN"
         case error = "ERROR"
+
+        /// Accepts any case, and Consul's `err`.
+        init?(named name: String) { self.init(rawValue: name.uppercased() == "ERR" ? "ERROR" : name.uppercased()) }
     }
 
     /// Nil for a port that is turned off (`-1`).
@@ -158,65 +163,12 @@ public struct AgentConfiguration: Sendable, Equatable {
         public init() {}
     }
 
-    /// The timings of consensus. These keys are our own. `performance.raft_multiplier` scales those that `raft` does not set.
-    public struct RaftTuning: Sendable, Equatable {
-        public var heartbeatInterval: Nanoseconds = .milliseconds(100)
-        public var electionTimeoutMin: Nanoseconds = .milliseconds(1000)
-        public var electionTimeoutMax: Nanoseconds = .milliseconds(2000)
-        /// A leader whose disk does not answer for this time steps down.
-        public var storageStallMax: Nanoseconds = .milliseconds(1500)
-        /// A snapshot is created when this many entries were applied since the last one.
-        public var snapshotThreshold = 65_536
-        /// The number of entries that are kept before a snapshot, for followers that are slightly behind.
-        public var trailingLogs = 10_240
-        public init() {}
-    }
-
     public struct Performance: Sendable, Equatable {
         /// How long a stopping agent waits for active requests.
         public var leaveDrainTime: Nanoseconds = .seconds(5)
         /// The number of threads that serve connections. One processor is left for the replica and the log. With one thread
         /// more, each wake-up would handle fewer requests, which makes each write more expensive (see `docs/reference/benchmarks.md`).
-        public var eventLoops = max(1, System.coreCount - 1)
-        public init() {}
-    }
-
-    public struct Limits: Sendable, Equatable {
-        public var rpcHandshakeTimeout: Nanoseconds = .seconds(5)
-        public var kvMaxValueSize: ByteCount = .kibibytes(512)
-        public var txnMaxRequestLength: ByteCount = .kibibytes(512)
-        /// The maximum number of connections from one address. 0 for no limit.
-        public var httpMaxConnectionsPerClient = 0
-        public init() {}
-    }
-
-    public struct DNSSettings: Sendable, Equatable {
-        public var allowStale = true
-        public var maxStale: Nanoseconds = .seconds(87_600 * 3600)
-        public var enableTruncate = false
-        public var disableCompression = false
-        /// `address` or `address:port`.
-        public var recursors: [String] = []
-        public var recursorTimeout: Nanoseconds = .seconds(2)
-        /// `sequential` or `random`.
-        public var recursorStrategy = "sequential"
-        public var nodeTTL: Nanoseconds = .zero
-        /// By service name. `*` and `prefix*` match several services; the longest match wins.
-        public var serviceTTL: [String: Nanoseconds] = [:]
-        public var onlyPassing = false
-        public var udpAnswerLimit = 3
-        /// 0 for no limit.
-        public var aRecordLimit = 0
-        public var nodeMetaTXT = true
-        public var soa = SOA()
-        public struct SOA: Sendable, Equatable {
-            /// All values are in seconds.
-            public var refresh = 3600
-            public var retry = 600
-            public var expire = 86_400
-            public var minTTL = 0
-            public init() {}
-        }
+        public var eventLoops = min(max(1, System.coreCount - 1), 1024)
         public init() {}
     }
 
@@ -226,34 +178,6 @@ public struct AgentConfiguration: Sendable, Equatable {
         /// The paths below `baseURL` that the web interface may ask.
         public var paths: [String]
         public var headers: [String: String]
-    }
-
-    public struct HTTPSettings: Sendable, Equatable {
-        /// Requests to these path prefixes get 403.
-        public var blockEndpoints: [String] = []
-        /// With the name of this machine.
-        public var allowedHosts: [String] = []
-        /// True to accept paths with non-printable characters.
-        public var allowsUnprintablePaths = false
-        public var responseHeaders: [String: String] = [:]
-        /// The address ranges that may write. Empty to allow all.
-        public var allowWriteFrom: [String] = []
-        public init() {}
-    }
-
-    public struct CheckSettings: Sendable, Equatable {
-        /// True to allow script checks that are registered over the HTTP API.
-        public var enableScripts = false
-        /// True to allow script checks in configuration files.
-        public var enableLocalScripts = false
-        /// The minimum time between two updates to the catalog if only the check's output has changed.
-        public var updateInterval: Nanoseconds = .seconds(300)
-        public var catalogWait: Nanoseconds = .seconds(5)
-        public var outputMaxSize: ByteCount = ByteCount(4096)
-        public var discardsOutput = false
-        /// Not nil with `enable_agent_tls_for_checks`.
-        public var tls: CheckTLSFiles?
-        public init() {}
     }
 }
 

@@ -60,6 +60,6 @@ extension AgentConfiguration {
             self.warnings.append(
                 "enable_agent_tls_for_checks: checks present no certificate: set both cert_file and key_file")
         }
-        self.checks.tls = files
+        self.checkTLS = files
     }
 }

@@ -65,19 +65,45 @@ struct ConfigurationKey: Sendable {
     var names: [String] = []
     /// The value without the key, in words for the documentation; empty when there is none.
     var standard = ""
+    /// Nil for a key that other code reads.
+    var setting: ConfigurationSetting?
+    /// The path of an older key for the same setting. It counts only without this key, and has a row of its own.
+    var alias: String?
+    /// The flags of `serai agent` that set the key: the help text by name.
+    var flags: [String: String] = [:]
 
     var name: String { self.path.split(separator: ".").last.map(String.init) ?? self.path }
 
     static func used(
-        _ path: String, _ shape: ConfigurationShape, default standard: String = "", _ about: String
+        _ path: String, _ setting: ConfigurationSetting, default standard: String = "", _ about: String,
+        alias: String? = nil, flags: [String: String] = [:]
     ) -> Self {
-        Self(path: path, shape: shape, support: .used, about: about, standard: standard)
+        Self(
+            path: path, shape: setting.shape, support: .used, about: about, standard: standard, setting: setting,
+            alias: alias, flags: flags)
+    }
+
+    static func used(
+        _ path: String, _ shape: ConfigurationShape, default standard: String = "", _ about: String,
+        flags: [String: String] = [:]
+    ) -> Self {
+        Self(path: path, shape: shape, support: .used, about: about, standard: standard, flags: flags)
     }
 
     static func live(
-        _ path: String, _ shape: ConfigurationShape, default standard: String = "", _ about: String
+        _ path: String, _ setting: ConfigurationSetting, default standard: String = "", _ about: String,
+        alias: String? = nil, flags: [String: String] = [:]
     ) -> Self {
-        Self(path: path, shape: shape, support: .live, about: about, standard: standard)
+        Self(
+            path: path, shape: setting.shape, support: .live, about: about, standard: standard, setting: setting,
+            alias: alias, flags: flags)
+    }
+
+    static func live(
+        _ path: String, _ shape: ConfigurationShape, default standard: String = "", _ about: String,
+        flags: [String: String] = [:]
+    ) -> Self {
+        Self(path: path, shape: shape, support: .live, about: about, standard: standard, flags: flags)
     }
 
     static func ignored(_ path: String, _ why: String) -> Self {

@@ -193,18 +193,6 @@ struct ConfigurationReader {
         }
         return value
     }
-
-    func take(_ key: String, into target: inout Nanoseconds) throws(AgentConfigurationError) {
-        if let value = try self.duration(key) { target = value }
-    }
-
-    func take(_ key: String, into target: inout Int) throws(AgentConfigurationError) {
-        if let value = try self.count(key) { target = value }
-    }
-
-    func take(_ key: String, into target: inout ByteCount) throws(AgentConfigurationError) {
-        if let value = try self.count(key) { target = ByteCount(value) }
-    }
 }
 
 extension GoDuration {

@@ -38,10 +38,22 @@ public struct DNSSettings: Sendable, Equatable {
     /// The memory limit for cached answers. 0 disables the cache.
     public var answerCache = ByteCount.mebibytes(8)
 
+    /// The defaults, without a datacenter and a domain. Call `setNames` before using them.
+    public init() {
+        self.datacenter = ""
+        self.domain = .root
+    }
+
     /// - Throws: if a domain is not a valid domain name.
     public init(
         datacenter: String, domain: String = "consul.", alternativeDomain: String = ""
     ) throws(DNSCodecError) {
+        self.init()
+        try self.setNames(datacenter: datacenter, domain: domain, alternativeDomain: alternativeDomain)
+    }
+
+    /// - Parameter alternativeDomain: empty for none.
+    public mutating func setNames(datacenter: String, domain: String, alternativeDomain: String) throws(DNSCodecError) {
         self.datacenter = datacenter
         self.domain = try DNSName(domain)
         self.alternativeDomain = alternativeDomain.isEmpty ? nil : try DNSName(alternativeDomain)

@@ -36,3 +36,18 @@ func complaint(inFile text: String, named name: String = "a.json") throws -> Str
             .replacingOccurrences(of: folder, with: "FOLDER")
     }
 }
+
+/// Lists all values within `value`, each with its path. A configuration has closures, so `==` can't compare it.
+func values(in value: Any, at path: String = "") -> Set<String> {
+    let mirror = Mirror(reflecting: value)
+    if mirror.displayStyle == .class { return [] }
+    if mirror.children.isEmpty { return ["\(path) = \(value)"] }
+    if mirror.displayStyle == .set { return Set(mirror.children.map { "\(path) has \($0.value)" }) }
+    return mirror.children.enumerated().reduce(into: []) { found, item in
+        // The pairs of a dictionary have no order.
+        let key =
+            mirror.displayStyle == .dictionary ? Mirror(reflecting: item.element.value).children.first?.value : nil
+        let name = key.map { "\($0)" } ?? item.element.label ?? "\(item.offset)"
+        found.formUnion(values(in: item.element.value, at: "\(path).\(name)"))
+    }
+}

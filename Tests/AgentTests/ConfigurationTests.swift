@@ -119,13 +119,15 @@ struct FileTests {
             try load("-server", "-bootstrap", "-data-dir", "/d", "-config-file", $0 + "/a.json")
         }
         #expect(made.bootstrapExpect == 1)
-        #expect(made.raft.heartbeatInterval == .milliseconds(50) && made.raft.electionTimeoutMax == .milliseconds(1500))
-        #expect(made.raft.snapshotThreshold == 1000 && made.raft.trailingLogs == 0)
+        #expect(
+            made.replica.raft.heartbeatInterval == .milliseconds(50)
+                && made.replica.raft.electionTimeoutMax == .milliseconds(1500))
+        #expect(made.replica.snapshotThreshold == 1000 && made.replica.trailingLogs == 0)
         #expect(made.alternativeDomain == "other" && made.performance.leaveDrainTime == .seconds(90))
-        #expect(made.sessionTTLMin == .seconds(1))
-        #expect(made.limits.kvMaxValueSize == ByteCount(1024))
-        #expect(made.dns.onlyPassing && made.dns.serviceTTL == ["*": .seconds(5)] && made.dns.soa.minTTL == 7)
-        #expect(made.checks.outputMaxSize == ByteCount(100))
+        #expect(made.http.sessionTTLMinimum == .seconds(1))
+        #expect(made.http.kvMaximumValue == ByteCount(1024))
+        #expect(made.dns.onlyPassing && made.dns.serviceTimeToLive == ["*": 5] && made.dns.authorityMinimum == 7)
+        #expect(made.local.checkOutputLimit == 100)
     }
 
     @Test func thePolicyOfTheMeshIsRead() throws {
@@ -147,10 +149,10 @@ struct FileTests {
         let made = try withFiles(["a.hcl": text]) {
             try load("-server", "-bootstrap", "-data-dir", "/d", "-config-dir", $0)
         }
-        #expect(made.intentionFallback == .allow)
+        #expect(made.http.intentionFallback == .allow)
         #expect(made.configEntries.map(\.kind) == [.proxyDefaults, .serviceIntentions])
         #expect(made.configEntries[1].intentions.map(\.source) == ["web"])
-        #expect(try load("-data-dir", "/d", "-retry-join", "a").intentionFallback == .deny)
+        #expect(try load("-data-dir", "/d", "-retry-join", "a").http.intentionFallback == .deny)
         #expect(
             try complaint(inFile: #"{"default_intention_policy": "maybe"}"#)
                 == "FOLDER/a.json:1:2: default_intention_policy: must be allow or deny, not maybe")
@@ -176,7 +178,7 @@ struct FileTests {
         let made = try withFiles(["a.hcl": text]) {
             try load("-data-dir", "/d", "-retry-join", "a", "-config-dir", $0)
         }
-        #expect(made.sidecarPorts == 30_000...30_010)
+        #expect(made.local.sidecarPorts == 30_000...30_010)
         #expect(made.meshAuthority.leafLife == 86_400 && made.meshAuthority.requestsPerSecond == 10)
         #expect(made.meshMaterial.privateKey == "key" && made.meshMaterial.rootCertificate == "root")
         #expect(made.warnings.count == 1 && made.warnings[0].contains("the mesh is always on"))
@@ -215,10 +217,10 @@ struct FileTests {
         files.authorityFolder = "folder"
         files.certificate = "cert"
         files.key = "inner-key"
-        #expect(made.checks.tls == files)
+        #expect(made.checkTLS == files)
         #expect(made.warnings.isEmpty, "\(made.warnings)")
         let off = try read(#"tls { internal_rpc { ca_file = "ca" } }"#)
-        #expect(off.checks.tls == nil)
+        #expect(off.checkTLS == nil)
         #expect(
             off.warnings.count == 1
                 && off.warnings[0].contains(
@@ -253,10 +255,11 @@ struct FileTests {
         let made = try withFiles(["a.json": text]) {
             try load("-server", "-bootstrap", "-data-dir", "/d", "-config-dir", $0)
         }
-        #expect(made.raft.heartbeatInterval == .milliseconds(300))
-        #expect(made.raft.storageStallMax == .milliseconds(4500))
+        #expect(made.replica.raft.heartbeatInterval == .milliseconds(300))
+        #expect(made.replica.raft.storageStallMax == .milliseconds(4500))
         #expect(made.autopilot.lastContactThreshold == .milliseconds(600))
-        #expect(made.raft.electionTimeoutMin == .seconds(3) && made.raft.electionTimeoutMax == .seconds(9))
+        #expect(
+            made.replica.raft.electionTimeoutMin == .seconds(3) && made.replica.raft.electionTimeoutMax == .seconds(9))
     }
 
     @Test func eventLoopsLeaveOneProcessorUnlessTheyAreNamed() throws {

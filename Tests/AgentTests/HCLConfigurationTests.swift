@@ -63,8 +63,8 @@ struct HCLConfigurationTests {
             """
         let first = try self.made(["a.hcl": hcl], "-config-dir", "FOLDER")
         let second = try self.made(["a.json": json], "-config-dir", "FOLDER")
-        #expect(first == second)
-        #expect(first.ports.http == 8192 && first.ports.dns == nil && first.dns.soa.minTTL == 7)
+        #expect(values(in: first) == values(in: second))
+        #expect(first.ports.http == 8192 && first.ports.dns == nil && first.dns.authorityMinimum == 7)
         let web = try #require(first.serviceDefinitions.first)
         #expect(web.checks.count == 2 && web.weightPassing == 3 && web.taggedAddresses["lan"]?.port == 81)
         #expect(
@@ -146,13 +146,14 @@ struct HCLConfigurationTests {
     @Test func aQueryWaitsNoLongerThanTheLongestTime() throws {
         let text = "default_query_time = \"300s\" max_query_time = \"60s\""
         let made = try self.made(["a.hcl": text], "-config-dir", "FOLDER")
-        #expect(made.defaultQueryTime == .seconds(60) && made.maxQueryTime == .seconds(60))
+        #expect(made.http.defaultWait == .seconds(60) && made.http.maximumWait == .seconds(60))
     }
 
     @Test func aRecursorMayBeAHost() throws {
         let made = try self.made(["a.hcl": "recursors = [\"localhost:5353\", \"10.0.0.1\"]"], "-config-dir", "FOLDER")
-        #expect(["127.0.0.1:5353", "[::1]:5353"].contains(made.dns.recursors[0]))
-        #expect(made.dns.recursors[1] == "10.0.0.1")
+        let recursors = made.dnsListener.recursion.recursors.map(\.description)
+        #expect(["127.0.0.1:5353", "[::1]:5353"].contains(recursors[0]))
+        #expect(recursors[1] == "10.0.0.1:53")
     }
 
     @Test func keysAreReadWithoutRegardToCase() throws {

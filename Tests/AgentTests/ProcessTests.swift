@@ -20,9 +20,9 @@ import Units
         #expect(made.pidFile == "/run/p" && made.retryMax == 3 && made.retryInterval == .seconds(2))
         #expect(made.logFile.path == "/log/" && made.logFile.rotateBytes == 100 && made.logFile.maximumFiles == -1)
         #expect(made.logFile.rotateDuration == .seconds(3600))
-        #expect(made.http.allowWriteFrom == ["10.0.0.0/8", "fd00::/8"])
-        #expect(made.http.responseHeaders == ["X-Frame-Options": "DENY"])
-        #expect(made.limits.httpMaxConnectionsPerClient == 7 && made.checks.discardsOutput)
+        #expect(made.allowWriteFrom == ["10.0.0.0/8", "fd00::/8"])
+        #expect(made.http.responseHeaders.map { "\($0.name): \($0.value)" } == ["X-Frame-Options: DENY"])
+        #expect(made.http.maximumConnectionsPerClient == 7 && made.local.discardsCheckOutput)
         #expect(made.taggedAddresses == ["rack": "10.9.9.9"] && made.warnings.isEmpty)
     }
 
@@ -87,7 +87,7 @@ import Units
     @Test func fromElsewhereOnlyReadingIsAllowed() async throws {
         try await TestNodes.with(expect: 1) { nodes in
             try await nodes.start("server-1") { configuration in
-                configuration.http.allowWriteFrom = ["10.0.0.0/8"]
+                configuration.allowWriteFrom = ["10.0.0.0/8"]
                 configuration.taggedAddresses = ["rack": "10.9.9.9", "lan": "10.9.9.9"]
             }
             let refused = try await nodes.put("server-1", "/v1/kv/a", "1")

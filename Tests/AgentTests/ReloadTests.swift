@@ -82,7 +82,7 @@ import Units
             files.authority = nodes.dataDirectory(asked) + "/ca.pem"
             files.certificate = nodes.dataDirectory(asked) + "/node.pem"
             files.key = nodes.dataDirectory(asked) + "/node-key.pem"
-            wanted.checks.tls = files
+            wanted.checkTLS = files
             let new = wanted
             next.set { new }
             let answer = try await nodes.put(asked, "/v1/agent/reload", "")
@@ -143,7 +143,7 @@ import Units
 
     @Test func pathsThatTheConfigurationBlocksAreForbidden() async throws {
         try await TestNodes.withAsked { nodes, asked in
-            try await nodes.start(asked) { $0.http.blockEndpoints = ["/v1/agent/leave", "/v1/kv"] }
+            try await nodes.start(asked) { $0.http.blockedPaths = ["/v1/agent/leave", "/v1/kv"] }
             let blocked = try await nodes.put(asked, "/v1/kv/a", "1")
             #expect(blocked.status == 403 && blocked.text == "Endpoint is blocked by agent configuration")
             #expect(try await nodes.get(asked, "/v1/agent/services").status == 200)

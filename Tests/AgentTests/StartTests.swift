@@ -58,7 +58,7 @@ import Units
             files.authority = "/nowhere/ca.pem"
             let wanted = files
             #expect(
-                await self.refusal(nodes, "server-1") { $0.checks.tls = wanted }
+                await self.refusal(nodes, "server-1") { $0.checkTLS = wanted }
                     == "enable_agent_tls_for_checks: /nowhere/ca.pem: can't be read: No such file or directory")
         }
     }

@@ -78,9 +78,9 @@ final class TestNodes: @unchecked Sendable {
             self.expect == 1 && configuration.server
             ? [] : (1...self.expect).map { self.address("server-\($0)") }
         configuration.joinToken = configuration.server ? self.serverToken : self.agentToken
-        configuration.raft.heartbeatInterval = .milliseconds(50)
-        configuration.raft.electionTimeoutMin = .milliseconds(400)
-        configuration.raft.electionTimeoutMax = .milliseconds(800)
+        configuration.replica.raft.heartbeatInterval = .milliseconds(50)
+        configuration.replica.raft.electionTimeoutMin = .milliseconds(400)
+        configuration.replica.raft.electionTimeoutMax = .milliseconds(800)
         return configuration
     }
 
