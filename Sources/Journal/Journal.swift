@@ -32,11 +32,15 @@ package final class Journal: @unchecked Sendable {
     private var digest = JournalDigest()
     private var trimmedAt: UInt64 = 0
     private var lastProblem = ""
+    /// Set while another process locks the file: what the journal gets as soon as the file is free.
+    private var waiting: (snapshot: String?, changes: [LoggedChanges])?
 
     /// Changes are collected for this time, in microseconds.
     private static let pause: UInt32 = 50_000
     /// How long a question waits for its answer.
     private static let patience = Nanoseconds.seconds(10)
+    /// The number of log entries whose changes wait for a locked file. The newest stay.
+    private static let waitingMax = 10_000
     private static let rowsMax: UInt64 = 100_000
     private static let valuesMax: UInt64 = 20_000
     private static let valueTime: UInt64 = 3600 * JournalDigest.secondNanoseconds
@@ -106,6 +110,7 @@ package final class Journal: @unchecked Sendable {
                 self.storage = nil
                 self.digest = JournalDigest()
                 self.note(error)
+                if case .locked = error { self.waiting = (snapshot, []) }
                 // Everything in a damaged journal is also in the snapshot and the log.
                 guard case .corrupt = error, attempt == 0 else { return }
                 for suffix in ["", "-wal", "-shm"] { unlink(self.path + suffix) }
@@ -114,7 +119,19 @@ package final class Journal: @unchecked Sendable {
         if let snapshot { self.adopt(snapshot) }
     }
 
+    /// Tries again to open a file that was locked. Takes the changes if it still is; otherwise adds those that have waited.
+    private func reopen(_ changes: inout [LoggedChanges]) {
+        guard let waiting = self.waiting else { return }
+        self.waiting = nil
+        changes = waiting.changes + changes
+        self.open(waiting.snapshot)
+        if self.waiting == nil { return }
+        self.waiting?.changes = changes.suffix(Self.waitingMax)
+        changes = []
+    }
+
     private func adopt(_ snapshot: String) {
+        self.waiting?.snapshot = snapshot
         guard let storage else { return }
         do throws(StorageError) {
             let through = self.digest.through
@@ -126,6 +143,7 @@ package final class Journal: @unchecked Sendable {
     }
 
     private func write(_ changes: inout [LoggedChanges]) {
+        self.reopen(&changes)
         if changes.isEmpty { return }
         defer { changes.removeAll() }
         guard let storage else { return }

@@ -33,7 +33,7 @@ public final class JournalStorage {
         return isThere ? self.columns : String(self.columns.dropLast("instance".count)) + "''"
     }
 
-    /// - Throws: `.newerFormat`; `.corrupt` when the file is damaged.
+    /// - Throws: `.newerFormat`; `.locked` when another process has the file open; `.corrupt` when the file is damaged.
     public init(path: String) throws(StorageError) {
         do {
             let file = try Self.connect(to: path)
@@ -75,6 +75,7 @@ public final class JournalStorage {
     private static func error(_ error: any Error) -> StorageError {
         guard let failure = error as? SQLiteFailure else { return .corrupt("the journal: \(error)") }
         if failure.isFull { return .diskFull }
+        if failure.isBusy { return .locked(directory: "the journal's file", owner: "another process") }
         return failure.isIO ? .fatal("the journal: \(failure.text)") : .corrupt("the journal: \(failure.text)")
     }
 

@@ -211,6 +211,36 @@ import Units
         #expect(try await names { ($0.after, $0.before) = (1, 4) } == ["web", "http"])
     }
 
+    @Test("A journal that is locked at the start stays, and gets the waiting changes when it is free")
+    func lockedFile() async throws {
+        let path = "\(NSTemporaryDirectory())journal-\(UUID().uuidString).db"
+        defer { for suffix in ["", "-wal", "-shm"] { try? FileManager.default.removeItem(atPath: path + suffix) } }
+        func journal() -> Journal {
+            Journal(
+                path: path, sealer: self.sealer, retention: .seconds(86400),
+                logger: Logger(label: "test") { _ in SwiftLogNoOpLogHandler() })
+        }
+        var log = try Log()
+        try log.put("before", "1")
+        let (first, second) = (journal(), journal())
+        let firstThread = first.start(from: nil)
+        first.add(log.changes)
+        first.stop(firstThread)
+
+        var other: SQLiteFile? = try SQLiteFile(path: path, firstStatements: ["PRAGMA locking_mode=EXCLUSIVE"])
+        try other?.execute("BEGIN EXCLUSIVE")
+        let thread = second.start(from: nil)
+        defer { second.stop(thread) }
+        log.changes = []
+        try log.put("meanwhile", "1")
+        second.add(log.changes)
+        let error = await #expect(throws: (any Error).self) { try await second.rows(JournalQuery()) }
+        #expect(String(describing: error).contains("in use by another process"))
+        try other?.execute("ROLLBACK")
+        other = nil
+        #expect(try await second.rows(JournalQuery()).map(\.name.description) == ["meanwhile", "before"])
+    }
+
     @Test("A server that starts from a snapshot continues the journal of the server that wrote it")
     func snapshots() async throws {
         let directory = "\(NSTemporaryDirectory())journal-\(UUID().uuidString)"
