@@ -15,6 +15,8 @@ struct GroupIndex: Sendable {
 
     private var rows = PersistentMap<Key, Nothing>()
 
+    var count: Int { self.rows.count }
+
     /// - Parameter row: pass the key instance that the table itself stores, so that both share its bytes.
     mutating func insert(_ row: ByteKey, into group: ByteKey) {
         let neighbour = self.rows.lowerBound(Key(group: group, row: ByteKey([])))?.key.group
@@ -23,6 +25,13 @@ struct GroupIndex: Sendable {
 
     mutating func remove(_ row: ByteKey, from group: ByteKey) {
         self.rows.remove(Key(group: group, row: row))
+    }
+
+    /// For an index that has each row of its table exactly once.
+    mutating func removeExisting(_ row: ByteKey, from group: ByteKey, file: StaticString = #fileID, line: UInt = #line)
+    {
+        let removed = self.rows.remove(Key(group: group, row: row))
+        invariant(removed != nil, "a row is not among the \(self.count) of a secondary index", file: file, line: line)
     }
 
     func contains(_ group: ByteKey) -> Bool {

@@ -150,11 +150,15 @@ public struct PartialRegistry: Sendable {
             next.bytes += frame.count
         }
         guard reader.isAtEnd else { throw .badRow("bytes after the end of a difference") }
+        next.registry.assertIndexSizes()
         self = next
     }
 
     private mutating func takeIndexes(_ reader: inout RowReader) throws(RegistryError) {
-        self.registry.appliedIndex = LogIndex(try reader.number())
+        let applied = try reader.number()
+        // Commands are tried out at the next index.
+        guard applied < .max else { throw .badRow("a difference of entry \(applied), which no log reaches") }
+        self.registry.appliedIndex = LogIndex(applied)
         for (name, _) in self.registry.tableIndexes.named {
             _ = self.registry.tableIndexes.set(name, try reader.number())
         }
@@ -232,7 +236,7 @@ extension Registry {
     fileprivate mutating func unloadService(_ key: ByteKey) -> ServiceInstance? {
         let service = self.services.remove(key)
         if let service {
-            self.servicesByName.remove(key, from: foldedKey(service.name))
+            self.servicesByName.removeExisting(key, from: foldedKey(service.name))
             self.servicesByAddress.move(key, fromAddress: service.address, to: nil)
             self.noteProxy(key, service, isThere: false)
         }

@@ -86,7 +86,7 @@ extension Registry {
     mutating func ensureNode(_ node: inout Node, _ context: inout ApplyContext) throws(CommandFailure) {
         var existing: Node?
         if !node.id.isEmpty {
-            existing = self.nodesByID.get(foldedKey(node.id)).flatMap { self.nodes.get($0) }
+            existing = self.nodesByID.get(foldedKey(node.id)).flatMap { self.nodes.indexed($0) }
             if let known = existing {
                 if !sameFolded(known.name, node.name) {
                     if let why = self.nameConflict(of: node, allowingNoID: false) {
@@ -147,6 +147,12 @@ extension Registry {
         for check in self.nodeChecks(name) { self.removeCheck(check.id, on: name, &context) }
         self.destroySessions(on: name, &context)
         self.dropDocuments(of: .node(name), &context)
+        invariant(
+            !self.services.rows.containsPrefix(onNodePrefix(name))
+                && !self.checks.rows.containsPrefix(checksPrefix(name))
+                && !self.sessionsByNode.containsPrefix(onNodePrefix(name)),
+            "entry \(context.index) removes a node, but leaves \(self.instances(on: name).count) services, "
+                + "\(self.nodeChecks(name).count) checks and \(self.sessions(onNode: name).value.count) sessions")
         if let node = self.nodes.remove(key) {
             if !node.id.isEmpty { self.nodesByID.remove(foldedKey(node.id)) }
             self.nodesByAddress.move(key, fromAddress: node.address, to: nil)
@@ -205,6 +211,10 @@ extension Registry {
         let key = onNodeKey(node, id)
         guard let service = self.services.get(key) else { return }
         for check in self.serviceChecks(id, on: node) { self.removeCheck(check.id, on: node, &context) }
+        invariant(
+            !self.checksByService.contains(key),
+            "entry \(context.index) leaves checks of the service of entry \(service.createIndex)")
+        // The end of a check can end a lease, and that may have removed this service already.
         self.services.remove(key)
         context.changes.append(.service(before: service, after: nil))
         self.endLease(ofService: id, on: node, &context)
@@ -251,7 +261,7 @@ extension Registry {
         if let earlier {
             let earlierName = foldedKey(earlier.name)
             if earlierName == name { return }
-            self.servicesByName.remove(key, from: earlierName)
+            self.servicesByName.removeExisting(key, from: earlierName)
         }
         self.servicesByName.insert(self.services.storedKey(key), into: name)
     }
@@ -330,11 +340,13 @@ extension Registry {
         if earlier?.status == check.status, !isMoved { return }
         let stored = self.checks.storedKey(key)
         if earlier?.status != check.status {
-            if let earlier { self.checksByStatus.remove(key, from: earlier.status.key) }
+            if let earlier { self.checksByStatus.removeExisting(key, from: earlier.status.key) }
             self.checksByStatus.insert(stored, into: check.status.key)
         }
         if isMoved {
-            if let earlier { self.checksByService.remove(key, from: onNodeKey(earlier.node, earlier.serviceID)) }
+            if let earlier {
+                self.checksByService.removeExisting(key, from: onNodeKey(earlier.node, earlier.serviceID))
+            }
             self.checksByService.insert(stored, into: self.services.storedKey(onNodeKey(check.node, check.serviceID)))
         }
     }
@@ -342,8 +354,8 @@ extension Registry {
     /// Removes the row and its index entries.
     mutating func unloadCheck(_ key: ByteKey) -> HealthCheck? {
         guard let check = self.checks.remove(key) else { return nil }
-        self.checksByStatus.remove(key, from: check.status.key)
-        self.checksByService.remove(key, from: onNodeKey(check.node, check.serviceID))
+        self.checksByStatus.removeExisting(key, from: check.status.key)
+        self.checksByService.removeExisting(key, from: onNodeKey(check.node, check.serviceID))
         return check
     }
 
@@ -351,7 +363,7 @@ extension Registry {
     func serviceChecks(_ id: String, on node: String) -> [HealthCheck] {
         var checks: [HealthCheck] = []
         self.checksByService.forEach(in: onNodeKey(node, id)) { key in
-            if let check = self.checks.get(key) { checks.append(check) }
+            if let check = self.checks.indexed(key) { checks.append(check) }
         }
         return checks
     }

@@ -58,7 +58,7 @@ extension Registry {
         }
         var runs: [ServiceSummary] = []
         self.servicesByName.forEach { key in
-            guard let service = self.services.get(key), let node = self.nodes.get(foldedKey(service.node)),
+            guard let service = self.services.indexed(key), let node = self.nodes.get(foldedKey(service.node)),
                 isIncluded(CatalogInstance(node: node, service: service))
             else { return }
             add(ServiceSummary(name: service.name, tags: service.tags), to: &runs)
@@ -144,7 +144,7 @@ extension Registry {
         if let status {
             watch = WatchKey(table: .checks, key: status.watchKey)
             self.checksByStatus.forEach(in: status.key) { key in
-                if let check = self.checks.get(key) { found.append(check) }
+                if let check = self.checks.indexed(key) { found.append(check) }
             }
         } else {
             self.checks.forEach { _, check in found.append(check) }
@@ -160,7 +160,7 @@ extension Registry {
     private func forEachInstance(of name: String, tags: [String], _ body: (Node, ServiceInstance) -> Void) {
         let wanted = Set(tags.map(foldedKey))
         self.servicesByName.forEach(in: foldedKey(name)) { key in
-            if let service = self.services.get(key), let node = self.nodes.get(foldedKey(service.node)),
+            if let service = self.services.indexed(key), let node = self.nodes.get(foldedKey(service.node)),
                 tags.isEmpty || wanted.count <= service.tags.count && wanted.isSubset(of: service.tags.map(foldedKey))
             {
                 body(node, service)

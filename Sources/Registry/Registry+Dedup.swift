@@ -109,7 +109,11 @@ extension Registry {
             if self.keepsEnoughResults, self.featureLevel >= Self.boundedLevel, stored.largeBytes > 0 {
                 stored = .tooLarge
             }
+            let count = self.results.count
             self.loadResult(ResultKey(client: asked.client, sequence: asked.sequence), stored)
+            invariant(
+                asked.sequence > window.floor && self.results.count == count + 1,
+                "entry \(context.index) applies request \(asked.sequence) again: \(window)")
             window.kept += 1
         }
         window.seenWall = context.now
@@ -121,6 +125,9 @@ extension Registry {
         if window.kept > Self.resultsPerClient {
             self.dropResults(of: asked.client, &window, below: .max, atMost: window.kept - Self.resultsPerClient)
         }
+        invariant(
+            window.floor >= known?.floor ?? 0 && window.kept <= Self.resultsPerClient,
+            "entry \(context.index) changes \(known ?? ClientWindow()) to \(window)")
         self.clients.set(asked.client, window)
     }
 
@@ -158,10 +165,12 @@ extension Registry {
             window.kept -= 1
             left -= 1
         }
+        invariant(self.largeResultBytes >= 0, "\(self.results.count) results have \(self.largeResultBytes) bytes")
     }
 
     /// Removes the old data of one requester. Does nothing if the requester was active recently.
     mutating func tidyClient(_ client: UInt64, _ window: ClientWindow, _ context: ApplyContext) {
+        invariant(window.seenIndex <= context.index, "entry \(context.index) is behind \(window)")
         let idle = distance(context.now, window.seenWall)
         if window.kept > 0 {
             guard idle > Self.resultsOutlive.rawValue else { return }
@@ -169,6 +178,9 @@ extension Registry {
             self.dropResults(of: client, &window, below: .max, atMost: Self.resultsDroppedAtOnce)
             self.clients.set(client, window)
         } else if idle > Self.floorOutlives.rawValue, context.index - window.seenIndex > Self.floorOutlivesEntries {
+            invariant(
+                self.results.rows.lowerBound(ResultKey(client: client, sequence: 0))?.key.client != client,
+                "entry \(context.index) forgets a requester that has results: \(window)")
             self.clients.remove(client)
         }
     }

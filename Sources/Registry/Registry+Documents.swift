@@ -65,6 +65,9 @@ extension Registry {
             guard let dropped = self.dropDocument(key, &context) else { continue }
             if dropped.kind == Self.leaseKind { self.leaseEnded(dropped, &context) }
         }
+        invariant(
+            keys.isEmpty || !self.ownedDocuments.containsPrefix(prefix),
+            "entry \(context.index) leaves some of the \(keys.count) documents of an owner")
     }
 
     private mutating func dropOldest(of kind: String, keeping kept: Int, _ context: inout ApplyContext) {
@@ -94,7 +97,10 @@ extension Registry {
     mutating func unloadDocument(_ key: ByteKey) -> Document? {
         guard let document = self.documents.remove(key) else { return nil }
         if !document.alias.isEmpty { self.documentAliases.remove(documentKey(document.kind, document.alias)) }
-        if let owner = document.owner.prefix { self.ownedDocuments.remove(ByteKey(owner.bytes + key.bytes)) }
+        if let owner = document.owner.prefix {
+            let indexed = self.ownedDocuments.remove(ByteKey(owner.bytes + key.bytes))
+            invariant(indexed != nil, "the document of entry \(document.modifyIndex) is not among those of its owner")
+        }
         self.noteMentions(key, document, isThere: false)
         return document
     }
@@ -115,7 +121,7 @@ extension Registry {
     /// Finds the document by its name, then by its alias.
     public func document(_ kind: String, _ name: String) -> Answer<Document?> {
         let key = documentKey(kind, name)
-        let found = self.documents.get(key) ?? self.documentAliases.get(key).flatMap { self.documents.get($0) }
+        let found = self.documents.get(key) ?? self.documentAliases.get(key).flatMap { self.documents.indexed($0) }
         return Answer(
             value: found, index: found?.modifyIndex ?? self.documentIndex(kind),
             // Watch all documents of the kind: another document that takes over the alias touches only its own key.

@@ -54,6 +54,8 @@ extension Registry {
 
     mutating func markHash(_ index: LogIndex) {
         guard index.rawValue % Self.hashInterval == 0, let hash = Self.hashNumber(self.combinedHash) else { return }
+        let latest = self.marks.last?.key ?? 0
+        invariant(latest < index.rawValue, "the hash of entry \(index) after that of \(latest)")
         self.marks.set(index.rawValue, hash)
         while self.marks.count > Self.rememberedHashes, let oldest = self.marks.first { self.marks.remove(oldest.key) }
     }

@@ -111,7 +111,8 @@ extension Registry {
         var lockIndex = existing?.lockIndex ?? 0
         if let existing, !existing.session.isEmpty {
             if existing.session != session { return nil }
-        } else {
+        } else if lockIndex < .max {
+            // Only a backup can bring the largest number.
             lockIndex += 1
         }
         return self.store(write, session: session, lockIndex: lockIndex, over: existing, &context)
@@ -174,7 +175,11 @@ extension Registry {
             key: write.key, value: write.value, flags: write.flags, lockIndex: lockIndex, session: session,
             createIndex: existing?.createIndex ?? context.index, modifyIndex: context.index)
         let holder = existing?.session ?? ""
+        invariant(
+            lockIndex >= existing?.lockIndex ?? 0,
+            "entry \(context.index) lowers a lock index from \(existing?.lockIndex ?? 0) to \(lockIndex)")
         if holder != session {
+            invariant(holder.isEmpty || session.isEmpty, "entry \(context.index) takes a lock from its holder")
             if !holder.isEmpty { self.heldKeys.remove(heldKey(holder, write.key)) }
             if !session.isEmpty { self.heldKeys.set(heldKey(session, write.key), write.key) }
         }
@@ -204,7 +209,8 @@ extension Registry {
 
     mutating func loadTombstone(_ key: ByteKey, _ tombstone: Tombstone) {
         if let earlier = self.tombstones.get(key) {
-            self.tombstoneQueue.remove(TombstonePosition(index: earlier.index, key: key))
+            let position = self.tombstoneQueue.remove(TombstonePosition(index: earlier.index, key: key))
+            invariant(position != nil, "the tombstone of entry \(earlier.index) is not in the queue")
         }
         self.tombstones.set(key, tombstone)
         self.tombstoneQueue.set(TombstonePosition(index: tombstone.index, key: key), Nothing())

@@ -12,7 +12,7 @@ extension Registry {
         invariant(!Document.indexedFields(of: kind).isEmpty, "the mentions in documents of \(kind) have no index")
         var keys: Set<ByteKey> = []
         for name in names { self.mentions.forEach(in: mentionKey(kind, name)) { keys.insert($0) } }
-        return self.changes(ofDocuments: kind).map { keys.sorted().compactMap { self.documents.get($0) } }
+        return self.changes(ofDocuments: kind).map { keys.sorted().compactMap { self.documents.indexed($0) } }
     }
 
     /// The index and the watch of `documents(kind)`. Reads no document.

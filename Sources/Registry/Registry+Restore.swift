@@ -49,6 +49,7 @@ extension Registry {
         guard let staging = self.staging, staging.id == chunk.id else {
             throw .refused(.failureNotFound, "no restore \(chunk.id) is under way")
         }
+        invariant(staging.received <= staging.totalBytes, "\(staging.received) of \(staging.totalBytes) bytes")
         guard chunk.offset == staging.received else {
             throw .invalid("a piece at \(chunk.offset) where \(staging.received) comes next")
         }
@@ -80,8 +81,12 @@ extension Registry {
         guard restored.hashes.restorable == staging.hash else {
             throw .invalid("the backup's rows do not have the hash that it names")
         }
+        restored.assertIndexSizes()
         restored.limitIndexes(to: context.index)
         self.adopt(restored, context.index)
+        invariant(
+            self.hashes.restorable == restored.hashes.restorable,
+            "entry \(context.index) restores \(restored.hashes), but leaves \(self.hashes)")
         for table in Table.allCases { context.touch(table, ByteKey([]), isPrefix: true) }
         context.everythingTouched = true
         context.changes.append(.restored)
@@ -92,7 +97,10 @@ extension Registry {
     private func decodeRestorable(_ staging: RestoreStaging) throws(RegistryError) -> Registry {
         var restored = Registry()
         var decoder = RowStreamDecoder()
-        for (_, chunk) in staging.chunks.rows {
+        var end: UInt64 = 0
+        for (offset, chunk) in staging.chunks.rows {
+            invariant(offset == end, "a restore's chunk at \(offset) follows \(end) bytes")
+            end += UInt64(chunk.row.bytes.count)
             decoder.feed(chunk.row.bytes)
             while let row = try decoder.next() {
                 switch row {

@@ -28,11 +28,7 @@ extension Registry {
     /// Releases or deletes the session's keys and starts their lock delay. This holds for an expired TTL, a critical
     /// check and an explicit destroy alike. An unknown session is no error.
     mutating func destroySession(_ id: String, _ context: inout ApplyContext) {
-        guard let session = self.sessions.remove(ByteKey(id)) else { return }
-        self.sessionsByNode.remove(sessionOnNodeKey(session.node, session: id))
-        for check in session.nodeChecks + session.serviceChecks {
-            self.sessionsByCheck.remove(sessionByCheckKey(session.node, check: check, session: id))
-        }
+        guard let session = self.unloadSession(id) else { return }
         self.tableIndexes.sessions = context.index
         context.touch(.sessions, ByteKey(id))
 
@@ -56,7 +52,11 @@ extension Registry {
 
     /// - Parameter check: its `checkKey`.
     mutating func destroySessions(boundTo check: ByteKey, _ context: inout ApplyContext) {
-        for id in self.sessionIDs(self.sessionsByCheck, check) { self.destroySession(id, &context) }
+        let ids = self.sessionIDs(self.sessionsByCheck, check)
+        for id in ids { self.destroySession(id, &context) }
+        invariant(
+            ids.isEmpty || !self.sessionsByCheck.containsPrefix(check),
+            "entry \(context.index) leaves some of the \(ids.count) sessions of a check")
     }
 
     mutating func destroySessions(on node: String, _ context: inout ApplyContext) {
@@ -64,11 +64,23 @@ extension Registry {
     }
 
     mutating func loadSession(_ session: Session) {
+        _ = self.unloadSession(session.id)
         self.sessions.set(ByteKey(session.id), session)
         self.sessionsByNode.set(sessionOnNodeKey(session.node, session: session.id), session.id)
         for check in session.nodeChecks + session.serviceChecks {
             self.sessionsByCheck.set(sessionByCheckKey(session.node, check: check, session: session.id), session.id)
         }
+    }
+
+    /// Removes the row and its index entries.
+    private mutating func unloadSession(_ id: String) -> Session? {
+        guard let session = self.sessions.remove(ByteKey(id)) else { return nil }
+        let indexed = self.sessionsByNode.remove(sessionOnNodeKey(session.node, session: id))
+        invariant(indexed != nil, "the session of entry \(session.createIndex) is not among those of its node")
+        for check in session.nodeChecks + session.serviceChecks {
+            self.sessionsByCheck.remove(sessionByCheckKey(session.node, check: check, session: id))
+        }
+        return session
     }
 
     func sessionIDs(_ index: PersistentMap<ByteKey, String>, _ prefix: ByteKey) -> [String] {
@@ -103,7 +115,7 @@ extension Registry {
     public func sessions(onNode node: String) -> Answer<[Session]> {
         let ids = self.sessionIDs(self.sessionsByNode, onNodePrefix(node))
         return Answer(
-            value: ids.compactMap { self.sessions.get(ByteKey($0)) }, index: self.tableIndexes.sessions,
+            value: ids.compactMap { self.sessions.indexed(ByteKey($0)) }, index: self.tableIndexes.sessions,
             watch: [.all(.sessions)])
     }
 

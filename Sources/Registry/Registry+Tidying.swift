@@ -28,7 +28,7 @@ extension Registry {
 
     private mutating func tidyTombstones(_ context: ApplyContext) {
         for _ in 0..<Self.tombstonesAtOnce {
-            guard let turn = self.tombstoneQueue.first?.key, let tombstone = self.tombstones.get(turn.key),
+            guard let turn = self.tombstoneQueue.first?.key, let tombstone = self.tombstones.indexed(turn.key),
                 distance(context.now, tombstone.wallTime) >= Self.tombstonesOutlive.rawValue
             else { return }
             self.tombstoneQueue.remove(turn)

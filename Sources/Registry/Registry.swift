@@ -111,6 +111,7 @@ extension Registry {
         self.advance(to: index, term)
         self.newestWallTime = max(self.newestWallTime, envelope.wallTimeNs)
         var context = ApplyContext(index: index.rawValue, now: envelope.wallTimeNs)
+        let before = self.watchedHashes
         let asked = RequestIdentity(envelope)
         var result: LogResult
         var wasDuplicate = false
@@ -134,6 +135,8 @@ extension Registry {
             try self.settle(asked, fresh: nil, context)
         }
         self.tidy(context)
+        self.assertChangesAreNoted(since: before, context)
+        self.assertIndexSizes()
         self.markHash(index)
         return Applied(
             result: result, touched: context.touched, everythingTouched: context.everythingTouched,
@@ -168,11 +171,16 @@ extension Registry {
     private mutating func run(
         _ kind: LogCommand.OneOf_Kind, _ context: inout ApplyContext
     ) throws(RegistryError) -> LogResult {
+        let progress = context.progress
         do {
             return try self.dispatch(kind, &context)
         } catch {
             switch error {
-            case .refused(let kind, let text): return .failure(kind, text)
+            case .refused(let kind, let text):
+                invariant(
+                    context.progress == progress,
+                    "a refused command of entry \(context.index) went from \(progress) to \(context.progress)")
+                return .failure(kind, text)
             case .stop(let error): throw error
             }
         }

@@ -135,6 +135,7 @@ struct HashedTable<Key: Comparable & CanonicalRow, Row: CanonicalRow>: Sendable 
     mutating func remove(_ key: Key) -> Row? {
         guard let removed = self.rows.remove(key) else { return nil }
         self.hash = self.hash &- removed.hash
+        invariant(!self.isEmpty || self.hash == 0, "the empty table \(self.seed) has the hash \(self.hash)")
         return removed.row
     }
 

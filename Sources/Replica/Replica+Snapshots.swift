@@ -53,8 +53,9 @@ extension Replica {
     ) {
         if let registry {
             invariant(
-                registry.appliedIndex == meta.index,
-                "snapshot of \(meta.index) holds a state of \(registry.appliedIndex)")
+                registry.appliedIndex == meta.index && registry.appliedTerm <= meta.term,
+                "snapshot of \(meta.index) in term \(meta.term) holds a state of \(registry.appliedIndex) "
+                    + "in \(registry.appliedTerm)")
             self.registry = registry
             self.clock.learn(registry.newestWallTime, at: now)
             self.snapshotIndex = meta.index

@@ -16,6 +16,10 @@ extension LogStorage {
             needed = needed || batch.truncateFrom != nil || !batch.entries.isEmpty || batch.hardState != nil
         }
         guard needed else { return }
+        // A truncation takes the log's last term from the entry before it. Reading that entry throws if it is damaged.
+        for case let from? in batches.lazy.map(\.truncateFrom) where from <= self.position.last {
+            _ = try self.entries(from: from.previous, to: from.previous, maxBytes: 0)
+        }
         let lowest = batches.compactMap(\.truncateFrom).min()
         if let lowest, lowest <= self.promise.index { try self.lowerPromise(below: lowest) }
 
@@ -40,6 +44,7 @@ extension LogStorage {
         self.position = position
         self.hardState = hardState
         self.commitHint = hint
+        self.assertPosition()
         if hardStateChanged {
             // On a full disk, the promise keeps its older copy. Term and vote themselves are durable.
             do { try self.write(self.currentPromise()) } catch  where error == .diskFull {}
@@ -69,6 +74,9 @@ extension LogStorage {
     func write(_ promise: Promise) throws(StorageError) {
         var promise = promise
         promise.sequence = self.promise.sequence + 1
+        invariant(
+            promise.hardTerm >= self.promise.hardTerm,
+            "promise of term \(promise.hardTerm) after \(self.promise.hardTerm)")
         do {
             try self.promiseFile.write(promise)
         } catch {

@@ -24,6 +24,7 @@ extension LogStorage {
             try statements.writeBase(shortened)
         }
         self.position = position
+        self.assertPosition()
         return cut < end
     }
 
@@ -65,6 +66,7 @@ extension LogStorage {
             try statements.writeBase(empty)
         }
         self.position = empty
+        self.assertPosition()
         self.commitHint = max(self.commitHint, snapshot.index)
     }
 }

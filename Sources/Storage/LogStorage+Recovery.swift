@@ -17,6 +17,15 @@ extension LogStorage {
     public func recover(snapshots: SnapshotStore) throws(StorageError) -> Recovery {
         let newest = try snapshots.newest()
         var recovery = try self.recover(snapshot: newest.meta)
+        let (snapshot, position) = (newest.meta?.index ?? .zero, self.position)
+        invariant(
+            position.first.previous <= snapshot && snapshot <= position.last,
+            "log from \(position.first) to \(position.last) after a snapshot of \(snapshot)")
+        let tail = recovery.restored.tail
+        invariant(
+            tail.first?.index ?? position.last.next <= snapshot.next
+                && tail.last?.index ?? position.last == position.last,
+            "\(tail.count) entries to apply between the snapshot of \(snapshot) and \(position.last)")
         recovery.registry = newest.registry
         recovery.findings = newest.findings + recovery.findings
         return recovery
@@ -181,6 +190,10 @@ extension LogStorage {
     private func settle(_ scan: LogScan) throws(StorageError) {
         self.position = scan.position
         self.hardState = scan.hardState
+        invariant(
+            scan.hardState.term >= max(scan.position.lastTerm, self.promise.hardTerm),
+            "term \(scan.hardState.term) with a log of \(scan.position.lastTerm) and a promise of \(self.promise.hardTerm)"
+        )
         let hint = scan.isQuarantined ? LogIndex.zero : max(scan.hint, self.promise.commitHint)
         self.commitHint = min(hint, scan.position.last)
         if scan.isQuarantined {
@@ -188,6 +201,7 @@ extension LogStorage {
             promise.quarantinedUntil = max(promise.quarantinedUntil ?? .zero, max(scan.highestSeen, LogIndex(1)))
             try self.write(promise)
         }
+        self.assertPosition()
         if scan.pagesDamaged { try self.replaceDatabase() }
         guard scan.mustRewrite else { return }
         let position = self.position

@@ -104,6 +104,13 @@ public final class LogStorage {
     /// The version of the SQLite library in use, for example "3.40.1".
     public static var sqliteVersion: String { LogOpening.sqliteVersion }
 
+    /// Call it after each change of `position`. A promise beyond the log's end would look like lost data at the next start.
+    func assertPosition() {
+        let (first, last) = (self.position.first, self.position.last)
+        invariant(first > .zero && first <= last.next, "log from \(first) to \(last)")
+        invariant(self.promise.index <= last, "promise of \(self.promise.index) for a log that ends at \(last)")
+    }
+
     // MARK: - Errors
 
     func ensureUsable() throws(StorageError) {

@@ -55,6 +55,9 @@ struct Promise: Equatable {
         slot.put(Self.format)
         slot.put(CRC32C.checksum(body.bytes))
         slot.put(raw: body.bytes)
+        invariant(
+            Self.decode(slot.bytes) == .valid(self),
+            "promise \(self.sequence) of entry \(self.index) can't be read back")
         return slot.bytes
     }
 

@@ -184,6 +184,8 @@ final class SQLiteStatement {
 
     // MARK: - Parameters, counted from 1
 
+    var parameterCount: Int { Int(sqlite3_bind_parameter_count(self.handle)) }
+
     func bind(_ position: CInt, _ value: Int64) { sqlite3_bind_int64(self.handle, position, value) }
     func bind(_ position: CInt, _ value: UInt64) { sqlite3_bind_int64(self.handle, position, Int64(bitPattern: value)) }
     func bind(_ position: CInt, _ value: UInt64?) {

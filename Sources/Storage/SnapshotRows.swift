@@ -52,7 +52,11 @@ final class SnapshotRowWriter {
     }
 
     private func insert(_ table: String, _ values: Value...) throws(SQLiteFailure) {
-        guard let statement = self.insertions[table] else { return }
+        let statement = self.insertions[table]
+        invariant(
+            statement?.parameterCount == values.count,
+            "\(values.count) values for the \(statement?.parameterCount ?? 0) columns of \(table)")
+        guard let statement else { return }
         for (offset, value) in values.enumerated() {
             let position = CInt(offset + 1)
             switch value {

@@ -32,6 +32,7 @@ extension SnapshotStore {
         let name = Self.name(meta)
         try self.check(self.path(name, "db"), meta)
         let registry = try self.registry(from: self.path(name, "db"), meta)
+        try Self.checkState(registry, meta)
         try self.makeDurable(name)
         return registry
     }
@@ -71,6 +72,15 @@ extension SnapshotStore {
             }
             return registry
         }
+    }
+
+    /// Throws for what `write` asserts. A backup needs none of this, because no server continues its log from one.
+    private static func checkState(_ registry: Registry, _ meta: SnapshotMeta) throws(StorageError) {
+        if registry.appliedTerm > meta.term {
+            throw .corrupt("it holds a state of term \(registry.appliedTerm), not \(meta.term)")
+        }
+        if meta.chain.count != Chain.byteCount { throw .corrupt("its chain has \(meta.chain.count) bytes") }
+        if let flaw = registry.flaw { throw .corrupt(flaw) }
     }
 
     /// Opens a snapshot file and reads from it.
@@ -141,6 +151,7 @@ extension SnapshotStore {
             try self.check(path, meta)
             try self.checkStructure(path)
             registry = try self.registry(from: path, meta)
+            try Self.checkState(registry, meta)
         } catch {
             try self.fileSystem.remove(path)
             throw error

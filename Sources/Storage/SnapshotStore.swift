@@ -48,6 +48,11 @@ public struct SnapshotStore: Sendable {
         _ registry: Registry, index: LogIndex, term: Term, configuration: Configuration, configurationIndex: LogIndex,
         chain: [UInt8], journal: String? = nil
     ) throws(StorageError) -> SnapshotMeta {
+        invariant(
+            registry.appliedIndex == index && registry.appliedTerm == term,
+            "snapshot of \(index) in term \(term) with a state of \(registry.appliedIndex) in \(registry.appliedTerm)")
+        invariant(chain.count == Chain.byteCount, "snapshot of \(index) with a chain of \(chain.count) bytes")
+        invariant(registry.flaw == nil, registry.flaw ?? "")
         let path = "\(self.directory)/writing.tmp"
         for suffix in ["", "-journal", "-wal"] { try self.fileSystem.remove(path + suffix) }
         var meta = SnapshotMeta(

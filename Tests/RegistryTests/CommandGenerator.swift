@@ -10,14 +10,32 @@ struct CommandGenerator {
     private var sessions = 0
     private var sequences: [UInt64] = [0, 0, 0]
     private var sent: [LogEnvelope] = []
+    private let isOdd: Bool
 
-    init(seed: UInt64) { self.random = SeededGenerator(seed: seed) }
+    /// - Parameter isOdd: adds what no route lets through, such as empty names, and leases, sidecars and mentions.
+    init(seed: UInt64, isOdd: Bool = false) { (self.random, self.isOdd) = (SeededGenerator(seed: seed), isOdd) }
+
+    /// Swift takes the Kelvin sign for a "K", and both ways to write an accent for the same.
+    private static let oddNames = [
+        "", "\0", "n1\0", "n1\0\0c1", "n1/web", "n1", "WEB", "K", "\u{212A}", "\u{E9}", "e\u{301}",
+        String(repeating: "n", count: 256), String(repeating: "N", count: 300),
+    ]
+
+    mutating func oddName() -> String { self.random.pick(Self.oddNames) }
+    private mutating func oddly(_ percent: Int) -> Bool { self.isOdd && self.random.chance(percent) }
+    private mutating func name(_ usual: [String]) -> String {
+        self.oddly(20) ? self.oddName() : self.random.pick(usual)
+    }
 
     mutating func key() -> String { self.random.pick(["a", "a/1", "a/2", "a/b/1", "a/b/2", "b", "b/1", "c/\u{E9}"]) }
-    mutating func nodeName() -> String { self.random.pick(["n1", "n2", "N2", "n3"]) }
-    mutating func nodeID() -> String { self.random.pick(["", "", "id-1", "id-2"]) }
-    mutating func sessionID() -> String { "s\(self.random.below(max(1, self.sessions + 1)))" }
-    mutating func checkID() -> String { self.random.pick(["serfHealth", "c1", "c2"]) }
+    mutating func nodeName() -> String { self.name(["n1", "n2", "N2", "n3"]) }
+    mutating func nodeID() -> String { self.name(["", "", "id-1", "id-2"]) }
+    mutating func sessionID() -> String {
+        if self.oddly(40) { return self.oddName() }
+        if self.isOdd { return "s\(self.sessions - self.random.below(4))" }
+        return "s\(self.random.below(max(1, self.sessions + 1)))"
+    }
+    mutating func checkID() -> String { self.name(["serfHealth", "c1", "c2"]) }
     mutating func status() -> String { self.random.pick(["passing", "passing", "warning", "critical"]) }
     mutating func small() -> String { "\(self.random.below(4))" }
 
@@ -34,9 +52,14 @@ struct CommandGenerator {
             self.sequences[client] += 1
             sequence = self.sequences[client]
         }
-        let envelope = world.envelope(
+        var envelope = world.envelope(
             self.command(world), client: client < 3 ? UInt64(client) + 100 : 0, sequence: sequence,
             lowest: sequence > 6 ? sequence - 6 : 1, decided: self.random.chance(5) ? world.term - 1 : 0)
+        if self.oddly(10) {
+            envelope.client = self.random.pick([1, 2, .max])
+            envelope.sequence = self.random.pick([1, sequence, .max - 1, .max])
+            envelope.lowestOutstanding = self.random.pick([0, 0, 0, sequence, .max])
+        }
         self.sent.append(envelope)
         if self.sent.count > 12 { self.sent.removeFirst() }
         return envelope
@@ -73,6 +96,13 @@ struct CommandGenerator {
     }
 
     private mutating func document() -> LogCommand.OneOf_Kind {
+        if self.oddly(50) {
+            let name = self.name(["n1", "n2", "n1/web", "n2/i1"])
+            return .documentPut(
+                Make.document(
+                    self.random.pick(["lease", "service-router"]), name, alias: self.oddName(),
+                    session: self.sessionID(), node: self.nodeName(), body: #"[{"Service":"web"},{"Service":"WEB"}]"#))
+        }
         let kind = self.random.pick(["query", "setting"])
         if self.random.chance(20) {
             var delete = LogDocumentDelete()
@@ -119,7 +149,7 @@ struct CommandGenerator {
     mutating func session() -> LogSessionCreate {
         self.sessions += 1
         var create = LogSessionCreate()
-        create.id = "s\(self.sessions)"
+        create.id = self.oddly(30) ? self.oddName() : "s\(self.sessions)"
         create.node = self.nodeName()
         if self.random.chance(50) { create.nodeChecks = [self.checkID()] }
         if self.random.chance(20) { create.serviceChecks = [self.checkID()] }
@@ -130,31 +160,37 @@ struct CommandGenerator {
     }
 
     mutating func service() -> LogService {
-        let name = self.random.pick(["web", "Web", "db", "api"])
+        let name = self.name(["web", "Web", "db", "api"])
         var service = Make.service(
-            name, id: self.random.pick(["", "i1", "i2"]), tags: self.random.chance(50) ? ["v\(self.small())"] : [],
+            name, id: self.name(["", "i1", "i2"]), tags: self.random.chance(50) ? ["v\(self.small())"] : [],
             port: UInt32(self.random.below(2)))
         service.meta = self.random.chance(30) ? ["k": self.small(), "l": "x", "m": "y"] : [:]
+        if self.oddly(20) {
+            service.kind = ServiceInstance.sidecarKind
+            service.proxyJson = data(#"{"DestinationServiceName":"\#(self.random.pick(["web", "WEB", ""]))"}"#)
+        }
         return service
     }
 
     mutating func check() -> LogCheck {
         Make.check(
-            self.checkID(), self.status(), service: self.random.pick(["", "", "web", "i1"]), output: self.small())
+            self.checkID(), self.status(), service: self.name(["", "", "web", "i1"]), output: self.small())
     }
 
     mutating func register() -> LogRegister {
-        Make.register(
+        var register = Make.register(
             node: self.nodeName(), id: self.nodeID(), address: "10.0.0.\(self.small())",
             service: self.random.chance(60) ? self.service() : nil,
             checks: (0..<self.random.below(3)).map { _ in self.check() }, skipNodeUpdate: self.random.chance(30))
+        if self.oddly(30) { register.lease = self.session() }
+        return register
     }
 
     mutating func deregister() -> LogDeregister {
         var deregister = LogDeregister()
         deregister.node = self.nodeName()
         switch self.random.below(4) {
-        case 0: deregister.serviceID = self.random.pick(["web", "db", "i1"])
+        case 0: deregister.serviceID = self.name(["web", "db", "i1"])
         case 1, 2: deregister.checkID = self.checkID()
         default: break
         }

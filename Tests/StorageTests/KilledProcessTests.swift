@@ -68,9 +68,10 @@ import Darwin
         let store = try SnapshotStore(directory: "/n1/snapshots", fileSystem: disk)
         let (points, complaints) = try self.sweep(on: disk) {
             for index: UInt64 in [10, 20, 30] {
-                let applied = (0..<8).map { UInt8(truncatingIfNeeded: index >> (56 - 8 * $0)) }
+                var registry = Registry()
+                registry.applyEmpty(at: LogIndex(index), term: Term(1))
                 _ = try store.write(
-                    try Registry(rows: [.meta(key: "applied-index", value: applied)]), index: LogIndex(index),
+                    registry, index: LogIndex(index),
                     term: Term(1), configuration: configuration(1), configurationIndex: LogIndex(1),
                     chain: [UInt8](repeating: 1, count: 16))
             }

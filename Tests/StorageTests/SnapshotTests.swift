@@ -12,7 +12,7 @@ import Units
         var rows: [Row] = [
             .meta(key: "applied-index", value: bigEndian(index)), .meta(key: "applied-term", value: bigEndian(3)),
             .meta(key: "feature-level", value: bigEndian(1)), .meta(key: "sweep-client", value: bigEndian(7)),
-            .meta(key: "sweep-lock-delay", value: Array("lock/".utf8)), .tableIndex(name: "kv", index: 88),
+            .meta(key: "sweep-lock-delay", value: Array("lock/".utf8)), .tableIndex(name: "kv", index: min(index, 88)),
         ]
         for number in 0..<keys {
             rows.append(
@@ -60,7 +60,7 @@ import Units
             .lockDelay(key: ByteKey("lock/a"), until: 1_700_000_000_000_000_001),
             .serviceIndex(name: ByteKey("web"), index: 8),
             .revokedNode(id: 0xFFFF_FFFF_0000_0001, name: "old"),
-            .hashMark(index: 64, hash: [UInt8](repeating: 7, count: 16)),
+            .hashMark(index: min(index, 64), hash: [UInt8](repeating: 7, count: 16)),
         ]
         return try Registry(rows: rows)
     }
