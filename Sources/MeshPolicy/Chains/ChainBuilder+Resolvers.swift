@@ -32,7 +32,7 @@ extension ChainBuilder {
             }
             let entry = self.entries.resolver(of: place.service) ?? ResolverEntry()
             if let redirect = entry.redirect {
-                let next = self.turned(place, redirect)
+                let next = self.overridden(place, redirect)
                 if next.id != id {
                     redirects += 1
                     if self.isStrict, redirects > Limit.redirects {
@@ -54,12 +54,12 @@ extension ChainBuilder {
     }
 
     /// A different service drops the subset, unless the turn names one.
-    private mutating func turned(_ place: Place, _ turn: ResolverEntry.Turn) -> Place {
+    private mutating func overridden(_ place: Place, _ change: ResolverEntry.TargetOverride) -> Place {
         var next = place
-        let service = turn.service.isEmpty ? place.service : self.spelled(turn.service)
+        let service = change.service.isEmpty ? place.service : self.spelled(change.service)
         if service != place.service { (next.service, next.subset) = (service, "") }
-        if !turn.subset.isEmpty { next.subset = turn.subset }
-        if !turn.datacenter.isEmpty { next.datacenter = turn.datacenter }
+        if !change.subset.isEmpty { next.subset = change.subset }
+        if !change.datacenter.isEmpty { next.datacenter = change.datacenter }
         return next
     }
 
@@ -78,8 +78,8 @@ extension ChainBuilder {
             isDefault: entry.isDefault, connectTimeout: target.connectTimeout, requestTimeout: entry.requestTimeout,
             loadBalancer: entry.loadBalancer?.value, target: target.id, failover: [],
             loadBalancerDefinition: entry.loadBalancer?.definition)
-        for turn in entry.failover[place.subset] ?? entry.failover["*"] ?? [] {
-            let spare = self.turned(place, turn)
+        for change in entry.failover[place.subset] ?? entry.failover["*"] ?? [] {
+            let spare = self.overridden(place, change)
             try self.count(bytes: target.id.utf8.count)
             if spare.id == target.id { continue }
             let id = try self.resolve(spare, isSpare: true)

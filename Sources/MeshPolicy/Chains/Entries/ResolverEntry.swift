@@ -8,7 +8,7 @@ struct ResolverEntry: Sendable {
     }
 
     /// Where traffic goes instead. Empty fields change nothing.
-    struct Turn: Sendable {
+    struct TargetOverride: Sendable {
         var service = ""
         var subset = ""
         var datacenter = ""
@@ -16,9 +16,9 @@ struct ResolverEntry: Sendable {
 
     var subsets: [String: Subset] = [:]
     var defaultSubset = ""
-    var redirect: Turn?
+    var redirect: TargetOverride?
     /// By subset; `*` is for all others.
-    var failover: [String: [Turn]] = [:]
+    var failover: [String: [TargetOverride]] = [:]
     /// Nil for the default.
     var connectTimeout: Nanoseconds?
     /// Nil means the default, and zero means no timeout.
@@ -33,8 +33,8 @@ struct ResolverEntry: Sendable {
             self.subsets[name] = Subset(filter: subset.text("Filter"), takesOnlyPassing: subset.flag("OnlyPassing"))
         }
         self.defaultSubset = fields.text("DefaultSubset")
-        if fields.has("Redirect") { self.redirect = Turn(fields.object("Redirect")) }
-        for (name, section) in fields.entries("Failover") { self.failover[name] = Self.turns(section) }
+        if fields.has("Redirect") { self.redirect = TargetOverride(fields.object("Redirect")) }
+        for (name, section) in fields.entries("Failover") { self.failover[name] = Self.overrides(section) }
         self.connectTimeout = fields.duration("ConnectTimeout")
         self.requestTimeout = fields.duration("RequestTimeout")
         if let definition = fields.value["LoadBalancer"] {
@@ -47,21 +47,21 @@ struct ResolverEntry: Sendable {
             && self.connectTimeout == nil && self.requestTimeout == nil && self.loadBalancer == nil
     }
 
-    private static func turns(_ section: EntryFields) -> [Turn] {
+    private static func overrides(_ section: EntryFields) -> [TargetOverride] {
         let datacenters = section.texts("Datacenters")
         if !datacenters.isEmpty {
             return datacenters.map { datacenter in
-                var turn = Turn(section)
-                turn.datacenter = datacenter
-                return turn
+                var change = TargetOverride(section)
+                change.datacenter = datacenter
+                return change
             }
         }
         let targets = section.list("Targets")
-        return targets.isEmpty ? [Turn(section)] : targets.map { Turn($0) }
+        return targets.isEmpty ? [TargetOverride(section)] : targets.map { TargetOverride($0) }
     }
 }
 
-extension ResolverEntry.Turn {
+extension ResolverEntry.TargetOverride {
     fileprivate init(_ fields: EntryFields) {
         self.init(
             service: fields.text("Service"), subset: fields.text("ServiceSubset"),
