@@ -1,4 +1,5 @@
-# Everything is built in the release configuration. `make up` starts a cluster; `make test` is what each change must pass.
+# `make up` starts a cluster; `make test` is what each change must pass. `make`, `make up` and `make mesh-demo` use a debug
+# build, which is quick to make. All else is optimized, because it measures something or has deadlines.
 SHELL := /bin/bash
 .SHELLFLAGS := -eu -o pipefail -c
 .DELETE_ON_ERROR:
@@ -14,8 +15,11 @@ AGENTS ?= 1
 ACL ?=
 PROXY ?= envoy
 
-.PHONY: up down mesh-demo test test-nomad test-providers verify chaos bench simulate acceptance lint format pictures package dist build \
-    build-all needs-build needs-test needs-bench needs-chaos clean
+.PHONY: debug up down mesh-demo test test-nomad test-providers verify chaos bench simulate acceptance lint format pictures package dist \
+    build build-all needs-build needs-test needs-bench needs-chaos clean
+
+debug: needs-build
+	swift build --product serai
 
 needs-build:
 	@.ci/need git libsqlite3-dev libssl-dev zlib1g-dev libjemalloc-dev
@@ -39,15 +43,15 @@ SWIFT_TEST := $(SWIFT) test -c release --disable-testable-imports
 build-all: needs-build
 	$(SWIFT_TEST) --filter '^$$'
 
-up: build
-	cluster/local up --servers $(SERVERS) --agents $(AGENTS) $(if $(filter on,$(ACL)),--acl)
+up: debug
+	SERAI=.build/debug/serai cluster/local up --servers $(SERVERS) --agents $(AGENTS) $(if $(filter on,$(ACL)),--acl)
 
 down:
 	cluster/local down
 
-mesh-demo: build
+mesh-demo: debug
 	@.ci/need python3 python3-venv openssl
-	cluster/mesh-demo --proxy $(PROXY)
+	SERAI=.build/debug/serai cluster/mesh-demo --proxy $(PROXY)
 
 # What each change must pass: the Swift tests, and tests with real processes.
 test: needs-test build-all

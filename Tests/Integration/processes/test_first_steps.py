@@ -16,12 +16,12 @@ def checkout(folder):
     """A shell in a checkout where the program is built. It is not in the PATH."""
     for name in ("Makefile", "cluster"):
         (folder / name).symlink_to(ROOT / name)
-    (folder / ".build/release").mkdir(parents=True)
-    (folder / ".build/release/serai").symlink_to(SERAI)
+    (folder / ".build/debug").mkdir(parents=True)
+    (folder / ".build/debug/serai").symlink_to(SERAI)
     variables = {"PATH": os.environ["PATH"], "SERAI_CLUSTER_DIR": str(folder / ".build/cluster")}
     with Terminal(folder, variables) as terminal:
         # Under `make test`, the options of that make would count here, too.
-        terminal.run('unset MAKEFLAGS MAKELEVEL; make() { command make --assume-old=build "$@"; }')
+        terminal.run('unset MAKEFLAGS MAKELEVEL; make() { command make --assume-old=debug "$@"; }')
         yield terminal
     run(ROOT / "cluster/local", "down", env=variables)
 
