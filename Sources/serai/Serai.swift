@@ -141,7 +141,7 @@ package struct Serai: AsyncParsableCommand {
 }
 
 enum Version {
-    static let number = "0.2.0"
+    static let number = "0.3.0"
     /// When called as `consul`, the program reports a Consul version, because other programs compare it with Consul's releases.
     private static let isConsul = Invocation.programName == "consul"
     static var shown: String { self.isConsul ? ReplicaVersion.reported : self.number }
