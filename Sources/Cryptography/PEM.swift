@@ -71,11 +71,8 @@ public struct PEM: Sendable, Equatable {
     }
 
     private static func decode(_ lines: [Substring.UTF8View]) throws(CryptographyError) -> [UInt8] {
-        let text = Array(lines.joined())
-        // Released versions accept more padding than is needed.
-        let letters = text.lastIndex { $0 != UInt8(ascii: "=") }.map { $0 + 1 } ?? 0
-        let needed = text.prefix((letters + 3) / 4 * 4)
-        guard let bytes = try? Base64.decode(String(decoding: needed, as: UTF8.self)), !bytes.isEmpty else {
+        let text = String(decoding: lines.joined(), as: UTF8.self)
+        guard let bytes = try? Base64.decodeLeniently(text), !bytes.isEmpty else {
             throw .malformed("PEM: not base64")
         }
         return bytes

@@ -178,7 +178,7 @@ struct KVPut: AsyncParsableCommand {
     private func body() throws -> [UInt8] {
         let data = self.arguments.count == 2 ? try KVPath.data(self.arguments[1]) : []
         guard self.base64 else { return data }
-        guard let decoded = try? Base64.decode(String(decoding: data, as: UTF8.self)) else {
+        guard let decoded = try? Base64.decodeLeniently(String(decoding: data, as: UTF8.self)) else {
             throw CommandFailure("Error! Cannot base 64 decode data")
         }
         return decoded
@@ -288,7 +288,7 @@ struct KVImport: AsyncParsableCommand {
         let client = try self.api.client()
         for item in items {
             let key = self.prefix.isEmpty ? item.key : self.prefix + (self.prefix.hasSuffix("/") ? "" : "/") + item.key
-            guard let value = try? Base64.decode(item.value ?? "") else {
+            guard let value = try? Base64.decodeLeniently(item.value ?? "") else {
                 throw CommandFailure("Error base 64 decoding value for key \(key)")
             }
             _ = try await client.demand(
