@@ -191,7 +191,7 @@ final class ReplicaLoop: Sendable {
         Self.flush(&batches, to: receivers)
         wakeups.gather {
             state.pending.tell(
-                directives, of: state.replica, published: self.published, watches: self.watches,
+                directives, of: &state.replica, published: self.published, watches: self.watches,
                 leadershipChanged: receivers.leadershipChanged)
         }
         directives.removeAll(keepingCapacity: true)

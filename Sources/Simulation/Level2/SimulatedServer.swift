@@ -125,7 +125,8 @@ final class SimulatedServer: @unchecked Sendable {
             default: break
             }
         }
-        self.pending.tell(directives, of: replica, published: self.published, watches: self.watches) {
+        var shown = replica
+        self.pending.tell(directives, of: &shown, published: self.published, watches: self.watches) {
             self.forwarded.giveUp(exceptTo: self.leader?.member.id)
         }
         let isNews = directives.contains { if case .publish = $0 { true } else { false } }
