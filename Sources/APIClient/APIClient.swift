@@ -18,6 +18,8 @@ public struct APIClient: AgentAPI {
     public var stale = false
     /// Follows `connection refused` in the text of an error.
     public var adviceWithoutAgent = ""
+    /// Follows the text of an error about the agent's certificate.
+    public var adviceWithoutTrust = ""
     /// Sees each complete response before the caller does.
     public var observe: @Sendable (AgentReply) -> Void = { _ in }
     private let connections: Connections
@@ -125,6 +127,8 @@ public struct APIClient: AgentAPI {
             return String(cString: strerror(io.errnoCode)).lowercased()
         case WebError.unreachable(let cause), WebError.insecure(let cause), WebError.broken(let cause):
             return self.reason(cause)
+        case NIOSSLError.handshakeFailed(let cause) where "\(cause)".contains("CERTIFICATE_VERIFY_FAILED"):
+            return "the agent's certificate has expired, or is signed by an unknown authority" + self.adviceWithoutTrust
         case WebError.unanswered, WebError.cutOff:
             return "the agent closed the connection"
         default:

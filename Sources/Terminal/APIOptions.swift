@@ -1,6 +1,7 @@
 import APIClient
 import ArgumentParser
 import Glibc
+import HCL
 
 package enum OutputFormat: String, ExpressibleByArgument, Sendable {
     case pretty
@@ -93,6 +94,7 @@ package struct APIOptions: ParsableArguments, Sendable {
         client.adviceWithoutAgent =
             "\nIs an agent running there? \(Invocation.programName) agent -dev starts one; "
             + "use -http-addr or CONSUL_HTTP_ADDR for another address."
+        client.adviceWithoutTrust = "\nName the certificate of its CA with -ca-file or CONSUL_CACERT."
         client.observe = { LeaderWarning.show(for: $0) }
         return client
     }
@@ -113,11 +115,13 @@ package struct APIOptions: ParsableArguments, Sendable {
         guard let path = environment.value(self.tokenFile, or: "HTTP_TOKEN_FILE") else {
             return environment["HTTP_TOKEN"]
         }
+        let bytes: [UInt8]
         do throws(FileFailure) {
-            return String(decoding: try Files.read(path), as: UTF8.self).trimmed
+            bytes = try Files.read(path)
         } catch {
             throw CommandFailure("Error connecting to agent: Error loading token file: \(error.text)")
         }
+        return String(decoding: (try? HCLDocument.text(bytes, file: path)) ?? bytes, as: UTF8.self).trimmed
     }
 
     private static func demandDefault(_ name: String?, _ kind: String) throws {

@@ -10,7 +10,7 @@ import pathlib
 import signal
 
 import pytest
-from harness import SERAI, Cluster, Connection, Load, Setting, eventually, listens, request, run, tls_context
+from harness import SERAI, Cluster, Connection, Load, Setting, Token, eventually, listens, request, run, tls_context
 
 SERVER, AGENT, NEW, CLIENT = "10.77.0.1", "10.77.0.2", "10.77.0.3", "10.77.0.9"
 PUBLISHED = pathlib.Path("/run/serai/ca.pem")
@@ -39,6 +39,14 @@ def members(node, *options):
     return run(SERAI, "members", *options, env=variables, check=False)
 
 
+def test_a_token_file_may_come_from_windows(cluster, folder):
+    server = cluster.servers[0]
+    for encoding in ("utf-8-sig", "utf-16"):
+        (folder / "token").write_bytes(f"{server.operator.secret}\r\n".encode(encoding))
+        found = server.serai("acl", "token", "read", "-self", "-token-file", folder / "token", token=Token())
+        assert server.operator.accessor in found.stdout
+
+
 def test_the_command_line_needs_no_flag(cluster, folder):
     server = cluster.servers[0]
     assert PUBLISHED.stat().st_mode & 0o777 == 0o644
@@ -52,7 +60,8 @@ def test_the_command_line_needs_no_flag(cluster, folder):
     # An explicit CA wins.
     kind = ["-newkey", "ec", "-pkeyopt", "ec_paramgen_curve:P-256", "-nodes", "-subj", "/CN=other"]
     run("openssl", "req", "-x509", *kind, "-keyout", folder / "other.key", "-out", folder / "other.pem")
-    assert members(server, "-ca-file", folder / "other.pem").returncode
+    found = members(server, "-ca-file", folder / "other.pem")
+    assert found.returncode and "unknown authority" in found.stderr and "-ca-file" in found.stderr
     # Without the CA nobody is trusted.
     hidden = PUBLISHED.rename(PUBLISHED.with_suffix(".hidden"))
     found = members(server)
