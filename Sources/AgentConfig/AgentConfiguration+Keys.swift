@@ -335,7 +335,7 @@ enum ConfigurationKeys {
                 + "wait; only in Serai"),
         .used(
             "check_output_max_size", .count(\.local.checkOutputLimit, .upTo(mebibytes: 1)), default: "4096",
-            "bytes of a check's output that are kept",
+            "bytes of a check's output that are kept; more than 65536 count as 65536",
             flags: ["check_output_max_size": "bytes of a check's output that are kept"]),
         .live(
             "enable_agent_tls_for_checks", .flag, default: "false",
