@@ -1,4 +1,4 @@
-# takes: 120 s
+# takes: 170 s
 # needs: envoy
 """This version reads the data directories that released versions have stored: see ../upgrades/README.md.
 
@@ -26,8 +26,8 @@ def wait_for_checks(agent):
 
 
 def test_the_latest_release_has_stored_data():
-    commit = re.search(r"(?m)^released=(\w{8})", (ROOT / "chaos/previous").read_text())[1]
-    assert any(release.archives.name.endswith(commit) for release in RELEASES), "see Tests/Integration/upgrades"
+    version = re.search(r"(?m)^## (\d\S+)", (ROOT / "CHANGELOG.md").read_text())[1]
+    assert any(release.archives.name.startswith(version) for release in RELEASES), "see Tests/Integration/upgrades"
 
 
 @pytest.mark.parametrize("archive", ["single", "killed"])
