@@ -11,6 +11,8 @@ from releases import RELEASES
 
 # The first release had no access control.
 WITH_ACCESS = [release for release in RELEASES if "access" in release.answers]
+# Later releases have the feature level 4 from the start, and seal at once.
+UNSEALED = [one for one in WITH_ACCESS if one.archives.name.startswith("0.2.") and not one.is_later]
 
 
 def without_index(answers):
@@ -38,7 +40,7 @@ def test_tokens_keep_their_rights_and_the_records_go_on(release, folder):
         assert set(old) < set(access.audit_lines(node)), node
 
 
-@pytest.mark.parametrize("release", [release for release in WITH_ACCESS if not release.is_later], ids=str)
+@pytest.mark.parametrize("release", UNSEALED, ids=str)
 def test_files_become_private_and_the_token_of_a_query_is_sealed(release, folder):
     """The token stays readable while a server may be an old one."""
 
