@@ -57,7 +57,7 @@ private final class Link {
         self.answer(self.calls[address], .success(response))
     }
 
-    func show(_ index: UInt64) { self.core.shownIndex = LogIndex(index) }
+    func show(_ index: UInt64) { self.core.note(shown: LogIndex(index)) }
     func fail(_ address: String) { self.answer(self.calls[address], .failure(.timedOut(sent: true))) }
     func cut(_ address: String) { self.obey(self.core.lost(address, reason: "reset", at: self.now)) }
 
@@ -279,6 +279,8 @@ private func position(_ history: UInt64, _ applied: UInt64) -> HistoryPosition {
     func whatAViewHasShownSinceTheLastRenewalCountsAsSeen(applied: UInt64, isNew: Bool) {
         let link = Link.using(history: 1, applied: 100)
         link.show(120)
+        // A view has taken the rows of a server that was set back.
+        link.show(110)
         link.cut("a")
         link.accept("b", history: 1, applied: applied)
         #expect(link.take().contains("new history") == isNew)

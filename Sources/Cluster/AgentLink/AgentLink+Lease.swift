@@ -39,7 +39,7 @@ extension AgentLink {
             let now: Instant = SystemClock.now()
             let shownIndex: LogIndex = self.views.shownIndex
             let (directives, deadline, warning): ([LinkCore.Directive], Instant?, String?) = self.state.withLock {
-                $0.core.shownIndex = shownIndex
+                $0.core.note(shown: shownIndex)
                 return (
                     Self.step(&$0.core, input, at: now), $0.core.nextDeadline,
                     $0.renewalTimes.warning(wire.security.credentials, now: .now())

@@ -62,9 +62,6 @@ package struct LinkCore: Sendable {
     private static let farewell: Nanoseconds = .seconds(10)
 
     package var candidates: ServerCandidates
-    /// The newest state that a view has shown. It may be up to `leaseInterval` newer than what the lease has told. The shell
-    /// sets it before each input.
-    package var shownIndex: LogIndex = .zero
     /// True if the node was in the catalog according to the last answer to a lease.
     package private(set) var isInCatalog: Bool = true
     package private(set) var isAway: Bool = false
@@ -84,6 +81,8 @@ package struct LinkCore: Sendable {
     var random: SplitMix64
     var directives: [Directive] = []
     private var position: HistoryPosition
+    /// The newest state that a view has shown in this history. It may be up to `leaseInterval` newer than `position`.
+    private var shownIndex: LogIndex = .zero
     private var awayAt: Instant?
     private var lastNumber: UInt64 = 0
 
@@ -113,6 +112,10 @@ package struct LinkCore: Sendable {
     }
 
     // MARK: - Inputs
+
+    /// The shell calls this before each other input. A lower index does not count: views may take the rows of a server that was
+    /// set back before it accepts the lease.
+    package mutating func note(shown index: LogIndex) { self.shownIndex = max(self.shownIndex, index) }
 
     /// Begins the first search.
     package mutating func start(at now: Instant) -> [Directive] {

@@ -94,7 +94,7 @@ final class AgentProcess: @unchecked Sendable {
 
     private func tellLink(_ act: (inout LinkCore, Instant) -> [LinkCore.Directive]) {
         if self.isOver { return }
-        self.link.shownIndex = self.views.shownIndex
+        self.link.note(shown: self.views.shownIndex)
         for directive in act(&self.link, self.now) { self.obey(directive) }
         guard let deadline = self.link.nextDeadline, deadline != self.wakesAt else { return }
         self.wakesAt = deadline
