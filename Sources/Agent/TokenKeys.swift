@@ -34,8 +34,12 @@ struct TokenKeys: Sendable {
 
     private static func read(_ path: String) async throws -> [UInt8] {
         try await NIOThreadPool.singleton.runIfActive {
-            guard let content = try? PosixFileSystem().read(path, at: 0, count: Self.mostBytes + 1) else {
-                throw AgentFailure("the agent can't open \(path)")
+            let content: [UInt8]
+            do {
+                content = try PosixFileSystem().read(path, at: 0, count: Self.mostBytes + 1)
+            } catch StorageError.fatal(let failure) {
+                // For example "open PATH: Permission denied".
+                throw AgentFailure("the agent can't \(failure)")
             }
             guard content.count <= Self.mostBytes else { throw AgentFailure("\(path) has more than a megabyte") }
             return content
