@@ -129,7 +129,7 @@ extension ProxyBlock {
         public static let fields: [APIField<Self>] = [.text("Mode", \.mode)]
     }
 
-    /// What clients may reach without a certificate.
+    /// The paths and checks that clients may reach without a certificate.
     public struct Expose: APIObject {
         public var checks = false
         public var paths: [ExposedPath] = []

@@ -1,6 +1,6 @@
 import Units
 
-/// Who sends a request, and what they may do. Every interface (HTTP, DNS, xDS, other nodes) finds out the caller once and
+/// The sender of a request, with its rights. Every interface (HTTP, DNS, xDS, other nodes) identifies the caller once and
 /// passes it on.
 public final class Caller: Sendable {
     public enum Kind: Sendable, Equatable {

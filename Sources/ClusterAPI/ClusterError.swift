@@ -34,7 +34,7 @@ extension ClusterError: CustomStringConvertible {
 }
 
 extension ClusterError {
-    /// What an HTTP client gets. The texts are Consul's, where it has one.
+    /// The status and text for an HTTP client. The text is Consul's if Consul has the same error.
     package var httpAnswer: (status: Int, text: String) {
         switch self {
         case .noLeader, .noServers, .notAccepted: (500, self.description)

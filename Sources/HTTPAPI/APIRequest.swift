@@ -51,7 +51,7 @@ package struct APIRequest: Sendable {
     package var stream: BodyStream?
     /// Reports when the client disconnects. Nil for forwarded requests, because their tasks are cancelled instead.
     package let connection: ConnectionSignal?
-    /// Who sends the request, and what they may do. Nobody may do anything until `authorize` has found it out.
+    /// The sender of the request, with its rights. It has none until `authorize` has identified it.
     package var caller = Caller.nobody
     /// The record of used rights; nil if nothing is recorded. Not counted, because requests are copied often: the API
     /// that handles the request owns it.

@@ -4,7 +4,7 @@ import ClusterAPI
 import Registry
 import Synchronization
 
-/// What logins and auth methods share. Only a server's is used.
+/// The state that logins and auth methods share. Only servers use it.
 final class Logins: Sendable {
     /// Checks the credentials.
     let identities: any IdentityProviders

@@ -14,6 +14,6 @@ public enum AccessMode: String, Sendable {
     public static let header = "X-Serai-Access"
     /// The file in the data directory of a client agent that keeps the mode of its servers.
     package static let fileName = "access-mode"
-    /// What that file contains from before the agent joins until a server has said its mode.
+    /// The file contains this text until a server has sent its mode. The agent writes it before it joins.
     package static let unknown = "unknown"
 }

@@ -2,7 +2,7 @@ import Certificates
 import Protocol
 import Units
 
-/// What a node asks the mesh's CA. A server answers these questions itself, and a client agent sends them to its server.
+/// A node's requests to the mesh's CA. A server answers them itself, and a client agent sends them to its server.
 /// If the CA has no answer, both throw what `ClusterError.init(meshStatus:text:)` makes of its reason.
 public protocol MeshQuestions: Sendable {
     /// - Parameter token: nil if only the registration entitles this node to the leaf.

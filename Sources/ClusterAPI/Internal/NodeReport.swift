@@ -2,7 +2,7 @@ import AccessPolicy
 import Protocol
 import Units
 
-/// What a node has counted, for a server.
+/// Counts that a node reports to a server.
 package enum NodeReport: Sendable {
     case accessUses(AccessUseReport)
     /// The encoded calls between services.

@@ -1,6 +1,6 @@
 import Protocol
 
-/// What another server has answered. Nil if it did not answer in time, or does not know the route.
+/// The reply of another server. `answer` is nil if the server did not answer in time, or does not know the route.
 public struct OtherServer: Sendable {
     public var name: String
     public var answer: PeerHTTPResponse?

@@ -1,4 +1,4 @@
-/// What a server knows about itself and the leader does not.
+/// A server's own measurements. The leader does not have them.
 public struct ServerFigures: Sendable, Equatable {
     /// How long a write of the log took in each minute of the last hour, the newest last: 99 of 100 took no longer, in
     /// milliseconds. Nil for minutes without a write.
