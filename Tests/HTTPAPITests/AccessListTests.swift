@@ -5,30 +5,30 @@ import TestSupport
 import Testing
 
 @Suite(.inBothRoles) struct AccessListTests {
-    let access = AccessDesk()
+    let access = AccessFixture()
 
     private static let unknown = "30000000-0000-4000-8000-000000000001"
 
     @Test("The first management token is made once, and once more for each reset")
     func bootstrap() async {
-        let first = await self.access.desk.put("/v1/acl/bootstrap")
+        let first = await self.access.fixture.put("/v1/acl/bootstrap")
         #expect(first.status == 200 && first.text("ID") == first.text("SecretID"))
         #expect(first.text("Description") == "Bootstrap Token (Global Management)")
         let policy = #""Policies":[{"ID":"00000000-0000-0000-0000-000000000001","Name":"global-management"}]"#
         #expect(first.body.contains(policy))
-        let second = await self.access.desk.put("/v1/acl/bootstrap").short
+        let second = await self.access.fixture.put("/v1/acl/bootstrap").short
         let refusal = "403 Permission denied: ACL bootstrap no longer allowed (reset index: "
         #expect(second.hasPrefix(refusal))
         let index = UInt64(second.dropFirst(refusal.count).dropLast()) ?? 0
         self.access.reset.value = index + 1
         #expect(
-            await self.access.desk.put("/v1/acl/bootstrap").short
+            await self.access.fixture.put("/v1/acl/bootstrap").short
                 == "500 Invalid bootstrap reset index (specified \(index + 1), reset index: \(index))")
         self.access.reset.value = index
         let secret = "20000000-0000-4000-8000-000000000001"
-        let third = await self.access.desk.put("/v1/acl/bootstrap", #"{"BootstrapSecret":"\#(secret)"}"#)
+        let third = await self.access.fixture.put("/v1/acl/bootstrap", #"{"BootstrapSecret":"\#(secret)"}"#)
         #expect(third.text("SecretID") == secret && self.access.reset.value == nil)
-        #expect(await self.access.desk.put("/v1/acl/bootstrap").status == 403)
+        #expect(await self.access.fixture.put("/v1/acl/bootstrap").status == 403)
         // A reset revokes nothing.
         for token in [first.text("SecretID"), secret] {
             #expect(await self.access.ask("GET", "acl/token/self", as: token).text("SecretID") == token)
@@ -118,7 +118,7 @@ import Testing
                     == "403 token does not exist: ACL not found")
         }
         // Nothing in the log is a secret.
-        for command in self.access.desk.cluster.proposals {
+        for command in self.access.fixture.cluster.proposals {
             #expect(!"\(command)".contains(root) && !"\(command)".contains(reader))
         }
     }
@@ -291,7 +291,7 @@ import Testing
 
 /// An agent sends a write again when it has lost the answer.
 @Suite struct RepeatedAccessWriteTests {
-    let access = AccessDesk()
+    let access = AccessFixture()
 
     private func put(_ target: String, _ body: String, _ sequence: UInt64, as token: String) async -> Reply {
         var request = PeerHTTPRequest()
@@ -300,7 +300,7 @@ import Testing
         request.body = .init(Array(body.utf8))
         request.headers = [PeerHeader("X-Consul-Token", token)]
         (request.client, request.sequence, request.lowestOutstanding) = (7, sequence, 1)
-        return Reply(await self.access.desk.api.respond(to: request, origin: "a1"))
+        return Reply(await self.access.fixture.api.respond(to: request, origin: "a1"))
     }
 
     @Test("A repeated write has one effect and the first answer", .inOneRole("it comes from an agent"))

@@ -4,7 +4,7 @@ import Testing
 /// A cluster with one of everything that access control protects, mostly with the name `web`, on the node `n1`. The node
 /// that is asked is `s1`.
 struct AccessWorld {
-    let access: AccessDesk
+    let access: AccessFixture
     let management: String
     /// A token with all rights whose time is over.
     let expired: String
@@ -13,7 +13,7 @@ struct AccessWorld {
 
     /// - Parameter isOpen: true while access control is off. Then there are no tokens, policies and roles.
     init(isOpen: Bool = false) async {
-        self.access = AccessDesk(isOpen: isOpen)
+        self.access = AccessFixture(isOpen: isOpen)
         self.management = isOpen ? "" : await self.access.bootstrap()
         self.expired =
             isOpen
@@ -71,7 +71,7 @@ struct AccessWorld {
         var target = row.target
         for (name, id) in self.ids { target = target.replacing(name, with: id) }
         let method = row.route.split(separator: " ").first.map(String.init) ?? ""
-        return await self.access.desk.ask(
+        return await self.access.fixture.ask(
             method, target, row.body, headers: token.isEmpty ? [] : [("X-Consul-Token", token)])
     }
 }

@@ -5,9 +5,9 @@ import Testing
 import Units
 
 @Suite(.inBothRoles) struct AgentTests {
-    let desk = Desk()
+    let fixture = APIFixture()
 
-    private func register(_ body: String) async -> Reply { await self.desk.put("/v1/agent/service/register", body) }
+    private func register(_ body: String) async -> Reply { await self.fixture.put("/v1/agent/service/register", body) }
 
     private let webJSON =
         #"{"ID":"w","Service":"w","Tags":["x"],"Meta":{"a":"b"},"Port":80,"Address":"","#
@@ -23,33 +23,33 @@ import Units
     }
 
     @Test func servicesAndChecksAreShownByID() async {
-        #expect(await self.desk.get("/v1/agent/services").body == "{}")
-        #expect(await self.desk.get("/v1/agent/checks").body == "{}")
+        #expect(await self.fixture.get("/v1/agent/services").body == "{}")
+        #expect(await self.fixture.get("/v1/agent/checks").body == "{}")
         await self.registerWeb()
-        #expect(await self.desk.get("/v1/agent/services").body == #"{"w":\#(self.webJSON)}}"#)
-        #expect(await self.desk.get("/v1/agent/checks").body == #"{"service:w":\#(self.checkJSON)}"#)
+        #expect(await self.fixture.get("/v1/agent/services").body == #"{"w":\#(self.webJSON)}}"#)
+        #expect(await self.fixture.get("/v1/agent/checks").body == #"{"service:w":\#(self.checkJSON)}"#)
     }
 
     @Test func oneServiceCarriesItsHash() async {
         await self.registerWeb()
-        let reply = await self.desk.get("/v1/agent/service/w")
+        let reply = await self.fixture.get("/v1/agent/service/w")
         let hash = reply["X-Consul-Contenthash"] ?? ""
         #expect(hash.utf8.count == 16)
         #expect(reply.body == self.webJSON + #","ContentHash":"\#(hash)"}"#)
-        #expect(await self.desk.get("/v1/agent/service/none").short == "404 unknown service ID: none")
+        #expect(await self.fixture.get("/v1/agent/service/none").short == "404 unknown service ID: none")
     }
 
     @Test func aHashIsWaitedOn() async {
         await self.registerWeb()
-        let hash = await self.desk.get("/v1/agent/service/w")["X-Consul-Contenthash"] ?? ""
-        let same = await self.desk.get("/v1/agent/service/w?hash=\(hash)&wait=10ms")
+        let hash = await self.fixture.get("/v1/agent/service/w")["X-Consul-Contenthash"] ?? ""
+        let same = await self.fixture.get("/v1/agent/service/w?hash=\(hash)&wait=10ms")
         #expect(same["X-Consul-Contenthash"] == hash)
-        let desk = self.desk
-        async let waiting = desk.get("/v1/agent/service/w?hash=\(hash)&wait=10m")
-        #expect(await eventually { desk.api.waitingCount == 1 })
+        let fixture = self.fixture
+        async let waiting = fixture.get("/v1/agent/service/w?hash=\(hash)&wait=10m")
+        #expect(await eventually { fixture.api.waitingCount == 1 })
         _ = await self.register(#"{"Name":"w","Port":81}"#)
         #expect(await waiting.body.contains(#""Port":81"#))
-        #expect(await self.desk.get("/v1/agent/service/w?hash=other&wait=10m").status == 200)
+        #expect(await self.fixture.get("/v1/agent/service/w?hash=other&wait=10m").status == 200)
     }
 
     @Test func definitionsAreReadInCamelAndSnakeCase() async {
@@ -75,7 +75,7 @@ import Units
             + #"{"h2ping":"h:2","interval":"1s"},{"alias_service":"z"}]}"#
         #expect(await self.register(camel).short == "200 ")
         #expect(await self.register(snake).short == "200 ")
-        let definitions = self.desk.agent.definitions
+        let definitions = self.fixture.agent.definitions
         #expect(definitions[0] == definitions[1])
         let first = definitions[0]
         #expect(first.checks.map(\.type) == ["http", "script", "grpc", "h2ping", "alias"])
@@ -120,36 +120,37 @@ import Units
         ])
     func badServicesAreRefused(_ body: String, _ expected: String) async {
         #expect(await self.register(body).short == expected)
-        #expect(self.desk.agent.definitions.isEmpty)
+        #expect(self.fixture.agent.definitions.isEmpty)
     }
 
     @Test func theReplaceFlagIsPassedOn() async {
-        _ = await self.desk.put("/v1/agent/service/register?replace-existing-checks", #"{"Name":"w"}"#)
-        _ = await self.desk.put("/v1/agent/service/register?replace-existing-checks=false", #"{"Name":"w"}"#)
-        #expect(self.desk.agent.calls == ["register w replace=true", "register w replace=false"])
+        _ = await self.fixture.put("/v1/agent/service/register?replace-existing-checks", #"{"Name":"w"}"#)
+        _ = await self.fixture.put("/v1/agent/service/register?replace-existing-checks=false", #"{"Name":"w"}"#)
+        #expect(self.fixture.agent.calls == ["register w replace=true", "register w replace=false"])
     }
 
     @Test func deregisteringAnUnknownServiceIs404() async {
         await self.registerWeb()
-        #expect(await self.desk.put("/v1/agent/service/deregister/w").short == "200 ")
+        #expect(await self.fixture.put("/v1/agent/service/deregister/w").short == "200 ")
         #expect(
-            await self.desk.put("/v1/agent/service/deregister/w").short
+            await self.fixture.put("/v1/agent/service/deregister/w").short
                 == "404 Unknown service ID \"w\". Ensure that the service ID is passed, not the service name.")
     }
 
     @Test func ttlChecksAreReported() async {
         await self.registerWeb()
-        #expect(await self.desk.put("/v1/agent/check/pass/service:w?note=ok%3C").short == "200 ")
+        #expect(await self.fixture.put("/v1/agent/check/pass/service:w?note=ok%3C").short == "200 ")
         #expect(
-            await self.desk.get("/v1/agent/checks").body.contains(#""Status":"passing","Notes":"","Output":"ok\u003c""#)
+            await self.fixture.get("/v1/agent/checks").body.contains(
+                #""Status":"passing","Notes":"","Output":"ok\u003c""#)
         )
-        #expect(await self.desk.put("/v1/agent/check/warn/service:w").short == "200 ")
-        #expect(await self.desk.put("/v1/agent/check/fail/service:w").short == "200 ")
+        #expect(await self.fixture.put("/v1/agent/check/warn/service:w").short == "200 ")
+        #expect(await self.fixture.put("/v1/agent/check/fail/service:w").short == "200 ")
         #expect(
-            await self.desk.put("/v1/agent/check/update/service:w", #"{"Status":"warning","Output":"o"}"#).short
+            await self.fixture.put("/v1/agent/check/update/service:w", #"{"Status":"warning","Output":"o"}"#).short
                 == "200 ")
         #expect(
-            self.desk.agent.calls.suffix(4) == [
+            self.fixture.agent.calls.suffix(4) == [
                 "passing service:w", "warning service:w", "critical service:w", "warning service:w",
             ])
     }
@@ -193,18 +194,18 @@ import Units
     func agentWritesAnswerAsConsulDoes(_ path: String, _ body: String, _ expected: String) async {
         await self.registerWeb()
         _ = await self.register(#"{"Name":"h","Check":{"HTTP":"http://127.0.0.1:1/","Interval":"10s"}}"#)
-        #expect(await self.desk.put("/v1/agent/\(path)", body).short == expected)
+        #expect(await self.fixture.put("/v1/agent/\(path)", body).short == expected)
     }
 
     @Test func localHealthUsesTheStatusCodesOfConsul() async {
         await self.registerWeb()
-        func code(_ target: String) async -> Int { await self.desk.get("/v1/agent/health/service/\(target)").status }
+        func code(_ target: String) async -> Int { await self.fixture.get("/v1/agent/health/service/\(target)").status }
         #expect(await code("id/w") == 503)
-        _ = await self.desk.put("/v1/agent/check/warn/service:w")
+        _ = await self.fixture.put("/v1/agent/check/warn/service:w")
         #expect(await code("id/w") == 429)
         #expect(await code("name/w") == 429)
-        _ = await self.desk.put("/v1/agent/check/pass/service:w")
-        let passing = await self.desk.get("/v1/agent/health/service/id/w")
+        _ = await self.fixture.put("/v1/agent/check/pass/service:w")
+        let passing = await self.fixture.get("/v1/agent/health/service/id/w")
         #expect(passing.status == 200)
         #expect(passing["X-Consul-Reason"] == "passing")
         let shown = self.checkJSON.replacing("critical", with: "passing").replacing(#""ttl""#, with: #""""#)
@@ -212,27 +213,27 @@ import Units
             passing.body
                 == #"{"AggregatedStatus":"passing","Service":\#(self.webJSON)},"Checks":[\#(shown)]}"#
         )
-        #expect(await self.desk.get("/v1/agent/health/service/name/w").body == "[\(passing.body)]")
-        #expect(await self.desk.get("/v1/agent/health/service/name/w?format=text").short == "200 passing")
-        _ = await self.desk.put("/v1/agent/service/maintenance/w?enable=true&reason=r")
-        #expect(await self.desk.get("/v1/agent/health/service/id/w?format=text").short == "503 maintenance")
+        #expect(await self.fixture.get("/v1/agent/health/service/name/w").body == "[\(passing.body)]")
+        #expect(await self.fixture.get("/v1/agent/health/service/name/w?format=text").short == "200 passing")
+        _ = await self.fixture.put("/v1/agent/service/maintenance/w?enable=true&reason=r")
+        #expect(await self.fixture.get("/v1/agent/health/service/id/w?format=text").short == "503 maintenance")
     }
 
     @Test func unknownServicesHaveNoLocalHealth() async {
-        let byID = await self.desk.get("/v1/agent/health/service/id/none")
+        let byID = await self.fixture.get("/v1/agent/health/service/id/none")
         #expect(byID.short == #"404 {"AggregatedStatus":"critical","Service":null,"Checks":null}"#)
         #expect(byID["X-Consul-Reason"] == "ServiceId none not found")
-        #expect(await self.desk.get("/v1/agent/health/service/name/none").short == "404 []")
+        #expect(await self.fixture.get("/v1/agent/health/service/name/none").short == "404 []")
         #expect(
-            await self.desk.get("/v1/agent/health/service/name/none?format=text").short
+            await self.fixture.get("/v1/agent/health/service/name/none?format=text").short
                 == "404 ServiceName none Not Found")
-        let accepts = await self.desk.ask(
+        let accepts = await self.fixture.ask(
             "GET", "/v1/agent/health/service/id/none", headers: [("Accept", "text/plain")])
         #expect(accepts.short == "404 ServiceId none not found")
     }
 
     @Test func selfHoldsObjectsAloneAtItsTop() async throws {
-        let reply = await self.desk.get("/v1/agent/self")
+        let reply = await self.fixture.get("/v1/agent/self")
         guard case .object(let fields) = try JSONValue.parse(reply.bytes) else {
             Issue.record("not an object")
             return
@@ -247,19 +248,19 @@ import Units
             ))
         _ = await self.register(#"{"Name":"w","Check":{"TTL":"10s"}}"#)
         #expect(
-            await self.desk.get("/v1/agent/self").body.contains(
+            await self.fixture.get("/v1/agent/self").body.contains(
                 #""check_ttls":"1","checks":"1","services":"1""#))
     }
 
     @Test func versionMembersAndMetricsAreShown() async {
         #expect(
-            await self.desk.get("/v1/agent/version").body
+            await self.fixture.get("/v1/agent/version").body
                 == #"{"SHA":"abc","BuildDate":"2026-01-01T00:00:00Z","HumanVersion":"1.22.1","FIPS":""}"#)
         #expect(
-            await self.desk.get("/v1/agent/members").body
+            await self.fixture.get("/v1/agent/members").body
                 == #"[{"Name":"s1","Addr":"10.0.0.1","Port":8301,"Tags":{"role":"consul","build":"1.22.1:abc"},"Status":1,"ProtocolMin":1,"ProtocolMax":5,"ProtocolCur":2,"DelegateMin":2,"DelegateMax":5,"DelegateCur":4}]"#
         )
-        let metrics = await self.desk.get("/v1/agent/metrics").body
+        let metrics = await self.fixture.get("/v1/agent/metrics").body
         #expect(metrics.contains(#"{"Name":"serai.raft.applied","Value":12,"Labels":{}}"#))
         #expect(metrics.contains(#"{"Name":"serai.http.agent.reads","Count":2,"Rate":"#))
     }
@@ -271,7 +272,7 @@ import Units
             ("text/plain", false), ("application/json", false), ("*/*", false),
         ])
     func aScraperNamesTheFormatOfMetrics(_ accept: String, _ isText: Bool) async {
-        let reply = await self.desk.ask("GET", "/v1/agent/metrics", headers: [("Accept", accept)])
+        let reply = await self.fixture.ask("GET", "/v1/agent/metrics", headers: [("Accept", accept)])
         #expect(reply["Content-Type"] == (isText ? "text/plain; version=0.0.4; charset=utf-8" : "application/json"))
         #expect(reply.body.hasPrefix(isText ? "# TYPE" : "{"))
     }

@@ -36,17 +36,19 @@ import Units
 
     @Test func changesHaveALineAndReadsHaveNone() async throws {
         let (trail, behind) = (try self.trail("own"), try self.trail("behind"))
-        let desk = Desk(audit: trail, serverAudit: behind)
-        #expect(await desk.put("/v1/kv/colour", "green").status == 200)
-        #expect(await desk.get("/v1/kv/colour").status == 200)
-        #expect(await desk.put("/v1/kv/colour?cas=1", "blue").short.hasPrefix("200 false"))
-        #expect(await desk.put("/v1/kv/colour?flags=x", "blue").status >= 400)
-        #expect(await desk.put("/v1/txn", #"[{"KV":{"Verb":"get","Key":"colour"}}]"#).status == 200)
-        #expect(await desk.put("/v1/txn", #"[{"KV":{"Verb":"set","Key":"a","Value":"MQ=="}}]"#).status == 200)
+        let fixture = APIFixture(audit: trail, serverAudit: behind)
+        #expect(await fixture.put("/v1/kv/colour", "green").status == 200)
+        #expect(await fixture.get("/v1/kv/colour").status == 200)
+        #expect(await fixture.put("/v1/kv/colour?cas=1", "blue").short.hasPrefix("200 false"))
+        #expect(await fixture.put("/v1/kv/colour?flags=x", "blue").status >= 400)
+        #expect(await fixture.put("/v1/txn", #"[{"KV":{"Verb":"get","Key":"colour"}}]"#).status == 200)
+        #expect(await fixture.put("/v1/txn", #"[{"KV":{"Verb":"set","Key":"a","Value":"MQ=="}}]"#).status == 200)
         #expect(
-            await desk.put("/v1/catalog/register", #"{"Node":"n2","Address":"10.0.0.2","Service":{"Service":"web"}}"#)
-                .status == 200)
-        #expect(await desk.delete("/v1/kv/colour").status == 200)
+            await fixture.put(
+                "/v1/catalog/register", #"{"Node":"n2","Address":"10.0.0.2","Service":{"Service":"web"}}"#
+            )
+            .status == 200)
+        #expect(await fixture.delete("/v1/kv/colour").status == 200)
         let lines = try self.lines(trail, ["index"])
         let names = lines.map { $0.split(separator: " ").dropLast().joined(separator: " ") }
         #expect(
@@ -62,11 +64,11 @@ import Units
 
     @Test func anIDThatNoRecordHasReachesNeitherTheLogNorTheFile() async throws {
         let trail = try self.trail("own")
-        let access = AccessDesk(audit: trail)
+        let access = AccessFixture(audit: trail)
         let root = await access.bootstrap()
         let made = await access.ask("PUT", "acl/token", "{}", as: root)
         let (secret, accessor) = (made.text("SecretID"), made.text("AccessorID"))
-        let proposals = access.desk.cluster.proposals.count
+        let proposals = access.fixture.cluster.proposals.count
         let refusal =
             "400 a SecretID was given in place of an AccessorID: it belongs to the token with AccessorID \(accessor)"
         for (method, path, body) in [
@@ -80,13 +82,13 @@ import Units
             #expect(await access.ask("DELETE", "acl/\(kind)/\(unknown)", as: root).short == "200 true")
             #expect(await access.ask("PUT", "acl/\(kind)/\(unknown)", "{}", as: root).status == 500)
         }
-        #expect(proposals > 0 && access.desk.cluster.proposals.count == proposals)
+        #expect(proposals > 0 && access.fixture.cluster.proposals.count == proposals)
         #expect(try self.lines(trail).last == "done PUT /v1/acl/token \(accessor)")
     }
 
     @Test func refusalsHaveALineWithTheCallerAndNoSecret() async throws {
         let (trail, behind) = (try self.trail("own"), try self.trail("behind"))
-        let access = AccessDesk(audit: trail, serverAudit: behind)
+        let access = AccessFixture(audit: trail, serverAudit: behind)
         let root = await access.bootstrap()
         let token = await access.token(#"key_prefix "a/" { policy = "read" }"#, by: root)
         let accessor = await access.ask("GET", "acl/token/self", as: token).text("AccessorID")
@@ -114,7 +116,7 @@ import Units
 
     @Test func aLoginNamesItsMethodAndSoDoesEverythingThatItsTokenDoes() async throws {
         let trail = try self.trail("own")
-        let access = AccessDesk(audit: trail)
+        let access = AccessFixture(audit: trail)
         let root = await access.bootstrap()
         let method = #"{"Name":"ci",\#(LoginTests.jwt)}"#
         #expect(await access.ask("PUT", "acl/auth-method", method, as: root).status == 200)
@@ -137,17 +139,17 @@ import Units
 
     @Test func aServerWritesForAnAgentWithoutAFile() async throws {
         let trail = try self.trail("server")
-        let desk = Role.current == .agent ? Desk(serverAudit: trail) : Desk(audit: trail)
-        #expect(await desk.put("/v1/kv/colour", "green").status == 200)
+        let fixture = Role.current == .agent ? APIFixture(serverAudit: trail) : APIFixture(audit: trail)
+        #expect(await fixture.put("/v1/kv/colour", "green").status == 200)
         let agent = Role.current == .agent ? " s1" : ""
         #expect(try self.lines(trail, ["agent"]) == ["done PUT /v1/kv/ colour\(agent)"])
     }
 
     @Test func heartbeatsShareALine() async throws {
         let trail = try self.trail("own")
-        let desk = Desk(audit: trail)
-        #expect(await desk.put("/v1/agent/check/register", #"{"Name":"alive","TTL":"10s"}"#).status == 200)
-        for _ in 0..<5 { #expect(await desk.put("/v1/agent/check/pass/alive").status == 200) }
+        let fixture = APIFixture(audit: trail)
+        #expect(await fixture.put("/v1/agent/check/register", #"{"Name":"alive","TTL":"10s"}"#).status == 200)
+        for _ in 0..<5 { #expect(await fixture.put("/v1/agent/check/pass/alive").status == 200) }
         let heartbeat = "done PUT /v1/agent/check/pass/ alive"
         let expected = ["done PUT /v1/agent/check/register alive", heartbeat, "\(heartbeat) 4"]
         #expect(try self.lines(trail, ["count"]) == expected)
@@ -155,9 +157,9 @@ import Units
 
     @Test func inEnforcedModeTheAnswerComesAfterTheLine() async throws {
         let trail = try self.trail("own", isEnforced: true)
-        let desk = Desk(audit: trail)
+        let fixture = APIFixture(audit: trail)
         for number in 0..<20 {
-            #expect(await desk.put("/v1/kv/\(number)", "green").status == 200)
+            #expect(await fixture.put("/v1/kv/\(number)", "green").status == 200)
             let text = String(
                 decoding: FileManager.default.contents(atPath: trail.settings.path) ?? Data(), as: UTF8.self)
             #expect(text.contains("\"resource\":\"\(number)\""))

@@ -2,7 +2,7 @@ import TestSupport
 import Testing
 
 @Suite(.inBothRoles) struct AuthMethodWarningTests {
-    let access = AccessDesk()
+    let access = AccessFixture()
 
     /// The warning in the answer to a write that succeeds; "" for none.
     private func warning(_ path: String, _ body: String, as root: String) async -> String {

@@ -10,7 +10,7 @@ import Testing
 import Units
 
 @Suite(.inBothRoles) struct AuthorizationTests {
-    let access = AccessDesk()
+    let access = AccessFixture()
 
     // MARK: - Routes with one right
 
@@ -55,10 +55,10 @@ import Units
     @Test("A token is valid even if rights change each time while this node asks for it")
     func rightsThatChangeMeanwhile() async {
         let root = await self.access.bootstrap()
-        let desk = self.access.desk
+        let fixture = self.access.fixture
         let api = HTTPAPI(
-            cluster: desk.cluster, routes: .complete(agent: desk.agent, snapshot: desk.snapshot),
-            callers: ForgetfulCallers(desk.callers), logger: Logger(label: "test") { _ in SwiftLogNoOpLogHandler() })
+            cluster: fixture.cluster, routes: .complete(agent: fixture.agent, snapshot: fixture.snapshot),
+            callers: ForgetfulCallers(fixture.callers), logger: Logger(label: "test") { _ in SwiftLogNoOpLogHandler() })
         var request = PeerHTTPRequest()
         (request.method, request.target) = ("PUT", "/v1/kv/a?token=\(root)")
         #expect(Reply(await api.respond(to: request)).short == "200 true")
@@ -70,7 +70,7 @@ import Units
     func wrongTokens() async {
         let root = await self.access.bootstrap()
         func ask(_ path: String, _ token: String, from address: String) async -> Reply {
-            await self.access.desk.ask(
+            await self.access.fixture.ask(
                 "GET", path, headers: [("X-Consul-Token", token), (ForwardedHeader.client, address)])
         }
         let wrong = "11111111-0000-4000-8000-000000000001"
@@ -95,7 +95,7 @@ import Units
     func writesAtAStartingServer() async {
         let root = await self.access.bootstrap()
         let web = await self.access.token(#"key_prefix "web/" { policy = "write" }"#, by: root)
-        self.access.desk.cluster.starts()
+        self.access.fixture.cluster.starts()
         #expect(await self.access.ask("PUT", "kv/web/a", "1", as: web).short == "200 true")
         #expect(await self.access.ask("PUT", "kv/db/a", "1", as: web).status == 403)
     }
@@ -186,7 +186,7 @@ import Units
     }
 }
 
-extension AccessDesk {
+extension AccessFixture {
     /// With the whole path, such as `/v1/kv/a`.
     func ask(_ method: String, path: String, as token: String) async -> Reply {
         await self.ask(method, String(path.dropFirst(4)), "{}", as: token)

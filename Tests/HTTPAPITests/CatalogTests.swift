@@ -29,45 +29,46 @@ private let serviceCheckJSON =
     + #""Definition":{"Interval":"10s","Timeout":"1s","HTTP":"http://x","Header":{"A":["b"]}},"CreateIndex":11,"ModifyIndex":11}"#
 
 @Suite(.inBothRoles) struct CatalogTests {
-    let desk = Desk()
+    let fixture = APIFixture()
 
     init() async {
-        let reply = await self.desk.put("/v1/catalog/register", registration)
+        let reply = await self.fixture.put("/v1/catalog/register", registration)
         #expect(reply.short == "200 true")
     }
 
     @Test func aRegistrationWithATTLStandsOnASession() async {
         let body = #"{"Node":"y","Address":"1.1.1.2","TTL":"15s","Service":{"Service":"s2"}}"#
-        #expect(await self.desk.put("/v1/catalog/register", body).short == "200 true")
-        let sessions = await self.desk.get("/v1/session/node/y").body
+        #expect(await self.fixture.put("/v1/catalog/register", body).short == "200 true")
+        let sessions = await self.fixture.get("/v1/session/node/y").body
         #expect(sessions.contains(#""Name":"registration""#) && sessions.contains(#""TTL":"15s""#))
         // A repeated registration keeps the session.
-        #expect(await self.desk.put("/v1/catalog/register", body).short == "200 true")
-        #expect(await self.desk.get("/v1/session/node/y").body == sessions)
+        #expect(await self.fixture.put("/v1/catalog/register", body).short == "200 true")
+        #expect(await self.fixture.get("/v1/session/node/y").body == sessions)
         let wrong = body.replacing("15s", with: "15")
         #expect(
-            await self.desk.put("/v1/catalog/register", wrong).short
+            await self.fixture.put("/v1/catalog/register", wrong).short
                 == #"400 Invalid TTL "15": must be a duration from 1s to 24h, such as "15s""#)
     }
 
     /// External registrations may register a service before its node.
     @Test func aServiceMayComeBeforeItsNode() async {
         let service = #"{"Node":"y","SkipNodeUpdate":true,"Service":{"Service":"s2","Port":1}}"#
-        #expect(await self.desk.put("/v1/catalog/register", service).short == "200 true")
-        #expect(await self.desk.get("/v1/catalog/service/s2").body.contains(#""Node":"y","Address":"","#))
-        #expect(await self.desk.put("/v1/catalog/register", #"{"Node":"y","Address":"1.1.1.2"}"#).short == "200 true")
-        #expect(await self.desk.put("/v1/catalog/register", service).short == "200 true")
-        #expect(await self.desk.get("/v1/catalog/service/s2").body.contains(#""Node":"y","Address":"1.1.1.2","#))
+        #expect(await self.fixture.put("/v1/catalog/register", service).short == "200 true")
+        #expect(await self.fixture.get("/v1/catalog/service/s2").body.contains(#""Node":"y","Address":"","#))
+        #expect(
+            await self.fixture.put("/v1/catalog/register", #"{"Node":"y","Address":"1.1.1.2"}"#).short == "200 true")
+        #expect(await self.fixture.put("/v1/catalog/register", service).short == "200 true")
+        #expect(await self.fixture.get("/v1/catalog/service/s2").body.contains(#""Node":"y","Address":"1.1.1.2","#))
     }
 
     @Test func nothingIsKnownOfOtherClusters() async {
-        #expect(await self.desk.get("/v1/catalog/service/s1?peer=other").short == "200 []")
-        #expect(await self.desk.get("/v1/health/service/s1?peer=other").short == "200 []")
-        #expect(await self.desk.get("/v1/catalog/service/s1?peer=").short != "200 []")
+        #expect(await self.fixture.get("/v1/catalog/service/s1?peer=other").short == "200 []")
+        #expect(await self.fixture.get("/v1/health/service/s1?peer=other").short == "200 []")
+        #expect(await self.fixture.get("/v1/catalog/service/s1?peer=").short != "200 []")
     }
 
     @Test func aServiceIsListedFlat() async {
-        let reply = await self.desk.get("/v1/catalog/service/s1")
+        let reply = await self.fixture.get("/v1/catalog/service/s1")
         #expect(
             reply.full
                 == """
@@ -93,69 +94,70 @@ private let serviceCheckJSON =
     @Test func healthShowsNodeServiceAndChecks() async {
         let expected =
             #"[{"Node":\#(nodeJSON),"Service":\#(serviceJSON),"Checks":[\#(nodeCheckJSON),\#(serviceCheckJSON)]}]"#
-        #expect(await self.desk.get("/v1/health/service/s1").body == expected)
-        #expect(await self.desk.get("/v1/health/service/S1").body == expected)
-        #expect(await self.desk.get("/v1/health/service/s1?passing=false&tag=v1").body == expected)
-        #expect(await self.desk.get("/v1/health/service/s1?passing").body == "[]")
-        #expect(await self.desk.get("/v1/health/service/s1?tag=v1&tag=zz").body == "[]")
-        #expect(await self.desk.get("/v1/health/service/s1?node-meta=a:b").body == expected)
-        #expect(await self.desk.get("/v1/health/service/s1?node-meta=a:c").body == "[]")
-        #expect(await self.desk.get("/v1/health/service/none").short == "200 []")
-        #expect(await self.desk.get("/v1/health/service/s1?near=_agent").body == expected)
+        #expect(await self.fixture.get("/v1/health/service/s1").body == expected)
+        #expect(await self.fixture.get("/v1/health/service/S1").body == expected)
+        #expect(await self.fixture.get("/v1/health/service/s1?passing=false&tag=v1").body == expected)
+        #expect(await self.fixture.get("/v1/health/service/s1?passing").body == "[]")
+        #expect(await self.fixture.get("/v1/health/service/s1?tag=v1&tag=zz").body == "[]")
+        #expect(await self.fixture.get("/v1/health/service/s1?node-meta=a:b").body == expected)
+        #expect(await self.fixture.get("/v1/health/service/s1?node-meta=a:c").body == "[]")
+        #expect(await self.fixture.get("/v1/health/service/none").short == "200 []")
+        #expect(await self.fixture.get("/v1/health/service/s1?near=_agent").body == expected)
     }
 
     @Test func checksAreListedByNodeServiceAndState() async {
-        #expect(await self.desk.get("/v1/health/node/x").body == "[\(nodeCheckJSON),\(serviceCheckJSON)]")
-        #expect(await self.desk.get("/v1/health/node/none").short == "200 []")
-        #expect(await self.desk.get("/v1/health/checks/s1").body == "[\(serviceCheckJSON)]")
-        #expect(await self.desk.get("/v1/health/state/any").body == "[\(nodeCheckJSON),\(serviceCheckJSON)]")
-        #expect(await self.desk.get("/v1/health/state/warning").body == "[\(nodeCheckJSON)]")
-        #expect(await self.desk.get("/v1/health/state/critical").body == "[]")
-        #expect(await self.desk.get("/v1/health/state/foo").short == "200 []")
-        #expect(await self.desk.get("/v1/health/state/any?node-meta=a:zz").body == "[]")
+        #expect(await self.fixture.get("/v1/health/node/x").body == "[\(nodeCheckJSON),\(serviceCheckJSON)]")
+        #expect(await self.fixture.get("/v1/health/node/none").short == "200 []")
+        #expect(await self.fixture.get("/v1/health/checks/s1").body == "[\(serviceCheckJSON)]")
+        #expect(await self.fixture.get("/v1/health/state/any").body == "[\(nodeCheckJSON),\(serviceCheckJSON)]")
+        #expect(await self.fixture.get("/v1/health/state/warning").body == "[\(nodeCheckJSON)]")
+        #expect(await self.fixture.get("/v1/health/state/critical").body == "[]")
+        #expect(await self.fixture.get("/v1/health/state/foo").short == "200 []")
+        #expect(await self.fixture.get("/v1/health/state/any?node-meta=a:zz").body == "[]")
     }
 
     @Test func nodesAndTheirServicesAreListed() async {
-        #expect(await self.desk.get("/v1/catalog/nodes").body == "[\(nodeJSON)]")
-        #expect(await self.desk.get("/v1/catalog/nodes?node-meta=a:zz").body == "[]")
+        #expect(await self.fixture.get("/v1/catalog/nodes").body == "[\(nodeJSON)]")
+        #expect(await self.fixture.get("/v1/catalog/nodes?node-meta=a:zz").body == "[]")
         #expect(
-            await self.desk.get("/v1/catalog/node/x").body
+            await self.fixture.get("/v1/catalog/node/x").body
                 == #"{"Node":\#(nodeJSON),"Services":{"s1":\#(serviceJSON)}}"#)
-        #expect(await self.desk.get("/v1/catalog/node/none").short == "200 null")
+        #expect(await self.fixture.get("/v1/catalog/node/none").short == "200 null")
         #expect(
-            await self.desk.get("/v1/catalog/node-services/x").body
+            await self.fixture.get("/v1/catalog/node-services/x").body
                 == #"{"Node":\#(nodeJSON),"Services":[\#(serviceJSON)]}"#)
-        #expect(await self.desk.get("/v1/catalog/node-services/none").short == #"200 {"Node":null,"Services":null}"#)
-        #expect(await self.desk.get("/v1/catalog/services").body == #"{"s1":["a\u0026b","v1"]}"#)
-        #expect(await self.desk.get("/v1/catalog/services?node-meta=a:zz").body == "{}")
-        #expect(await self.desk.get("/v1/catalog/datacenters").short == #"200 ["dc1"]"#)
+        #expect(await self.fixture.get("/v1/catalog/node-services/none").short == #"200 {"Node":null,"Services":null}"#)
+        #expect(await self.fixture.get("/v1/catalog/services").body == #"{"s1":["a\u0026b","v1"]}"#)
+        #expect(await self.fixture.get("/v1/catalog/services?node-meta=a:zz").body == "{}")
+        #expect(await self.fixture.get("/v1/catalog/datacenters").short == #"200 ["dc1"]"#)
     }
 
     @Test func aBareServiceShowsDefaults() async {
-        _ = await self.desk.put(
+        _ = await self.fixture.put(
             "/v1/catalog/register",
             #"{"Node":"n1","Address":"1.2.3.4","Service":{"Service":"web","ID":"w1","Port":80}}"#)
         #expect(
-            await self.desk.get("/v1/catalog/service/web").body
+            await self.fixture.get("/v1/catalog/service/web").body
                 == #"[{"ID":"","Node":"n1","Address":"1.2.3.4","Datacenter":"dc1","TaggedAddresses":null,"NodeMeta":null,"ServiceKind":"","ServiceID":"w1","ServiceName":"web","ServiceTags":[],"ServiceAddress":"","ServiceWeights":{"Passing":1,"Warning":1},"ServiceMeta":{},"ServicePort":80,"ServiceEnableTagOverride":false,"ServiceProxy":{"Mode":"","MeshGateway":{},"Expose":{}},"ServiceConnect":{},"CreateIndex":12,"ModifyIndex":12}]"#
         )
     }
 
     @Test func registeringTheSameAgainMovesNoIndex() async {
-        _ = await self.desk.put("/v1/catalog/register", registration)
-        #expect(await self.desk.get("/v1/catalog/service/s1")["X-Consul-Index"] == "11")
-        #expect(await self.desk.get("/v1/catalog/nodes")["X-Consul-Index"] == "11")
+        _ = await self.fixture.put("/v1/catalog/register", registration)
+        #expect(await self.fixture.get("/v1/catalog/service/s1")["X-Consul-Index"] == "11")
+        #expect(await self.fixture.get("/v1/catalog/nodes")["X-Consul-Index"] == "11")
     }
 
     @Test func deregisteringTakesCheckServiceOrNode() async {
         #expect(
-            await self.desk.put("/v1/catalog/deregister", #"{"Node":"x","CheckID":"node check"}"#).short == "200 true")
-        #expect(await self.desk.get("/v1/health/service/s1?passing").body.contains("svc check"))
-        #expect(await self.desk.put("/v1/catalog/deregister", #"{"Node":"x","ServiceID":"s1"}"#).short == "200 true")
-        #expect(await self.desk.get("/v1/catalog/service/s1").short == "200 []")
-        #expect(await self.desk.put("/v1/catalog/deregister", #"{"Node":"x"}"#).short == "200 true")
-        #expect(await self.desk.get("/v1/catalog/nodes").body == "[]")
-        #expect(await self.desk.put("/v1/catalog/deregister", #"{"Node":"zip"}"#).short == "200 true")
+            await self.fixture.put("/v1/catalog/deregister", #"{"Node":"x","CheckID":"node check"}"#).short
+                == "200 true")
+        #expect(await self.fixture.get("/v1/health/service/s1?passing").body.contains("svc check"))
+        #expect(await self.fixture.put("/v1/catalog/deregister", #"{"Node":"x","ServiceID":"s1"}"#).short == "200 true")
+        #expect(await self.fixture.get("/v1/catalog/service/s1").short == "200 []")
+        #expect(await self.fixture.put("/v1/catalog/deregister", #"{"Node":"x"}"#).short == "200 true")
+        #expect(await self.fixture.get("/v1/catalog/nodes").body == "[]")
+        #expect(await self.fixture.put("/v1/catalog/deregister", #"{"Node":"zip"}"#).short == "200 true")
     }
 
     @Test(
@@ -201,7 +203,7 @@ private let serviceCheckJSON =
             ),
         ])
     func registrationsAreChecked(_ what: String, _ body: String, _ expected: String) async {
-        #expect(await self.desk.put("/v1/catalog/\(what)", body).short == expected)
+        #expect(await self.fixture.put("/v1/catalog/\(what)", body).short == expected)
     }
 
     @Test(
@@ -221,13 +223,13 @@ private let serviceCheckJSON =
             ),
         ])
     func readsAreChecked(_ target: String, _ expected: String) async {
-        #expect(await self.desk.get(target).short == expected)
+        #expect(await self.fixture.get(target).short == expected)
     }
 
     @Test func slashesInNamesAreUnescapedAfterRouting() async {
-        _ = await self.desk.put(
+        _ = await self.fixture.put(
             "/v1/catalog/register", #"{"Node":"n","Address":"1.1.1.1","Service":{"Service":"a/b c"}}"#)
-        #expect(await self.desk.get("/v1/catalog/service/a%2Fb%20c").body.contains(#""ServiceName":"a/b c""#))
+        #expect(await self.fixture.get("/v1/catalog/service/a%2Fb%20c").body.contains(#""ServiceName":"a/b c""#))
     }
 
     @Test func anUpstreamIsShownWithItsDefaults() async {
@@ -235,17 +237,17 @@ private let serviceCheckJSON =
             #"{"Service":"p","Kind":"connect-proxy","Port":2,"Proxy":{"DestinationServiceName":"w","#
             + #""Upstreams":[{"destination_name":"db","LocalBindPort":9}]}}"#
         let body = #"{"Node":"y","Address":"1.1.1.1","Service":"# + service + "}"
-        #expect(await self.desk.put("/v1/catalog/register", body).short == "200 true")
+        #expect(await self.fixture.put("/v1/catalog/register", body).short == "200 true")
         let upstream =
             #"{"DestinationType":"","DestinationName":"db","Datacenter":"","LocalBindPort":9,"Config":null,"MeshGateway":{}}"#
         #expect(
-            await self.desk.get("/v1/catalog/service/p").body.contains(
+            await self.fixture.get("/v1/catalog/service/p").body.contains(
                 #""ServiceProxy":{"DestinationServiceName":"w","Mode":"","Upstreams":["# + upstream
                     + #"],"MeshGateway":{},"Expose":{}}"#))
         let local = service.replacing(#""Service":"p""#, with: #""Name":"p""#)
-        #expect(await self.desk.put("/v1/agent/service/register", local).short == "200 ")
+        #expect(await self.fixture.put("/v1/agent/service/register", local).short == "200 ")
         #expect(
-            await self.desk.get("/v1/agent/service/p").body.contains(
+            await self.fixture.get("/v1/agent/service/p").body.contains(
                 #""Proxy":{"DestinationServiceName":"w","Upstreams":[{"DestinationType":"service","DestinationName":"db","#
                     + #""LocalBindPort":9,"MeshGateway":{}}],"MeshGateway":{},"Expose":{}}"#))
     }
@@ -253,15 +255,15 @@ private let serviceCheckJSON =
     @Test func theNodesChecksComeFirstAndNoServiceHasAnEmptyTag() async throws {
         let more =
             #"{"Node":"x","Address":"1.1.1.1","SkipNodeUpdate":true,"Check":{"CheckID":"a","ServiceID":"s1","Name":"a"}}"#
-        #expect(await self.desk.put("/v1/catalog/register", more).short == "200 true")
-        let body = await self.desk.get("/v1/health/service/s1").body
+        #expect(await self.fixture.put("/v1/catalog/register", more).short == "200 true")
+        let body = await self.fixture.get("/v1/health/service/s1").body
         let places = ["\"node check\"", "\"CheckID\":\"a\"", "\"svc check\""].map {
             body.firstRange(of: $0)?.lowerBound
         }
         #expect(places.allSatisfy { $0 != nil })
         #expect(places.compactMap { $0 } == places.compactMap { $0 }.sorted())
-        #expect(await self.desk.get("/v1/health/service/s1?tag=").body == "[]")
-        #expect(await self.desk.get("/v1/catalog/service/s1?tag=").body == "[]")
-        #expect(await self.desk.get("/v1/catalog/service/s1?tag=V1").body != "[]")
+        #expect(await self.fixture.get("/v1/health/service/s1?tag=").body == "[]")
+        #expect(await self.fixture.get("/v1/catalog/service/s1?tag=").body == "[]")
+        #expect(await self.fixture.get("/v1/catalog/service/s1?tag=V1").body != "[]")
     }
 }

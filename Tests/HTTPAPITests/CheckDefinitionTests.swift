@@ -55,21 +55,21 @@ struct CheckDefinitionTests {
             (#"{"AliasService":"web"}"#, "alias"), ("{}", ""),
         ])
     func aCheckWrittenIntoTheCatalogHasTheTypeOfItsDefinition(_ definition: String, _ type: String) async {
-        let desk = Desk()
+        let fixture = APIFixture()
         let body =
             "{\"Node\":\"n9\",\"Address\":\"10.0.0.9\",\"Check\":{\"Node\":\"n9\",\"CheckID\":\"c\",\"Name\":\"c\","
             + "\"Status\":\"passing\",\"Definition\":\(definition)}}"
-        #expect(await desk.put("/v1/catalog/register", body).short == "200 true")
-        let shown = await desk.get("/v1/health/node/n9").body
+        #expect(await fixture.put("/v1/catalog/register", body).short == "200 true")
+        let shown = await fixture.get("/v1/health/node/n9").body
         #expect(shown.contains("\"Type\":\"\(type)\""), "\(shown)")
     }
 
     @Test(.inBothRoles) func aTypeThatIsWrittenStays() async {
-        let desk = Desk()
+        let fixture = APIFixture()
         let body =
             #"{"Node":"n9","Address":"10.0.0.9","Check":{"Node":"n9","CheckID":"c","Name":"c","Type":"own","#
             + #""Definition":{"TCP":"h:1","Interval":"10s"}}}"#
-        #expect(await desk.put("/v1/catalog/register", body).short == "200 true")
-        #expect(await desk.get("/v1/health/node/n9").body.contains(#""Type":"own""#))
+        #expect(await fixture.put("/v1/catalog/register", body).short == "200 true")
+        #expect(await fixture.get("/v1/health/node/n9").body.contains(#""Type":"own""#))
     }
 }

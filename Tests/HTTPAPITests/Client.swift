@@ -3,7 +3,7 @@ import NIOCore
 import NIOPosix
 import Testing
 
-extension Desk {
+extension APIFixture {
     /// Runs `body` against a listener on a free loopback port.
     func serving(_ body: @Sendable @escaping (Int) async throws -> Void) async throws {
         let ports = AsyncStream<Int>.makeStream()

@@ -12,7 +12,7 @@ import Testing
     @Test func headersOfTheConfigurationGoWithEveryAnswerThatHasNoneOfThatName() async throws {
         var settings = HTTPAPISettings()
         settings.responseHeaders = [("X-Frame-Options", "DENY"), ("vary", "Origin")]
-        try await Desk(settings: settings).serving { port in
+        try await APIFixture(settings: settings).serving { port in
             let client = try await Client(port: port)
             for path in ["/v1/status/leader", "/v1/kv/none", "/nowhere"] {
                 let head = try await Self.ask(client, "GET", path).head
@@ -26,8 +26,8 @@ import Testing
     @Test func whoMayNotWriteReads() async throws {
         var settings = HTTPAPISettings()
         settings.mayWrite = { $0 != "127.0.0.1" }
-        let desk = Desk(settings: settings)
-        try await desk.serving { port in
+        let fixture = APIFixture(settings: settings)
+        try await fixture.serving { port in
             let client = try await Client(port: port)
             for (method, path) in [("PUT", "/v1/kv/a"), ("DELETE", "/v1/kv/a?recurse"), ("PUT", "/v1/session/create")] {
                 let reply = try await Self.ask(client, method, path)
@@ -39,13 +39,13 @@ import Testing
             #expect(try await Self.ask(client, "PUT", "/v1/status/leader").head.hasPrefix("HTTP/1.1 405 "))
             try await client.close()
         }
-        #expect(desk.cluster.proposals.isEmpty)
+        #expect(fixture.cluster.proposals.isEmpty)
     }
 
     @Test func aClientHasOnlySoManyConnections() async throws {
         var settings = HTTPAPISettings()
         settings.maximumConnectionsPerClient = 2
-        try await Desk(settings: settings).serving { port in
+        try await APIFixture(settings: settings).serving { port in
             let clients = [try await Client(port: port), try await Client(port: port)]
             for client in clients { _ = try await Self.ask(client, "GET", "/v1/status/leader") }
             let third = try await Client(port: port)

@@ -5,12 +5,12 @@ import Testing
 
 /// Checks that `docs/reference/compatibility.tsv` is right about routes and parameters.
 @Suite(.inBothRoles) struct CompatibilityTests {
-    private let desk: Desk
+    private let fixture: APIFixture
 
     init() {
         var settings = HTTPAPISettings()
         settings.webUI = WebUISettings()
-        self.desk = Desk(settings: settings)
+        self.fixture = APIFixture(settings: settings)
     }
 
     /// A line such as `GET PUT /v1/kv/*` means two routes.
@@ -30,11 +30,11 @@ import Testing
             for (method, path) in Self.routes(of: line) {
                 let target = path.replacing("*", with: "x")
                 if line.isOffered {
-                    let allowed = await self.desk.ask("OPTIONS", target)["Allow"] ?? ""
+                    let allowed = await self.fixture.ask("OPTIONS", target)["Allow"] ?? ""
                     #expect(allowed.split(separator: ",").map(String.init).contains(method), "\(method) \(path)")
                     #expect(!HTTPAPI.refusedRouteNames.contains("\(method) \(path)"))
                 } else {
-                    let reply = await self.desk.ask(method, target, "{}").short
+                    let reply = await self.fixture.ask(method, target, "{}").short
                     let isRefused = reply == "401 ACL support disabled" || reply.hasPrefix("404 Invalid URL path: ")
                     #expect(isRefused, "\(method) \(path): \(reply)")
                     // Without access control, working routes below /v1/acl answer 401 too.
@@ -57,22 +57,22 @@ import Testing
             let service = #""Service":{"Service":"web","Tags":["v\#(number)"],"Port":8\#(number)}"#
             let check = #""Check":{"Name":"c","ServiceID":"web","Status":"\#(number == 1 ? "critical" : "passing")"}"#
             let node = #""Node":"n\#(number)","Address":"10.0.0.\#(number)","NodeMeta":{"rack":"\#(number)"}"#
-            #expect(await self.desk.put("/v1/catalog/register", "{\(node),\(service),\(check)}").short == "200 true")
+            #expect(await self.fixture.put("/v1/catalog/register", "{\(node),\(service),\(check)}").short == "200 true")
             // The second node is closer to itself than the first one is.
             let place = #"{"Node":"n\#(number)","Coord":{"Error":1,"Height":0.00001,"Vec":[\#(number),0,0,0,0,0,0,0]}}"#
-            _ = await self.desk.put("/v1/coordinate/update", place)
+            _ = await self.fixture.put("/v1/coordinate/update", place)
         }
         // `?merge-central-config` would change only a proxy, and only if there are defaults.
         let proxy =
             #""ID":"proxy","Service":"web","Kind":"connect-proxy","Port":90,"Proxy":{"DestinationServiceName":"api"}"#
         let registration = #"{"Node":"n1","SkipNodeUpdate":true,"Service":{\#(proxy)}}"#
-        #expect(await self.desk.put("/v1/catalog/register", registration).short == "200 true")
+        #expect(await self.fixture.put("/v1/catalog/register", registration).short == "200 true")
         let defaults = #"{"Kind":"proxy-defaults","Name":"global","Config":{"protocol":"http"}}"#
-        #expect(await self.desk.put("/v1/config", defaults).short == "200 true")
-        let plain = await self.desk.get(Self.list).full
+        #expect(await self.fixture.put("/v1/config", defaults).short == "200 true")
+        let plain = await self.fixture.get(Self.list).full
         for line in try CompatibilityList.read(.parameter) {
             let value = Self.values[line.name].map { "=" + $0 } ?? ""
-            let reply = await self.desk.get(Self.list + line.name + value)
+            let reply = await self.fixture.get(Self.list + line.name + value)
             if line.isOffered {
                 #expect(reply.full != plain, "\(line.name)")
             } else {

@@ -6,7 +6,7 @@ import Testing
 
 /// Answers in gzip format, as a client on a socket receives them.
 @Suite(.inBothRoles) struct CompressionTests {
-    let desk = Desk()
+    let fixture = APIFixture()
 
     private static func get(_ target: String, _ accept: String?) -> String {
         "GET \(target) HTTP/1.1\r\nHost: x\r\n" + (accept.map { "Accept-Encoding: \($0)\r\n" } ?? "") + "\r\n"
@@ -19,8 +19,8 @@ import Testing
             ("br,zstd", false), ("", false),
         ] as [(String?, Bool)])
     func whoAcceptsGzipGetsIt(_ accept: String?, _ isCompressed: Bool) async throws {
-        let desk = self.desk
-        try await desk.serving { port in
+        let fixture = self.fixture
+        try await fixture.serving { port in
             let client = try await Client(port: port)
             try await client.send(Self.get("/v1/status/peers", accept))
             let (head, body) = try await client.bytes()
@@ -35,9 +35,9 @@ import Testing
     @Test func filesOfTheWebInterfaceAreCompressedOnlyOnce() async throws {
         var settings = HTTPAPISettings()
         settings.webUI = WebUISettings()
-        let desk = Desk(settings: settings)
-        let plain = await desk.get("/ui/assets/x/main.js").body
-        try await desk.serving { port in
+        let fixture = APIFixture(settings: settings)
+        let plain = await fixture.get("/ui/assets/x/main.js").body
+        try await fixture.serving { port in
             let client = try await Client(port: port)
             // Browsers may use the agent only under its own names.
             let request = Self.get("/ui/assets/x/main.js", "gzip").replacing("Host: x", with: "Host: localhost")
@@ -52,12 +52,12 @@ import Testing
     }
 
     @Test func aKeptListIsCompressedForWhoeverAcceptsIt() async throws {
-        let desk = self.desk
+        let fixture = self.fixture
         @Sendable func register(_ port: Int) async {
             let body = #"{"Node":"n1","Address":"10.0.0.7","Service":{"Service":"web","Port":\#(port)}}"#
-            #expect(await desk.put("/v1/catalog/register", body).status == 200)
+            #expect(await fixture.put("/v1/catalog/register", body).status == 200)
         }
-        try await desk.serving { port in
+        try await fixture.serving { port in
             let client = try await Client(port: port)
             for service in [80, 81] {
                 await register(service)
@@ -74,7 +74,7 @@ import Testing
     }
 
     @Test func smallAndLargeValuesAreWhole() async throws {
-        let desk = self.desk
+        let fixture = self.fixture
         var dice = SeededGenerator(seed: 7)
         // Values that are compressed on the event loop, values that are too large for that, and one that does not get smaller.
         let values: [[UInt8]] = [
@@ -82,9 +82,9 @@ import Testing
             (0..<200_000).map { _ in UInt8.random(in: 0...255, using: &dice) },
         ]
         for (position, value) in values.enumerated() {
-            #expect(await desk.ask("PUT", "/v1/kv/v\(position)", bytes: value).status == 200)
+            #expect(await fixture.ask("PUT", "/v1/kv/v\(position)", bytes: value).status == 200)
         }
-        try await desk.serving { port in
+        try await fixture.serving { port in
             let client = try await Client(port: port)
             // If two answers are requested at once, the second waits for the first, wherever the first is compressed.
             for position in values.indices {
@@ -101,8 +101,8 @@ import Testing
     }
 
     @Test func errorsAreCompressedTooButNothingIsLeftAsItIs() async throws {
-        let desk = self.desk
-        try await desk.serving { port in
+        let fixture = self.fixture
+        try await fixture.serving { port in
             let client = try await Client(port: port)
             try await client.send(Self.get("/v1/catalog/nodes?index=x", "gzip"))
             let (head, body) = try await client.bytes()
@@ -117,8 +117,8 @@ import Testing
     }
 
     @Test func whatIsStreamedIsSentAsItIs() async throws {
-        let desk = self.desk
-        try await desk.serving { port in
+        let fixture = self.fixture
+        try await fixture.serving { port in
             let client = try await Client(port: port)
             try await client.send("GET /v1/snapshot HTTP/1.0\r\nAccept-Encoding: gzip\r\n\r\n")
             #expect(!(try await client.head()).contains("Content-Encoding"))
@@ -127,8 +127,8 @@ import Testing
     }
 
     @Test func anUnknownPathDoesNotVary() async {
-        #expect(await self.desk.get("/v1/foo")["Vary"] == nil)
-        #expect(await self.desk.get("/v1/status/leader")["Vary"] == "Accept-Encoding")
+        #expect(await self.fixture.get("/v1/foo")["Vary"] == nil)
+        #expect(await self.fixture.get("/v1/status/leader")["Vary"] == "Accept-Encoding")
     }
 }
 

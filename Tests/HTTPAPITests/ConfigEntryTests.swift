@@ -5,29 +5,29 @@ import Testing
 
 /// The texts and bodies are those of Consul 1.8.7, which puts `Bad request: ` before some of them.
 @Suite(.inBothRoles) struct ConfigEntryTests {
-    let desk = Desk()
+    let fixture = APIFixture()
 
     @Test func anEntryIsWrittenReadAndDeleted() async {
         let web = #"{"kind":"service-defaults","name":"Web","protocol":"http"}"#
-        #expect(await self.desk.put("/v1/config", web).short == "200 true")
+        #expect(await self.fixture.put("/v1/config", web).short == "200 true")
         let shown =
             #"{"Kind":"service-defaults","Name":"Web","Protocol":"http","MeshGateway":{},"Expose":{},"#
             + #""CreateIndex":11,"ModifyIndex":11}"#
-        let reply = await self.desk.get("/v1/config/service-defaults/web")
+        let reply = await self.fixture.get("/v1/config/service-defaults/web")
         #expect(reply.short == "200 " + shown && reply["X-Consul-Index"] == "11")
-        #expect(await self.desk.get("/v1/config/service-defaults").short == "200 [\(shown)]")
-        #expect(await self.desk.get("/v1/config/").short == "200 [\(shown)]")
-        #expect(await self.desk.get("/v1/config/service-router").short == "200 []")
-        #expect(await self.desk.delete("/v1/config/service-defaults/WEB").short == "200 {}")
-        #expect(await self.desk.delete("/v1/config/service-defaults/web").short == "200 {}")
-        let gone = await self.desk.get("/v1/config/service-defaults/web")
+        #expect(await self.fixture.get("/v1/config/service-defaults").short == "200 [\(shown)]")
+        #expect(await self.fixture.get("/v1/config/").short == "200 [\(shown)]")
+        #expect(await self.fixture.get("/v1/config/service-router").short == "200 []")
+        #expect(await self.fixture.delete("/v1/config/service-defaults/WEB").short == "200 {}")
+        #expect(await self.fixture.delete("/v1/config/service-defaults/web").short == "200 {}")
+        let gone = await self.fixture.get("/v1/config/service-defaults/web")
         #expect(gone.short == #"404 Config entry not found for "service-defaults" / "web""#)
         #expect(gone["X-Consul-Index"] == "12")
     }
 
     @Test func aTokenProviderWithUnreadableKeysOrCertificatesIsRefused() async {
         func write(_ set: String) async -> String {
-            await self.desk.put("/v1/config", #"{"Kind":"jwt-provider","Name":"p","JSONWebKeySet":\#(set)}"#).short
+            await self.fixture.put("/v1/config", #"{"Kind":"jwt-provider","Name":"p","JSONWebKeySet":\#(set)}"#).short
         }
         func local(_ keys: String) -> String { #"{"Local":{"JWKS":"\#(Data(keys.utf8).base64EncodedString())"}}"# }
         for keys in [
@@ -45,37 +45,38 @@ import Testing
 
     @Test func whatWasReadMayBeWrittenAgainAndChangesNothing() async {
         let entry = #"{"Kind":"proxy-defaults","Name":"global","Config":{"protocol":"http","x":{"Y_z":1}}}"#
-        _ = await self.desk.put("/v1/config", entry)
-        let before = await self.desk.get("/v1/config/proxy-defaults/global").body
-        #expect(await self.desk.put("/v1/config", before).short == "200 true")
-        #expect(await self.desk.get("/v1/config/proxy-defaults/global").body == before)
+        _ = await self.fixture.put("/v1/config", entry)
+        let before = await self.fixture.get("/v1/config/proxy-defaults/global").body
+        #expect(await self.fixture.put("/v1/config", before).short == "200 true")
+        #expect(await self.fixture.get("/v1/config/proxy-defaults/global").body == before)
         #expect(before.contains(#""x":{"Y_z":1}"#))
     }
 
     @Test func anIndexThatDoesNotFitCountsBeforeOtherEntries() async {
-        _ = await self.desk.put("/v1/config", #"{"Kind":"service-defaults","Name":"a","Protocol":"http"}"#)
-        _ = await self.desk.put("/v1/config", #"{"Kind":"service-splitter","Name":"a","Splits":[{"Weight":100}]}"#)
-        let index = await self.desk.get("/v1/config/service-defaults/a")["X-Consul-Index"] ?? ""
+        _ = await self.fixture.put("/v1/config", #"{"Kind":"service-defaults","Name":"a","Protocol":"http"}"#)
+        _ = await self.fixture.put("/v1/config", #"{"Kind":"service-splitter","Name":"a","Splits":[{"Weight":100}]}"#)
+        let index = await self.fixture.get("/v1/config/service-defaults/a")["X-Consul-Index"] ?? ""
         let plain = #"{"Kind":"service-defaults","Name":"a","Protocol":"tcp"}"#
         for wrong in ["0", "1"] {
-            #expect(await self.desk.put("/v1/config?cas=\(wrong)", plain).short == "200 false")
-            #expect(await self.desk.delete("/v1/config/service-defaults/a?cas=\(wrong)").short == "200 false")
+            #expect(await self.fixture.put("/v1/config?cas=\(wrong)", plain).short == "200 false")
+            #expect(await self.fixture.delete("/v1/config/service-defaults/a?cas=\(wrong)").short == "200 false")
         }
-        #expect(await self.desk.put("/v1/config?cas=\(index)", plain).short.hasPrefix("500 discovery chain"))
-        #expect(await self.desk.delete("/v1/config/service-defaults/a?cas=\(index)").short.hasPrefix("500 discovery"))
+        #expect(await self.fixture.put("/v1/config?cas=\(index)", plain).short.hasPrefix("500 discovery chain"))
+        #expect(
+            await self.fixture.delete("/v1/config/service-defaults/a?cas=\(index)").short.hasPrefix("500 discovery"))
     }
 
     @Test func aWriteMayDependOnTheIndex() async {
         let entry = #"{"Kind":"service-defaults","Name":"a","Protocol":"http"}"#
-        #expect(await self.desk.put("/v1/config?cas=5", entry).short == "200 false")
-        #expect(await self.desk.put("/v1/config?cas=0", entry).short == "200 true")
-        #expect(await self.desk.put("/v1/config?cas=0", entry).short == "200 false")
+        #expect(await self.fixture.put("/v1/config?cas=5", entry).short == "200 false")
+        #expect(await self.fixture.put("/v1/config?cas=0", entry).short == "200 true")
+        #expect(await self.fixture.put("/v1/config?cas=0", entry).short == "200 false")
         #expect(
-            await self.desk.put("/v1/config?cas=x", entry).short
+            await self.fixture.put("/v1/config?cas=x", entry).short
                 == #"500 strconv.ParseUint: parsing "x": invalid syntax"#)
-        #expect(await self.desk.delete("/v1/config/service-defaults/a?cas=1").short == "200 false")
-        let index = await self.desk.get("/v1/config/service-defaults/a")["X-Consul-Index"] ?? ""
-        #expect(await self.desk.delete("/v1/config/service-defaults/a?cas=\(index)").short == "200 true")
+        #expect(await self.fixture.delete("/v1/config/service-defaults/a?cas=1").short == "200 false")
+        let index = await self.fixture.get("/v1/config/service-defaults/a")["X-Consul-Index"] ?? ""
+        #expect(await self.fixture.delete("/v1/config/service-defaults/a?cas=\(index)").short == "200 true")
     }
 
     @Test(
@@ -106,59 +107,59 @@ import Testing
             ),
         ])
     func anEntryThatCannotBeIsRefused(_ body: String, _ answer: String) async {
-        #expect(await self.desk.put("/v1/config", body).short == answer)
-        #expect(self.desk.cluster.proposals.isEmpty)
+        #expect(await self.fixture.put("/v1/config", body).short == answer)
+        #expect(self.fixture.cluster.proposals.isEmpty)
     }
 
     @Test func pathsThatLeadNowhereSaySo() async {
-        #expect(await self.desk.get("/v1/config/foo").short == "500 invalid config entry kind: foo")
-        #expect(await self.desk.get("/v1/config/foo/a").short == "500 invalid config entry kind: foo")
-        #expect(await self.desk.delete("/v1/config/foo/a").short == "400 invalid config entry kind: foo")
+        #expect(await self.fixture.get("/v1/config/foo").short == "500 invalid config entry kind: foo")
+        #expect(await self.fixture.get("/v1/config/foo/a").short == "500 invalid config entry kind: foo")
+        #expect(await self.fixture.delete("/v1/config/foo/a").short == "400 invalid config entry kind: foo")
         #expect(
-            await self.desk.delete("/v1/config/service-defaults").short
+            await self.fixture.delete("/v1/config/service-defaults").short
                 == "404 Must provide both a kind and name to delete")
-        #expect(await self.desk.get("/v1/config").short == "405 method GET not allowed")
+        #expect(await self.fixture.get("/v1/config").short == "405 method GET not allowed")
     }
 
     @Test func whatOthersStandOnIsNotDeleted() async {
-        _ = await self.desk.put("/v1/config", #"{"Kind":"service-defaults","Name":"api","Protocol":"http"}"#)
+        _ = await self.fixture.put("/v1/config", #"{"Kind":"service-defaults","Name":"api","Protocol":"http"}"#)
         let permission = #"{"Action":"allow","HTTP":{"PathPrefix":"/"}}"#
         let sources = #"[{"Name":"web","Permissions":[\#(permission)]}]"#
         #expect(
-            await self.desk.put(
+            await self.fixture.put(
                 "/v1/config", #"{"Kind":"service-intentions","Name":"api","Sources":\#(sources)}"#
             ).short == "200 true")
         #expect(
-            await self.desk.delete("/v1/config/service-defaults/api").short
+            await self.fixture.delete("/v1/config/service-defaults/api").short
                 == #"500 service "api" has protocol "tcp", which is incompatible with L7 intentions permissions"#)
     }
 
     @Test func entriesAreFiltered() async {
         for name in ["a", "b"] {
-            _ = await self.desk.put(
+            _ = await self.fixture.put(
                 "/v1/config", #"{"Kind":"service-defaults","Name":"\#(name)","Meta":{"team":"\#(name)1"}}"#)
         }
-        let reply = await self.desk.get("/v1/config/service-defaults?filter=Meta.team%3D%3Db1")
+        let reply = await self.fixture.get("/v1/config/service-defaults?filter=Meta.team%3D%3Db1")
         #expect(reply.body.contains(#""Name":"b""#) && !reply.body.contains(#""Name":"a""#))
-        #expect(await self.desk.get("/v1/config/service-defaults?filter=Foo%3D%3Db").status == 500)
+        #expect(await self.fixture.get("/v1/config/service-defaults?filter=Foo%3D%3Db").status == 500)
     }
 
     @Test func aReadWaitsForItsEntryAlone() async {
-        let desk = self.desk
-        _ = await desk.put("/v1/config", #"{"Kind":"service-defaults","Name":"a"}"#)
-        let waiting = Task { await desk.get("/v1/config/service-defaults/a?index=11&wait=60s") }
-        #expect(await eventually { desk.cluster.waiterCount == 1 })
-        _ = await desk.put("/v1/config", #"{"Kind":"service-defaults","Name":"b"}"#)
-        #expect(desk.cluster.waiterCount == 1)
-        _ = await desk.put("/v1/config", #"{"Kind":"service-defaults","Name":"a","Protocol":"http"}"#)
+        let fixture = self.fixture
+        _ = await fixture.put("/v1/config", #"{"Kind":"service-defaults","Name":"a"}"#)
+        let waiting = Task { await fixture.get("/v1/config/service-defaults/a?index=11&wait=60s") }
+        #expect(await eventually { fixture.cluster.waiterCount == 1 })
+        _ = await fixture.put("/v1/config", #"{"Kind":"service-defaults","Name":"b"}"#)
+        #expect(fixture.cluster.waiterCount == 1)
+        _ = await fixture.put("/v1/config", #"{"Kind":"service-defaults","Name":"a","Protocol":"http"}"#)
         let reply = await waiting.value
         #expect(reply["X-Consul-Index"] == "13" && reply.body.contains(#""Protocol":"http""#))
     }
 
     @Test func anAgentAnswersFromWhatItFollows() async {
-        let server = self.desk
+        let server = self.fixture
         _ = await server.put("/v1/config", #"{"Kind":"service-defaults","Name":"a"}"#)
-        let agent = Desk(cluster: FakeCluster(isServer: false, source: server.cluster))
+        let agent = APIFixture(cluster: FakeCluster(isServer: false, source: server.cluster))
         let reply = await agent.get("/v1/config/service-defaults/a?stale")
         #expect(reply.status == 200 && reply.body.contains(#""Name":"a""#))
         #expect(agent.cluster.forwarded.isEmpty)

@@ -3,10 +3,10 @@ import TestSupport
 import Testing
 
 @Suite(.inBothRoles) struct DiscoveryChainTests {
-    let desk = ConnectDesk().desk
+    let fixture = ConnectFixture().fixture
 
     private func write(_ entries: String...) async {
-        for entry in entries { #expect(await self.desk.put("/v1/config", entry).short == "200 true", "\(entry)") }
+        for entry in entries { #expect(await self.fixture.put("/v1/config", entry).short == "200 true", "\(entry)") }
     }
 
     private func writeEverything() async {
@@ -26,7 +26,7 @@ import Testing
 
     @Test func aChainIsShownAsNewerConsulsShowIt() async throws {
         await self.writeEverything()
-        let chain = try self.chain(await self.desk.get("/v1/discovery-chain/web"))
+        let chain = try self.chain(await self.fixture.get("/v1/discovery-chain/web"))
         #expect(chain["StartNode"] as? String == "router:web.default.default" && chain["Default"] == nil)
         let nodes = try #require(chain["Nodes"] as? [String: [String: Any]])
         let targets = try #require(chain["Targets"] as? [String: [String: Any]])
@@ -35,7 +35,7 @@ import Testing
                 "resolver:v1.api.default.default.dc1", "resolver:v2.api.default.default.dc1",
                 "resolver:web.default.default.dc1", "router:web.default.default", "splitter:api.default.default",
             ])
-        let text = await self.desk.get("/v1/discovery-chain/web").body
+        let text = await self.fixture.get("/v1/discovery-chain/web").body
         for part in [
             #"{"Definition":{"Match":{"HTTP":{"PathPrefix":"/api"}},"Destination":{"Service":"api"}},"NextNode":"splitter:api.default.default"}"#,
             #"{"Definition":{"Weight":100,"ServiceSubset":"v1"},"Weight":100,"NextNode":"resolver:v1.api.default.default.dc1"}"#,
@@ -51,29 +51,29 @@ import Testing
 
     @Test func aChainIsSeenFromAnotherDatacenter() async throws {
         await self.writeEverything()
-        let chain = try self.chain(await self.desk.get("/v1/discovery-chain/api?compile-dc=dc9"))
+        let chain = try self.chain(await self.fixture.get("/v1/discovery-chain/api?compile-dc=dc9"))
         #expect(chain["Datacenter"] as? String == "dc9")
         #expect((chain["Targets"] as? [String: Any])?.keys.sorted().first == "v1.api.default.default.dc9")
-        #expect(await self.desk.get("/v1/discovery-chain/api?dc=dc9").short == "500 No path to datacenter")
+        #expect(await self.fixture.get("/v1/discovery-chain/api?dc=dc9").short == "500 No path to datacenter")
     }
 
     @Test func aRequestMayOverrideSettings() async throws {
         await self.writeEverything()
-        let reply = await self.desk.ask(
+        let reply = await self.fixture.ask(
             "POST", "/v1/discovery-chain/web", #"{"OverrideProtocol":"tcp","OverrideMeshGateway":{"Mode":"local"}}"#)
         let chain = try self.chain(reply)
         #expect(chain["StartNode"] as? String == "resolver:web.default.default.dc1")
         #expect((chain["CustomizationHash"] as? String)?.utf8.count == 8)
         #expect(reply.body.contains(#""MeshGateway":{"Mode":"local"}"#))
         #expect(
-            await self.desk.ask("POST", "/v1/discovery-chain/web", #"{"OverrideMeshGateway":{"Mode":"far"}}"#).short
+            await self.fixture.ask("POST", "/v1/discovery-chain/web", #"{"OverrideMeshGateway":{"Mode":"far"}}"#).short
                 == "400 Invalid OverrideMeshGateway.Mode parameter")
     }
 
     @Test func aReaderIsToldOfEveryChangeOnTheWay() async throws {
         await self.writeEverything()
-        let index = try #require(await self.desk.get("/v1/discovery-chain/web")["X-Consul-Index"])
-        async let next = self.desk.get("/v1/discovery-chain/web?index=\(index)&wait=30s")
+        let index = try #require(await self.fixture.get("/v1/discovery-chain/web")["X-Consul-Index"])
+        async let next = self.fixture.get("/v1/discovery-chain/web?index=\(index)&wait=30s")
         await self.write(#"{"Kind":"service-resolver","Name":"api","Subsets":{"v1":{},"v2":{}},"ConnectTimeout":"3s"}"#)
         let reply = await next
         #expect(reply.body.contains(#""ConnectTimeout":"3s""#) && reply["X-Consul-Index"] != index)
@@ -83,7 +83,7 @@ import Testing
     @Test func aCachedChainIsTheSame() async throws {
         await self.writeEverything()
         let (own, cached) = (
-            await self.desk.get("/v1/discovery-chain/web"), await self.desk.get("/v1/discovery-chain/web?cached")
+            await self.fixture.get("/v1/discovery-chain/web"), await self.fixture.get("/v1/discovery-chain/web?cached")
         )
         #expect(own.status == 200 && cached.body == own.body)
     }
@@ -91,8 +91,8 @@ import Testing
     @Test func whatAChainNeedsIsKept() async {
         await self.writeEverything()
         #expect(
-            await self.desk.delete("/v1/config/service-resolver/api").short
+            await self.fixture.delete("/v1/config/service-resolver/api").short
                 == #"500 service "api" does not have a subset named "v1""#)
-        #expect(await self.desk.delete("/v1/config/service-router/web").short == "200 {}")
+        #expect(await self.fixture.delete("/v1/config/service-router/web").short == "200 {}")
     }
 }

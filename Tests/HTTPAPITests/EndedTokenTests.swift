@@ -14,13 +14,13 @@ private let management = #""Policies":[{"Name":"global-management"}]"#
 @Suite(.inBothRoles, .timeLimit(.minutes(3))) struct EndedTokenTests {
     enum Ending: CaseIterable { case deleted, expired, stripped }
 
-    let access = AccessDesk()
+    let access = AccessFixture()
 
     /// Some routes wait only in a cluster with a mesh.
-    init() { _ = ConnectDesk(self.access.desk) }
+    init() { _ = ConnectFixture(self.access.fixture) }
 
     private func follow() -> Task<Void, Never> {
-        Task { [callers = self.access.desk.ownCallers] in await (callers as? AgentCallers)?.follow() }
+        Task { [callers = self.access.fixture.ownCallers] in await (callers as? AgentCallers)?.follow() }
     }
 
     private static func send(_ target: String, _ token: String, _ port: Int) async throws -> Client {
@@ -44,7 +44,7 @@ private let management = #""Policies":[{"Name":"global-management"}]"#
     /// A route that goes on waiting runs into the time limit, and is then named.
     @Test("Every route that waits or streams ends with its token", arguments: Ending.allCases)
     func everyRoute(_ ending: Ending) async throws {
-        let (access, desk) = (self.access, self.access.desk)
+        let (access, fixture) = (self.access, self.access.fixture)
         let root = await access.bootstrap()
         _ = await access.ask("PUT", "kv/web", "1", as: root)
         _ = await access.ask("PUT", "agent/service/register", #"{"Name":"web"}"#, as: root)
@@ -63,8 +63,10 @@ private let management = #""Policies":[{"Name":"global-management"}]"#
         let targets =
             paths.filter { !free.contains(String($0)) }.map { "\($0)?stale" } + ["/v1/kv/web?", "/v1/catalog/nodes?"]
             + (ending == .stripped ? [] : ["/v1/catalog/services?stream"])
-        try await desk.serving { port in
-            let waiting = { desk.server.waitingCount + (desk.api === desk.server ? 0 : desk.api.waitingCount) }
+        try await fixture.serving { port in
+            let waiting = {
+                fixture.server.waitingCount + (fixture.api === fixture.server ? 0 : fixture.api.waitingCount)
+            }
             var clients: [(target: String, client: Client)] = []
             for target in targets {
                 let head = try await Self.head(target, secret, port)
@@ -105,33 +107,33 @@ private let management = #""Policies":[{"Name":"global-management"}]"#
         async let waiting = self.access.ask(
             "POST", "discovery-chain/web?index=1000000&wait=10m", "{}", as: made.text("SecretID"))
         // An agent has a wait of its own at the server.
-        let desk = self.access.desk
-        #expect(await eventually { desk.server.waitingCount >= (desk.api === desk.server ? 1 : 2) })
+        let fixture = self.access.fixture
+        #expect(await eventually { fixture.server.waitingCount >= (fixture.api === fixture.server ? 1 : 2) })
         _ = await self.access.ask("DELETE", "acl/token/\(made.text("AccessorID"))", as: root)
         #expect(await waiting.status == 403)
     }
 
     @Test("A wait goes on when other tokens change, and a stream as long as its token has the right")
     func othersGoOn() async throws {
-        let (access, desk) = (self.access, self.access.desk)
+        let (access, fixture) = (self.access, self.access.fixture)
         let root = await access.bootstrap()
         let rules = #"agent_prefix \"\" { policy = \"read\" }"#
         let policy = await access.ask("PUT", "acl/policy", #"{"Name":"p","Rules":"\#(rules)"}"#, as: root).text("ID")
         let secret = await access.ask("PUT", "acl/token", #"{"Policies":[{"Name":"p"}]}"#, as: root).text("SecretID")
         let following = self.follow()
         defer { following.cancel() }
-        try await desk.serving { port in
+        try await fixture.serving { port in
             let log = try await Self.send("/v1/agent/monitor", secret, port)
             #expect(try await log.head().hasPrefix("HTTP/1.1 200"))
             let key = try await Self.send("/v1/kv/a?index=1000000&wait=10m", root, port)
             let list = try await Self.send("/v1/catalog/nodes?index=1000000&wait=10m", secret, port)
-            #expect(await eventually { desk.server.waitingCount >= (desk.api === desk.server ? 2 : 3) })
+            #expect(await eventually { fixture.server.waitingCount >= (fixture.api === fixture.server ? 2 : 3) })
             let more = #"{"Name":"p","Rules":"\#(rules)\noperator = \"read\""}"#
             #expect(await access.ask("PUT", "acl/policy/\(policy)", more, as: root).status == 200)
             #expect(try await list.rest().hasPrefix("HTTP/1.1 200"), "the caller may see more now")
-            desk.process.log("after the change")
+            fixture.process.log("after the change")
             #expect(try await log.text(until: "after the change").contains("after the change"))
-            #expect(desk.server.waitingCount >= 1 && desk.cluster.waiterCount >= 1)
+            #expect(fixture.server.waitingCount >= 1 && fixture.cluster.waiterCount >= 1)
             #expect(await !key.isGone)
             for client in [log, key] { try await client.close() }
         }
@@ -141,12 +143,12 @@ private let management = #""Policies":[{"Name":"global-management"}]"#
 @Suite("An agent without servers", .inOneRole("it makes its own agents")) struct ForgottenTokenTests {
     @Test("It does not take a token that has ended or lost a right while no client used it, not after a restart either")
     func unusedTokens() async throws {
-        let access = AccessDesk()
+        let access = AccessFixture()
         let root = await access.bootstrap()
         var made: [Reply] = []
         for _ in 0..<4 { made.append(await access.ask("PUT", "acl/token", "{\(management)}", as: root)) }
         let secrets = made.map { $0.text("SecretID") }
-        let link = FakeCluster(isServer: false) { await access.desk.server.respond(to: $0, origin: "a1") }
+        let link = FakeCluster(isServer: false) { await access.fixture.server.respond(to: $0, origin: "a1") }
         func agent(_ stored: StoredCallers) -> AgentCallers {
             var settings = AccessSettings()
             (settings.isEnabled, settings.defaultPolicy) = (true, .deny)
@@ -183,8 +185,8 @@ private let management = #""Policies":[{"Name":"global-management"}]"#
 @Suite(.inBothRoles) struct QueryTokenTests {
     @Test("A query's token is readable for older servers, and sealed when there are none. It counts in both forms")
     func sealing() async throws {
-        let access = AccessDesk()
-        let (cluster, root) = (access.desk.cluster, await access.bootstrap())
+        let access = AccessFixture()
+        let (cluster, root) = (access.fixture.cluster, await access.bootstrap())
         let service = #"{"Node":"n","Address":"10.0.0.9","Service":{"Service":"web"}}"#
         _ = await access.ask("PUT", "catalog/register", service, as: root)
         func create(_ name: String) async {

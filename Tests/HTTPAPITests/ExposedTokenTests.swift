@@ -13,24 +13,24 @@ import Units
     private static let token = "5f0d4c53-1d5c-4c0a-9d8e-6a1f0a3c2b11"
     private let log = LogLines()
 
-    private func desk(refuses: Bool = false) -> Desk {
+    private func fixture(refuses: Bool = false) -> APIFixture {
         var settings = HTTPAPISettings()
         settings.refusesExposedTokens = refuses
         var access = AccessSettings()
         (access.isEnabled, access.defaultPolicy) = (true, .allow)
         let log = self.log
-        return Desk(settings: settings, access: access, logger: Logger(label: "test") { _ in log })
+        return APIFixture(settings: settings, access: access, logger: Logger(label: "test") { _ in log })
     }
 
     /// Sends a request over plain HTTP from an address. Returns the first line of the answer and its body.
     private func ask(
-        _ desk: Desk, from address: String, _ uri: String = "/v1/kv/a", headers: HTTPHeaders = [:]
+        _ fixture: APIFixture, from address: String, _ uri: String = "/v1/kv/a", headers: HTTPHeaders = [:]
     ) async -> String {
         let head = HTTPRequestHead(version: .http1_1, method: .GET, uri: uri, headers: headers)
         let bytes = await withCheckedContinuation { continuation in
             let loop = MultiThreadedEventLoopGroup.singleton.next()
             loop.execute {
-                _ = desk.api.exchange(head, body: ByteBuffer(), from: address, on: loop) {
+                _ = fixture.api.exchange(head, body: ByteBuffer(), from: address, on: loop) {
                     continuation.resume(returning: $0)
                 }
             }
@@ -41,13 +41,13 @@ import Units
     private var warnings: [String] { self.log.all.filter { $0.contains("plain HTTP") } }
 
     @Test func theLogNamesTheMachineOnceAndNeverTheToken() async {
-        let desk = self.desk()
+        let fixture = self.fixture()
         let ways: [(String, HTTPHeaders)] = [
             ("/v1/kv/a", ["X-Consul-Token": Self.token]), ("/v1/kv/a?token=\(Self.token)", [:]),
             ("/v1/catalog/nodes", ["Authorization": "Bearer \(Self.token)"]),
         ]
         for (number, way) in ways.enumerated() {
-            for _ in 1...3 { _ = await self.ask(desk, from: "10.0.0.\(number)", way.0, headers: way.1) }
+            for _ in 1...3 { _ = await self.ask(fixture, from: "10.0.0.\(number)", way.0, headers: way.1) }
             #expect(self.warnings.count == number + 1)
             #expect(self.warnings.last?.hasSuffix(" client=10.0.0.\(number)") == true)
         }
@@ -55,19 +55,19 @@ import Units
     }
 
     @Test func requestsWithoutATokenAndFromThisMachineAreNotNamed() async {
-        let desk = self.desk(refuses: true)
-        #expect(await self.ask(desk, from: "10.0.0.1").hasPrefix("HTTP/1.1 404 "))
+        let fixture = self.fixture(refuses: true)
+        #expect(await self.ask(fixture, from: "10.0.0.1").hasPrefix("HTTP/1.1 404 "))
         for address in ["127.0.0.1", "127.1.2.3", "::1", ""] {
-            let answer = await self.ask(desk, from: address, headers: ["X-Consul-Token": Self.token])
+            let answer = await self.ask(fixture, from: address, headers: ["X-Consul-Token": Self.token])
             #expect(answer.hasSuffix("ACL not found"), "\(address)")
         }
         #expect(self.warnings.isEmpty)
     }
 
     @Test func theSettingRefusesThem() async {
-        let desk = self.desk(refuses: true)
+        let fixture = self.fixture(refuses: true)
         for uri in ["/v1/kv/a", "/v1/catalog/nodes", "/v1/catalog/nodes?index=1&wait=1s", "/v1/kv/a?stream", "/v1/x"] {
-            let answer = await self.ask(desk, from: "10.0.0.1", uri, headers: ["X-Consul-Token": Self.token])
+            let answer = await self.ask(fixture, from: "10.0.0.1", uri, headers: ["X-Consul-Token": Self.token])
             #expect(answer.hasPrefix("HTTP/1.1 403 ") && answer.contains("use https://"), "\(uri): \(answer)")
         }
         #expect(self.warnings.count == 1)

@@ -3,7 +3,7 @@ import Testing
 
 /// Tests `?filter` on each route that supports it.
 @Suite(.inBothRoles) struct FilteringTests {
-    let desk = Desk()
+    let fixture = APIFixture()
 
     init() async {
         let bodies = [
@@ -18,7 +18,7 @@ import Testing
                 + #""Service":{"ID":"p","Service":"web-proxy","Kind":"connect-proxy","Port":21000,"#
                 + #""Proxy":{"DestinationServiceName":"web","Upstreams":[{"DestinationName":"db","LocalBindPort":9}]}}}"#,
         ]
-        for body in bodies { _ = await self.desk.put("/v1/catalog/register", body) }
+        for body in bodies { _ = await self.fixture.put("/v1/catalog/register", body) }
     }
 
     /// The names in the answer, found by a mark that each of them has.
@@ -28,7 +28,7 @@ import Testing
             let digits = String(byte, radix: 16)
             escaped += "%" + (digits.count == 1 ? "0" : "") + digits
         }
-        let reply = await self.desk.get("\(path)\(path.contains("?") ? "&" : "?")filter=\(escaped)")
+        let reply = await self.fixture.get("\(path)\(path.contains("?") ? "&" : "?")filter=\(escaped)")
         guard reply.status == 200 else { return [reply.short] }
         return marks.filter { reply.body.contains("\"\($0)\"") }
     }
@@ -95,27 +95,27 @@ import Testing
     ]
 
     @Test(arguments: routes) func whatDoesNotFitTheRowsIsRefused(_ path: String) async {
-        let unknown = await self.desk.get("\(path)?filter=Nonsense==1").short
+        let unknown = await self.fixture.get("\(path)?filter=Nonsense==1").short
         #expect(unknown == #"500 Failed to create boolean expression evaluator: Selector "Nonsense" is not valid"#)
-        let broken = await self.desk.get("\(path)?filter=ID+==").short
+        let broken = await self.fixture.get("\(path)?filter=ID+==").short
         #expect(broken.hasPrefix("500 Failed to create boolean expression evaluator: "))
-        let long = await self.desk.get("\(path)?filter=\(String(repeating: "x", count: 9000))").short
+        let long = await self.fixture.get("\(path)?filter=\(String(repeating: "x", count: 9000))").short
         #expect(long.hasPrefix("400 ?filter: "))
-        #expect(await self.desk.get("\(path)?filter=").status == 200)
+        #expect(await self.fixture.get("\(path)?filter=").status == 200)
     }
 
     @Test func theAgentsChecksSayTheReasonAlone() async {
-        #expect(await self.desk.get("/v1/agent/checks?filter=Foo==1").short == #"500 Selector "Foo" is not valid"#)
-        #expect(await self.desk.get("/v1/agent/checks?filter=Name+==").short.hasPrefix("500 Failed to create "))
+        #expect(await self.fixture.get("/v1/agent/checks?filter=Foo==1").short == #"500 Selector "Foo" is not valid"#)
+        #expect(await self.fixture.get("/v1/agent/checks?filter=Name+==").short.hasPrefix("500 Failed to create "))
     }
 
     @Test func keysTakeNoFilter() async {
-        _ = await self.desk.put("/v1/kv/a", "1")
-        #expect(await self.desk.get("/v1/kv/a?filter=Foo==1").status == 200)
+        _ = await self.fixture.put("/v1/kv/a", "1")
+        #expect(await self.fixture.get("/v1/kv/a?filter=Foo==1").status == 200)
     }
 
     @Test func theIndexIsThatOfAllRows() async {
-        let all = await self.desk.get("/v1/health/service/web")["X-Consul-Index"]
-        #expect(await self.desk.get("/v1/health/service/web?filter=Service.Port==1")["X-Consul-Index"] == all)
+        let all = await self.fixture.get("/v1/health/service/web")["X-Consul-Index"]
+        #expect(await self.fixture.get("/v1/health/service/web?filter=Service.Port==1")["X-Consul-Index"] == all)
     }
 }

@@ -3,11 +3,11 @@ import Testing
 
 /// Tests `?filter` on this agent's own lists, through a client agent, in streams, and together with other parameters.
 @Suite(.inBothRoles) struct FilteringWaysTests {
-    let desk = Desk()
+    let fixture = APIFixture()
 
     private func ids(_ path: String, _ filter: String, _ marks: [String]) async -> [String] {
         let escaped = filter.utf8.map { byte in "%" + (byte < 16 ? "0" : "") + String(byte, radix: 16) }.joined()
-        let reply = await self.desk.get("\(path)?filter=\(escaped)")
+        let reply = await self.fixture.get("\(path)?filter=\(escaped)")
         guard reply.status == 200 else { return [reply.short] }
         return marks.filter { reply.body.contains("\"\($0)\"") }
     }
@@ -38,7 +38,7 @@ import Testing
             ("service", #"{"ID":"d","Name":"db","Port":81,"Weights":{"Passing":3,"Warning":1}}"#),
             ("check", #"{"ID":"alone","Name":"the one","TTL":"10s","Status":"passing"}"#),
         ] {
-            #expect(await self.desk.put("/v1/agent/\(route)/register", body).status == 200)
+            #expect(await self.fixture.put("/v1/agent/\(route)/register", body).status == 200)
         }
         #expect(await self.ids(path, filter, ["w", "d", "service:w", "alone"]) == expected)
     }
@@ -50,14 +50,14 @@ import Testing
             ("LockDelay == 1000000000", ["lock"]), ("ServiceChecks is empty", ["lock", "other"]),
         ] as [(String, [String])])
     func sessions(_ filter: String, _ expected: [String]) async {
-        _ = await self.desk.put(
+        _ = await self.fixture.put(
             "/v1/catalog/register",
             #"{"Node":"n1","Address":"10.0.0.1","Check":{"Name":"alive","CheckID":"alive","Status":"passing"}}"#)
         for body in [
             #"{"Node":"n1","Name":"lock","LockDelay":"1s","NodeChecks":["alive"],"TTL":"15s"}"#,
             #"{"Node":"n1","Name":"other","Behavior":"delete","NodeChecks":["alive"]}"#,
         ] {
-            #expect(await self.desk.put("/v1/session/create", body).status == 200)
+            #expect(await self.fixture.put("/v1/session/create", body).status == 200)
         }
         #expect(await self.ids("/v1/session/list", filter, ["lock", "other"]) == expected)
         #expect(await self.ids("/v1/session/node/n1", filter, ["lock", "other"]) == expected)
@@ -93,35 +93,35 @@ import Testing
             ),
         ])
     func whatIsRefusedFirst(_ target: String, _ expected: String) async {
-        #expect(await self.desk.get("\(target)&filter=Nonsense==1").short == expected)
+        #expect(await self.fixture.get("\(target)&filter=Nonsense==1").short == expected)
     }
 
     @Test func aRefusedReadHasTheHeadersOfOneWithoutALeader() async {
         for path in ["/v1/catalog/nodes", "/v1/health/service/web", "/v1/internal/ui/services"] {
-            let reply = await self.desk.get("\(path)?filter=Nonsense==1")
+            let reply = await self.fixture.get("\(path)?filter=Nonsense==1")
             #expect(reply["X-Consul-Knownleader"] == "false" && reply["X-Consul-Lastcontact"] == "0")
         }
-        let own = await self.desk.get("/v1/agent/services?filter=Nonsense==1")
+        let own = await self.fixture.get("/v1/agent/services?filter=Nonsense==1")
         #expect(own.status == 500 && own["X-Consul-Knownleader"] == nil)
     }
 
     /// If the server waited for the index, the request would take its whole wait time.
     @Test(.timeLimit(.minutes(1)), arguments: ["/v1/catalog/nodes", "/v1/health/service/web", "/v1/session/list"])
     func aBrokenFilterIsNotWaitedWith(_ path: String) async {
-        #expect(await self.desk.get("\(path)?index=999999&wait=10m&filter=Nonsense==1").status == 500)
+        #expect(await self.fixture.get("\(path)?index=999999&wait=10m&filter=Nonsense==1").status == 500)
     }
 
     private func register(_ node: String, port: Int) async {
         let service = #"{"ID":"w-\#(node)","Service":"web","Port":\#(port)}"#
         let body = #"{"Node":"\#(node)","Address":"10.0.0.1","Service":\#(service)}"#
-        #expect(await self.desk.put("/v1/catalog/register", body).status == 200)
+        #expect(await self.fixture.put("/v1/catalog/register", body).status == 200)
     }
 
     @Test func aStreamHasTheRowsThatTheFilterLetsThrough() async throws {
-        let desk = self.desk
+        let fixture = self.fixture
         await self.register("n1", port: 80)
         await self.register("n2", port: 81)
-        try await desk.serving { port in
+        try await fixture.serving { port in
             let client = try await Client(port: port)
             try await client.send(
                 "GET /v1/health/service/web?stream&filter=Service.Port==80 HTTP/1.1\r\nHost: x\r\n\r\n")
@@ -136,7 +136,7 @@ import Testing
             #expect(text.contains(#"data: {"Node":"n1","ServiceID":"w-n1"}"#))
             try await client.close()
         }
-        let broken = await desk.get("/v1/catalog/nodes?stream&filter=Node+==").short
+        let broken = await fixture.get("/v1/catalog/nodes?stream&filter=Node+==").short
         #expect(broken.hasPrefix("500 Failed to create boolean expression evaluator: "))
     }
 
@@ -144,8 +144,8 @@ import Testing
     func anAgentAnswersAsItsServer(_ mode: String) async {
         await self.register("n1", port: 80)
         await self.register("n2", port: 81)
-        let server = self.desk
-        let agent = Desk(
+        let server = self.fixture
+        let agent = APIFixture(
             cluster: FakeCluster(isServer: false, source: server.cluster) { await server.api.respond(to: $0) })
         for target in [
             "/v1/health/service/web?filter=Service.Port==81", "/v1/catalog/service/web?filter=ServicePort==81",

@@ -4,12 +4,12 @@ import Testing
 
 /// A web page from elsewhere must not use the API with the rights of whoever looks at it.
 @Suite(.inBothRoles) struct ForeignPageTests {
-    private static func desk(_ change: (inout HTTPAPISettings) -> Void = { _ in }) -> Desk {
+    private static func fixture(_ change: (inout HTTPAPISettings) -> Void = { _ in }) -> APIFixture {
         var settings = HTTPAPISettings()
         settings.webUI = WebUISettings()
         settings.allowedHosts = ["serai.example.com"]
         change(&settings)
-        return Desk(settings: settings)
+        return APIFixture(settings: settings)
     }
 
     @Test(arguments: [
@@ -18,15 +18,15 @@ import Testing
         ("localhost.evil.example", false), ("127.0.0.1.evil.example", false), ("evilconsul", false),
     ])
     func thePagesAreShownOnlyUnderOwnNames(_ host: String, _ isShown: Bool) async {
-        let desk = Self.desk()
+        let fixture = Self.fixture()
         for path in ["/ui/", "/ui/dc1/services"] {
-            let reply = await desk.ask("GET", path, headers: [("Host", host)])
+            let reply = await fixture.ask("GET", path, headers: [("Host", host)])
             #expect(reply.status == (isShown ? 200 : 403), "\(host)")
             if !isShown { #expect(reply.body.contains("http_config.allowed_hosts")) }
         }
         // Programs come under any name.
-        #expect(await desk.ask("PUT", "/v1/kv/a", "1", headers: [("Host", host)]).short == "200 true")
-        #expect(await desk.ask("GET", "/v1/kv/a?raw", headers: [("Host", host)]).body == "1")
+        #expect(await fixture.ask("PUT", "/v1/kv/a", "1", headers: [("Host", host)]).short == "200 true")
+        #expect(await fixture.ask("GET", "/v1/kv/a?raw", headers: [("Host", host)]).body == "1")
     }
 
     @Test(arguments: [
@@ -36,15 +36,15 @@ import Testing
         ("evil.example:8500", "http://evil.example:8500", false),
     ])
     func onlyOwnPagesChangeSomething(_ host: String, _ page: String, _ isDone: Bool) async {
-        let desk = Self.desk()
+        let fixture = Self.fixture()
         let headers = [("Host", host), ("Origin", page)]
         let status = isDone ? 200 : 403
-        #expect(await desk.ask("PUT", "/v1/kv/a", "1", headers: headers).status == status)
-        #expect(await desk.ask("DELETE", "/v1/kv/a", headers: headers).status == status)
-        #expect(await desk.ask("GET", "/v1/status/leader", headers: headers).status == 200)
+        #expect(await fixture.ask("PUT", "/v1/kv/a", "1", headers: headers).status == status)
+        #expect(await fixture.ask("DELETE", "/v1/kv/a", headers: headers).status == status)
+        #expect(await fixture.ask("GET", "/v1/status/leader", headers: headers).status == 200)
         // `response_headers` already tells browsers which pages may use the API.
         for value in ["*", page] {
-            let open = Self.desk { $0.responseHeaders = [("Access-Control-Allow-Origin", value)] }
+            let open = Self.fixture { $0.responseHeaders = [("Access-Control-Allow-Origin", value)] }
             #expect(await open.ask("PUT", "/v1/kv/a", "1", headers: headers).status == 200)
         }
     }

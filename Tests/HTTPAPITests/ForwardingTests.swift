@@ -6,12 +6,12 @@ import Testing
 
 /// A client agent forwards whole requests, and a server answers them through the same routes.
 @Suite(.inOneRole("each test asks a server and an agent")) struct ForwardingTests {
-    let server = Desk()
-    let agent: Desk
+    let server = APIFixture()
+    let agent: APIFixture
 
     init() {
         let server = self.server
-        self.agent = Desk(cluster: FakeCluster(isServer: false) { await server.api.respond(to: $0) })
+        self.agent = APIFixture(cluster: FakeCluster(isServer: false) { await server.api.respond(to: $0) })
     }
 
     @Test func aForwardedAnswerIsTheServersOwn() async {
@@ -35,7 +35,7 @@ import Testing
         let answer = await self.server.api.respond(to: request, origin: "a1")
         #expect(answer.headers.contains { $0.name == ForwardedHeader.notPlaced })
         let server = self.server
-        let agent = Desk(cluster: FakeCluster(isServer: false) { await server.api.respond(to: $0, origin: "a1") })
+        let agent = APIFixture(cluster: FakeCluster(isServer: false) { await server.api.respond(to: $0, origin: "a1") })
         let passed = await agent.put("/v1/kv/a", "1")
         #expect(passed.status == Int(answer.status) && passed[ForwardedHeader.notPlaced] == nil)
         self.server.cluster.fail(.outcomeUnknown("lost"))

@@ -4,10 +4,10 @@ import Testing
 
 /// `GET /v1/health/overview`.
 @Suite(.inBothRoles) struct HealthOverviewTests {
-    let desk = Desk()
+    let fixture = APIFixture()
 
     private func register(_ body: String) async {
-        #expect(await self.desk.put("/v1/catalog/register", body).short == "200 true")
+        #expect(await self.fixture.put("/v1/catalog/register", body).short == "200 true")
     }
 
     private func web(_ node: Int, _ checks: String) async {
@@ -16,7 +16,7 @@ import Testing
     }
 
     private func overview(_ query: String = "") async -> String {
-        await self.desk.get("/v1/health/overview" + query).body
+        await self.fixture.get("/v1/health/overview" + query).body
     }
 
     @Test func aServiceHasTheNumbersOfItsInstancesAndWhatTheirChecksSay() async {
@@ -41,7 +41,7 @@ import Testing
         await self.web(3, #"{"Name":"up","Status":"critical","ServiceID":"w3","Output":"gone"}"#)
         await self.register(#"{"Node":"N5","Address":"10.0.0.5","Service":{"Service":"mail","Tags":["new"]}}"#)
         for gone in [#"{"Node":"n7"}"#, #"{"Node":"n8","ServiceID":"w8"}"#] {
-            #expect(await self.desk.put("/v1/catalog/deregister", gone).short == "200 true")
+            #expect(await self.fixture.put("/v1/catalog/deregister", gone).short == "200 true")
         }
         let answer = await self.overview()
         let tags = #""Tags":["t1","t2","t3","t4","t5","t6","t9"]"#
@@ -74,7 +74,8 @@ import Testing
             answer.contains(
                 #""Critical":1,"Warning":0,"Maintenance":0,"ByNode":0,"CalledBy":[],"Says":[{"Check":"port""#))
         // Without its instance, the sidecar has a line itself.
-        #expect(await self.desk.put("/v1/catalog/deregister", #"{"Node":"n1","ServiceID":"w1"}"#).short == "200 true")
+        #expect(
+            await self.fixture.put("/v1/catalog/deregister", #"{"Node":"n1","ServiceID":"w1"}"#).short == "200 true")
         #expect(
             await self.overview().contains(#"{"Name":"web-proxy","Kind":"connect-proxy","Instances":1,"Critical":1"#))
     }
@@ -114,21 +115,21 @@ import Testing
         await self.web(1, "")
         #expect(
             await self.overview("?failing") == #"{"NodeCount":1,"ServiceCount":1,"Nodes":[],"Services":[]}"#)
-        #expect(await self.desk.get("/v1/health/overview?failing=x").short == "400 Invalid value for ?failing")
+        #expect(await self.fixture.get("/v1/health/overview?failing=x").short == "400 Invalid value for ?failing")
     }
 
     @Test func whoWaitsHearsOfEachChangedCheck() async {
         await self.web(1, #"{"Name":"up","Status":"passing","ServiceID":"w1"}"#)
-        let index = await self.desk.get("/v1/health/overview")["X-Consul-Index"] ?? ""
-        async let waiting = self.desk.get("/v1/health/overview?index=\(index)&wait=60s")
-        #expect(await eventually { self.desk.cluster.waiterCount == 1 })
+        let index = await self.fixture.get("/v1/health/overview")["X-Consul-Index"] ?? ""
+        async let waiting = self.fixture.get("/v1/health/overview?index=\(index)&wait=60s")
+        #expect(await eventually { self.fixture.cluster.waiterCount == 1 })
         await self.web(1, #"{"Name":"up","Status":"critical","ServiceID":"w1"}"#)
         #expect(await waiting.body.contains(#""Critical":1"#))
     }
 }
 
 @Suite(.inBothRoles) struct HealthOverviewAccessTests {
-    private let access = AccessDesk()
+    private let access = AccessFixture()
 
     @Test func aCallerSeesAndCountsOnlyWhatTheTokenMayRead() async throws {
         let root = await self.access.bootstrap()

@@ -46,14 +46,14 @@ final class HiddenRowsWorld {
         let all = Mutex<[String: ProxyStream]>([:])
     }
 
-    let access = AccessDesk()
+    let access = AccessFixture()
     private(set) var token = ""
     let services: DividedNames
     let nodes: DividedNames
     let keys: DividedNames
     private let seesOwnNode: Bool
     private var management = ""
-    private let mesh: ConnectDesk
+    private let mesh: ConnectFixture
     private let traffic = TrafficStore()
     private let streams = Streams()
     /// The id of a session on a hidden node, once there is one.
@@ -73,9 +73,10 @@ final class HiddenRowsWorld {
         services.hidden += services.hidden.map { "\($0)-proxy" } + (services.seen + ["lone"]).map { "\($0)-shadow" }
         services.seen += services.seen.map { "\($0)-proxy" } + ["lone", "way-in", "way-out"]
         self.seesOwnNode = nodes.seen.contains("s1")
-        self.mesh = ConnectDesk(self.access.desk)
-        self.access.desk.serverMesh.take(traffic: self.traffic)
-        self.access.desk.mesh.take(proxies: { [streams = self.streams] in streams.all.withLock { Array($0.values) } })
+        self.mesh = ConnectFixture(self.access.fixture)
+        self.access.fixture.serverMesh.take(traffic: self.traffic)
+        self.access.fixture.mesh.take(proxies: { [streams = self.streams] in streams.all.withLock { Array($0.values) } }
+        )
         self.management = await self.access.bootstrap()
         let rules = [
             services.rules("service"), nodes.rules("node"), nodes.rules("session"), keys.rules("key"),

@@ -3,34 +3,34 @@ import TestSupport
 import Testing
 
 @Suite(.inBothRoles) struct IntentionTests {
-    let desk = Desk()
+    let fixture = APIFixture()
     private static let all = "/v1/connect/intentions"
 
     private func create(_ source: String, _ destination: String, _ action: String) async -> String {
-        let reply = await self.desk.ask(
+        let reply = await self.fixture.ask(
             "POST", Self.all,
             #"{"SourceName":"\#(source)","DestinationName":"\#(destination)","Action":"\#(action)"}"#)
         guard reply.body.hasPrefix(#"{"ID":""#) else { return reply.short }
         return String(reply.body.dropFirst(7).dropLast(2))
     }
 
-    private func isAllowed(_ source: String, _ destination: String, _ desk: Desk? = nil) async -> String {
-        await (desk ?? self.desk).get("\(Self.all)/check?source=\(source)&destination=\(destination)").short
+    private func isAllowed(_ source: String, _ destination: String, _ fixture: APIFixture? = nil) async -> String {
+        await (fixture ?? self.fixture).get("\(Self.all)/check?source=\(source)&destination=\(destination)").short
     }
 
     @Test func withoutAnIntentionNobodyIsLetThroughUnlessTheDefaultSaysSo() async {
         #expect(await self.isAllowed("web", "api") == #"200 {"Allowed":false}"#)
         var settings = HTTPAPISettings()
         settings.intentionFallback = .allow
-        #expect(await self.isAllowed("web", "api", Desk(settings: settings)) == #"200 {"Allowed":true}"#)
+        #expect(await self.isAllowed("web", "api", APIFixture(settings: settings)) == #"200 {"Allowed":true}"#)
     }
 
     @Test func anIntentionIsPutReadAndDeletedByItsEnds() async {
         let web = "\(Self.all)/exact?source=web&destination=api"
-        #expect(await self.desk.get(web).short == "404 Intention not found")
+        #expect(await self.fixture.get(web).short == "404 Intention not found")
         let body = #"{"Action":"allow","Description":"d","SourceType":"consul"}"#
-        #expect(await self.desk.put(web, body).short == "200 true")
-        let reply = await self.desk.get(web)
+        #expect(await self.fixture.put(web, body).short == "200 true")
+        let reply = await self.fixture.get(web)
         #expect(reply.status == 200 && reply["X-Consul-Index"] == "11")
         #expect(
             reply.body.hasPrefix(
@@ -38,18 +38,18 @@ import Testing
                     + #""DestinationName":"api","SourceType":"consul","Action":"allow","Meta":{},"Precedence":9,"#))
         #expect(await self.isAllowed("web", "api") == #"200 {"Allowed":true}"#)
         // An identical intention is not written again.
-        #expect(await self.desk.put(web, body).short == "200 true")
-        #expect(self.desk.cluster.proposals.count == 1)
+        #expect(await self.fixture.put(web, body).short == "200 true")
+        #expect(self.fixture.cluster.proposals.count == 1)
         #expect(
-            await self.desk.put("\(Self.all)/exact?source=default/cron&destination=api", #"{"Action":"deny"}"#).short
+            await self.fixture.put("\(Self.all)/exact?source=default/cron&destination=api", #"{"Action":"deny"}"#).short
                 == "200 true")
-        #expect(await self.desk.delete(web).short == "200 true")
+        #expect(await self.fixture.delete(web).short == "200 true")
         #expect(await self.isAllowed("web", "api") == #"200 {"Allowed":false}"#)
         #expect(
-            await self.desk.get("/v1/config/service-intentions/api").body.contains(#""Sources":[{"Name":"cron""#))
-        _ = await self.desk.delete("\(Self.all)/exact?source=cron&destination=api")
-        #expect(await self.desk.get("/v1/config/service-intentions").short == "200 []")
-        #expect(await self.desk.delete(web).short == "200 true")
+            await self.fixture.get("/v1/config/service-intentions/api").body.contains(#""Sources":[{"Name":"cron""#))
+        _ = await self.fixture.delete("\(Self.all)/exact?source=cron&destination=api")
+        #expect(await self.fixture.get("/v1/config/service-intentions").short == "200 []")
+        #expect(await self.fixture.delete(web).short == "200 true")
     }
 
     @Test func permissionsNeedAServiceOfHTTPAndAreShownAsTheyWereGiven() async {
@@ -58,11 +58,11 @@ import Testing
             #"[{"Action":"allow","HTTP":{"PathPrefix":"/v1","Header":[{"Name":"x","Exact":"y"}],"Methods":["GET"]}}]"#
         let body = #"{"Permissions":\#(permissions)}"#
         #expect(
-            await self.desk.put(path, body).short
+            await self.fixture.put(path, body).short
                 == #"500 service "api" has protocol "tcp", which is incompatible with L7 intentions permissions"#)
-        _ = await self.desk.put("/v1/config", #"{"Kind":"service-defaults","Name":"api","Protocol":"http"}"#)
-        #expect(await self.desk.put(path, body).short == "200 true")
-        #expect(await self.desk.get(path).body.contains(#""Permissions":\#(permissions)"#))
+        _ = await self.fixture.put("/v1/config", #"{"Kind":"service-defaults","Name":"api","Protocol":"http"}"#)
+        #expect(await self.fixture.put(path, body).short == "200 true")
+        #expect(await self.fixture.get(path).body.contains(#""Permissions":\#(permissions)"#))
         // Without request details, an intention with permissions does not allow the connection.
         #expect(await self.isAllowed("web", "api") == #"200 {"Allowed":false}"#)
         for (request, answer) in [
@@ -72,17 +72,17 @@ import Testing
             #expect(await self.isAllowed("web", "api&\(request)") == #"200 {"Allowed":\#(answer)}"#, "\(request)")
         }
         // A TCP service has no requests that could be checked.
-        _ = await self.desk.put("/v1/config", #"{"Kind":"service-defaults","Name":"db","Protocol":"tcp"}"#)
-        _ = await self.desk.put("\(Self.all)/exact?source=web&destination=db", #"{"Action":"allow"}"#)
+        _ = await self.fixture.put("/v1/config", #"{"Kind":"service-defaults","Name":"db","Protocol":"tcp"}"#)
+        _ = await self.fixture.put("\(Self.all)/exact?source=web&destination=db", #"{"Action":"allow"}"#)
         #expect(await self.isAllowed("web", "db&path=/") == #"200 {"Allowed":true}"#)
     }
 
     @Test func aCheckExplainsItselfOnRequest() async {
-        _ = await self.desk.put("/v1/config", #"{"Kind":"service-defaults","Name":"api","Protocol":"http"}"#)
+        _ = await self.fixture.put("/v1/config", #"{"Kind":"service-defaults","Name":"api","Protocol":"http"}"#)
         let permissions = #"[{"Action":"deny","HTTP":{"PathPrefix":"/admin"}}]"#
-        _ = await self.desk.put(
+        _ = await self.fixture.put(
             "\(Self.all)/exact?source=web&destination=api", #"{"Permissions":\#(permissions)}"#)
-        _ = await self.desk.put("\(Self.all)/exact?source=*&destination=api", #"{"Action":"allow"}"#)
+        _ = await self.fixture.put("\(Self.all)/exact?source=*&destination=api", #"{"Action":"allow"}"#)
         let request = await self.isAllowed("web", "api&path=/admin/x&explain")
         #expect(
             request.hasPrefix(
@@ -101,19 +101,19 @@ import Testing
     @Test func anIntentionMayHaveAnID() async {
         let id = await self.create("web", "db", "allow")
         #expect(id.utf8.count == 36)
-        #expect(await self.desk.get("\(Self.all)/\(id)").body.hasPrefix(#"{"ID":"\#(id)","Description":"","#))
+        #expect(await self.fixture.get("\(Self.all)/\(id)").body.hasPrefix(#"{"ID":"\#(id)","Description":"","#))
         #expect(
             await self.create("web", "db", "deny")
                 == "500 duplicate intention found: ALLOW default/web => default/db (ID: \(id), Precedence: 9)")
         let changed = #"{"SourceName":"cron","DestinationName":"api","Action":"deny"}"#
-        #expect(await self.desk.put("\(Self.all)/\(id)", changed).short == #"200 {"ID":"\#(id)"}"#)
-        let list = await self.desk.get(Self.all).body
+        #expect(await self.fixture.put("\(Self.all)/\(id)", changed).short == #"200 {"ID":"\#(id)"}"#)
+        let list = await self.fixture.get(Self.all).body
         #expect(list.contains(#""SourceName":"cron""#) && !list.contains(#""SourceName":"web""#))
-        #expect(await self.desk.delete("\(Self.all)/\(id)").short == "200 true")
+        #expect(await self.fixture.delete("\(Self.all)/\(id)").short == "200 true")
         #expect(
-            await self.desk.delete("\(Self.all)/\(id)").short == "500 Cannot delete non-existent intention: '\(id)'")
-        #expect(await self.desk.get("\(Self.all)/\(id)").short == "404 Intention not found")
-        #expect(await self.desk.get(Self.all).short == "200 []")
+            await self.fixture.delete("\(Self.all)/\(id)").short == "500 Cannot delete non-existent intention: '\(id)'")
+        #expect(await self.fixture.get("\(Self.all)/\(id)").short == "404 Intention not found")
+        #expect(await self.fixture.get(Self.all).short == "200 []")
     }
 
     @Test(
@@ -136,8 +136,8 @@ import Testing
             ),
         ])
     func anIntentionThatCannotBeIsRefused(_ body: String, _ text: String) async {
-        #expect(await self.desk.ask("POST", Self.all, body).short == "500 " + text)
-        #expect(self.desk.cluster.proposals.isEmpty)
+        #expect(await self.fixture.ask("POST", Self.all, body).short == "500 " + text)
+        #expect(self.fixture.cluster.proposals.isEmpty)
     }
 
     @Test(
@@ -154,7 +154,7 @@ import Testing
             ("/foo", "400 failed intention lookup: index error: UUID must be 36 characters"),
         ] as [(String, String?)])
     func questionsThatLackSomethingAreRefused(_ target: String, _ answer: String?) async {
-        let reply = await self.desk.get(Self.all + target)
+        let reply = await self.fixture.get(Self.all + target)
         if let answer { #expect(reply.short == answer) } else { #expect(reply.status == 400) }
     }
 
@@ -163,13 +163,13 @@ import Testing
             _ = await self.create(source, destination, "deny")
         }
         func ends(_ query: String) async -> [String] {
-            let body = await self.desk.get("\(Self.all)/match?\(query)").body
+            let body = await self.fixture.get("\(Self.all)/match?\(query)").body
             let sources = body.components(between: #""SourceName":""#, and: "\"")
             return zip(sources, body.components(between: #""DestinationName":""#, and: "\"")).map { "\($0)>\($1)" }
         }
         #expect(await ends("by=destination&name=api") == ["web>api", "*>api", "web>*", "*>*"])
         #expect(await ends("by=source&name=cron") == ["*>api", "*>*"])
-        let both = await self.desk.get("\(Self.all)/match?by=destination&name=api&name=db").body
+        let both = await self.fixture.get("\(Self.all)/match?by=destination&name=api&name=db").body
         #expect(both.hasPrefix(#"{"api":[{"#) && both.contains(#"],"db":[{"#))
     }
 
@@ -179,7 +179,7 @@ import Testing
             for number in 0..<8 {
                 group.addTask {
                     let path = "\(Self.all)/exact?source=s\(number)&destination=api"
-                    let reply = await self.desk.put(path, #"{"Action":"allow"}"#)
+                    let reply = await self.fixture.put(path, #"{"Action":"allow"}"#)
                     #expect(reply.short == "200 true")
                 }
             }

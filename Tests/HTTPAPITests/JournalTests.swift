@@ -14,22 +14,23 @@ import Units
 
     @Test("The journal lists what changed, the newest first")
     func list() async {
-        let desk = Desk()
-        _ = await desk.put("/v1/catalog/register", #"{"Node":"n1","Address":"10.0.0.1","Service":{"Service":"web"}}"#)
-        _ = await desk.put("/v1/kv/a", "1")
-        _ = await desk.put("/v1/kv/a", "2")
-        let all = await desk.get("/v1/operator/journal")
+        let fixture = APIFixture()
+        _ = await fixture.put(
+            "/v1/catalog/register", #"{"Node":"n1","Address":"10.0.0.1","Service":{"Service":"web"}}"#)
+        _ = await fixture.put("/v1/kv/a", "1")
+        _ = await fixture.put("/v1/kv/a", "2")
+        let all = await fixture.get("/v1/operator/journal")
         #expect(Self.lines(all) == ["key changed a ", "key created a ", "service created web ", "node created n1 "])
         #expect(all["X-Consul-Index"] == "13")
         #expect(!all.body.contains("Value"))
         #expect(
-            Self.lines(await desk.get("/v1/operator/journal?kind=node,service&limit=1")) == ["service created web "])
-        #expect(await desk.get("/v1/operator/journal?key=a&values&limit=1").body.contains(#""Value":"MQ==""#))
+            Self.lines(await fixture.get("/v1/operator/journal?kind=node,service&limit=1")) == ["service created web "])
+        #expect(await fixture.get("/v1/operator/journal?key=a&values&limit=1").body.contains(#""Value":"MQ==""#))
     }
 
     @Test("Wrong parameters are named")
     func parameters() async {
-        let desk = Desk()
+        let fixture = APIFixture()
         for (parameter, text) in [
             (
                 "since=yesterday",
@@ -42,24 +43,24 @@ import Units
                 "400 Invalid kind \"keys\": the kinds are node, service, check, key, intention, config, query, token, policy, role, authority, restore"
             ),
         ] {
-            #expect(await desk.get("/v1/operator/journal?\(parameter)").short == text)
+            #expect(await fixture.get("/v1/operator/journal?\(parameter)").short == text)
         }
     }
 
     @Test("A question with an index waits for the next change")
     func waiting() async {
-        let desk = Desk()
-        _ = await desk.put("/v1/kv/a", "1")
-        let index = await desk.get("/v1/operator/journal")["X-Consul-Index"] ?? ""
-        async let next = desk.get("/v1/operator/journal?after=1&index=\(index)&wait=10s")
-        while desk.cluster.waiterCount == 0 { await Task.yield() }
-        _ = await desk.put("/v1/kv/b", "1")
+        let fixture = APIFixture()
+        _ = await fixture.put("/v1/kv/a", "1")
+        let index = await fixture.get("/v1/operator/journal")["X-Consul-Index"] ?? ""
+        async let next = fixture.get("/v1/operator/journal?after=1&index=\(index)&wait=10s")
+        while fixture.cluster.waiterCount == 0 { await Task.yield() }
+        _ = await fixture.put("/v1/kv/b", "1")
         #expect(Self.lines(await next) == ["key created b "])
     }
 
     @Test("Callers see the changes of what they may read, and who made them if they may read tokens")
     func rights() async {
-        let access = AccessDesk()
+        let access = AccessFixture()
         let root = await access.bootstrap()
         let token = await access.token(#"key_prefix "web/" { policy = "read" }"#, by: root)
         _ = await access.ask("PUT", "kv/web/a", "1", as: root)

@@ -4,10 +4,10 @@ import TestSupport
 import Testing
 
 @Suite(.inBothRoles) struct KVTests {
-    let desk = Desk()
+    let fixture = APIFixture()
 
     @Test func aPutAnswersTrueAndNamesTheModifyIndex() async {
-        let reply = await self.desk.put("/v1/kv/a", "hello")
+        let reply = await self.fixture.put("/v1/kv/a", "hello")
         #expect(
             reply.full
                 == """
@@ -22,8 +22,8 @@ import Testing
     }
 
     @Test func aGetShowsTheKeyWithConsulsHeaders() async {
-        _ = await self.desk.put("/v1/kv/a", "hello")
-        let reply = await self.desk.get("/v1/kv/a")
+        _ = await self.fixture.put("/v1/kv/a", "hello")
+        let reply = await self.fixture.get("/v1/kv/a")
         #expect(
             reply.full
                 == """
@@ -40,7 +40,7 @@ import Testing
     }
 
     @Test func prettyIndentsByFourAndEndsInANewline() async {
-        _ = await self.desk.put("/v1/kv/a", "hello")
+        _ = await self.fixture.put("/v1/kv/a", "hello")
         let expected = """
             [
                 {
@@ -54,31 +54,31 @@ import Testing
             ]
 
             """
-        #expect(await self.desk.get("/v1/kv/a?pretty").body == expected)
-        #expect(await self.desk.get("/v1/kv/a?pretty=false").body == expected)
-        #expect(await self.desk.get("/v1/kv/?keys&pretty").body == "[\n    \"a\"\n]\n")
+        #expect(await self.fixture.get("/v1/kv/a?pretty").body == expected)
+        #expect(await self.fixture.get("/v1/kv/a?pretty=false").body == expected)
+        #expect(await self.fixture.get("/v1/kv/?keys&pretty").body == "[\n    \"a\"\n]\n")
     }
 
     @Test func aMissingKeyIs404WithoutBodyButWithTheIndex() async {
-        _ = await self.desk.put("/v1/kv/a", "x")
-        let reply = await self.desk.get("/v1/kv/nope")
+        _ = await self.fixture.put("/v1/kv/a", "x")
+        let reply = await self.fixture.get("/v1/kv/nope")
         #expect(reply.short == "404 ")
         #expect(reply["X-Consul-Index"] == "11")
         #expect(reply["Content-Type"] == nil)
     }
 
     @Test func theIndexOfAnEmptyStoreIsOne() async {
-        #expect(await self.desk.get("/v1/kv/a")["X-Consul-Index"] == "1")
+        #expect(await self.fixture.get("/v1/kv/a")["X-Consul-Index"] == "1")
     }
 
     @Test func anEmptyValueIsNull() async {
-        _ = await self.desk.put("/v1/kv/empty")
-        #expect(await self.desk.get("/v1/kv/empty").body.contains(#""Value":null"#))
+        _ = await self.fixture.put("/v1/kv/empty")
+        #expect(await self.fixture.get("/v1/kv/empty").body.contains(#""Value":null"#))
     }
 
     @Test func rawIsTheValueItselfGuardedAgainstBrowsers() async {
-        _ = await self.desk.ask("PUT", "/v1/kv/bin", bytes: [0, 255, 10])
-        let reply = await self.desk.get("/v1/kv/bin?raw")
+        _ = await self.fixture.ask("PUT", "/v1/kv/bin", bytes: [0, 255, 10])
+        let reply = await self.fixture.get("/v1/kv/bin?raw")
         #expect(reply.bytes == [0, 255, 10])
         #expect(reply["Content-Type"] == "text/plain")
         #expect(reply["X-Content-Type-Options"] == "nosniff")
@@ -90,11 +90,11 @@ import Testing
     func keysAreStoredByteForByte(_ key: String) async {
         var settings = HTTPAPISettings()
         settings.refusesUnprintablePaths = false
-        let desk = Desk(settings: settings)
-        #expect(await desk.put("/v1/kv/\(key)", "v").body == "true")
-        #expect(await desk.get("/v1/kv/\(key)?raw").body == "v")
-        #expect(await desk.get("/v1/kv/?keys").body.split(separator: ",").count == 1)
-        guard case .kvPut(let put)? = desk.cluster.proposals.first?.kind else {
+        let fixture = APIFixture(settings: settings)
+        #expect(await fixture.put("/v1/kv/\(key)", "v").body == "true")
+        #expect(await fixture.get("/v1/kv/\(key)?raw").body == "v")
+        #expect(await fixture.get("/v1/kv/?keys").body.split(separator: ",").count == 1)
+        guard case .kvPut(let put)? = fixture.cluster.proposals.first?.kind else {
             Issue.record("no put was proposed")
             return
         }
@@ -106,66 +106,66 @@ import Testing
     }
 
     @Test func composedAndDecomposedAccentsAreTwoKeys() async {
-        _ = await self.desk.put("/v1/kv/%C3%A9", "composed")
-        _ = await self.desk.put("/v1/kv/e%CC%81", "decomposed")
-        #expect(await self.desk.get("/v1/kv/%C3%A9?raw").body == "composed")
-        #expect(await self.desk.get("/v1/kv/e%CC%81?raw").body == "decomposed")
+        _ = await self.fixture.put("/v1/kv/%C3%A9", "composed")
+        _ = await self.fixture.put("/v1/kv/e%CC%81", "decomposed")
+        #expect(await self.fixture.get("/v1/kv/%C3%A9?raw").body == "composed")
+        #expect(await self.fixture.get("/v1/kv/e%CC%81?raw").body == "decomposed")
     }
 
     @Test func recurseListsInBytewiseOrder() async {
-        for key in ["b/2", "a", "b/1", "b%C3%A9", "c"] { _ = await self.desk.put("/v1/kv/\(key)", "x") }
-        let reply = await self.desk.get("/v1/kv/b?recurse")
+        for key in ["b/2", "a", "b/1", "b%C3%A9", "c"] { _ = await self.fixture.put("/v1/kv/\(key)", "x") }
+        let reply = await self.fixture.get("/v1/kv/b?recurse")
         #expect(
             reply.body.split(separator: ",").filter { $0.hasPrefix("\"Key\"") } == [
                 "\"Key\":\"b/1\"", "\"Key\":\"b/2\"", "\"Key\":\"bé\"",
             ])
         #expect(reply["X-Consul-Index"] == "14")
-        #expect(await self.desk.get("/v1/kv/?recurse").body.contains("\"c\""))
-        #expect(await self.desk.get("/v1/kv/zz?recurse").short == "404 ")
+        #expect(await self.fixture.get("/v1/kv/?recurse").body.contains("\"c\""))
+        #expect(await self.fixture.get("/v1/kv/zz?recurse").short == "404 ")
     }
 
     @Test func keysAreCutAtTheSeparator() async {
-        for key in ["a", "d/1", "d/2", "d/e/3", "f"] { _ = await self.desk.put("/v1/kv/\(key)", "x") }
-        #expect(await self.desk.get("/v1/kv/?keys").body == #"["a","d/1","d/2","d/e/3","f"]"#)
-        #expect(await self.desk.get("/v1/kv/?keys&separator=/").body == #"["a","d/","f"]"#)
-        #expect(await self.desk.get("/v1/kv/d/?keys&seperator=%2F").body == #"["d/1","d/2","d/e/"]"#)
-        #expect(await self.desk.get("/v1/kv/zz?keys").short == "404 ")
+        for key in ["a", "d/1", "d/2", "d/e/3", "f"] { _ = await self.fixture.put("/v1/kv/\(key)", "x") }
+        #expect(await self.fixture.get("/v1/kv/?keys").body == #"["a","d/1","d/2","d/e/3","f"]"#)
+        #expect(await self.fixture.get("/v1/kv/?keys&separator=/").body == #"["a","d/","f"]"#)
+        #expect(await self.fixture.get("/v1/kv/d/?keys&seperator=%2F").body == #"["d/1","d/2","d/e/"]"#)
+        #expect(await self.fixture.get("/v1/kv/zz?keys").short == "404 ")
     }
 
     @Test func keysOfAnEmptyStoreAreAnEmptyList() async {
-        #expect(await self.desk.get("/v1/kv/?keys").short == "200 []")
+        #expect(await self.fixture.get("/v1/kv/?keys").short == "200 []")
     }
 
     @Test func casZeroCreatesOnly() async {
-        #expect(await self.desk.put("/v1/kv/a?cas=0", "1").body == "true")
-        let second = await self.desk.put("/v1/kv/a?cas=0", "2")
+        #expect(await self.fixture.put("/v1/kv/a?cas=0", "1").body == "true")
+        let second = await self.fixture.put("/v1/kv/a?cas=0", "2")
         #expect(second.short == "200 false")
         #expect(second["X-Consul-ModifyIndex"] == nil)
-        #expect(await self.desk.put("/v1/kv/a?cas=11", "3").body == "true")
-        #expect(await self.desk.get("/v1/kv/a?raw").body == "3")
+        #expect(await self.fixture.put("/v1/kv/a?cas=11", "3").body == "true")
+        #expect(await self.fixture.get("/v1/kv/a?raw").body == "3")
     }
 
     @Test func anIdenticalPutChangesNoIndexAndNamesNone() async {
-        _ = await self.desk.put("/v1/kv/a?flags=7", "1")
-        let second = await self.desk.put("/v1/kv/a?flags=7", "1")
+        _ = await self.fixture.put("/v1/kv/a?flags=7", "1")
+        let second = await self.fixture.put("/v1/kv/a?flags=7", "1")
         #expect(second.short == "200 true")
         #expect(second["X-Consul-ModifyIndex"] == nil)
-        #expect(await self.desk.get("/v1/kv/a")["X-Consul-Index"] == "11")
-        #expect(await self.desk.get("/v1/kv/a").body.contains("\"Flags\":7"))
+        #expect(await self.fixture.get("/v1/kv/a")["X-Consul-Index"] == "11")
+        #expect(await self.fixture.get("/v1/kv/a").body.contains("\"Flags\":7"))
     }
 
     @Test func deletesAnswerAsConsulDoes() async {
-        _ = await self.desk.put("/v1/kv/a", "1")
-        #expect(await self.desk.delete("/v1/kv/a?cas=0").short == "200 false")
-        #expect(await self.desk.delete("/v1/kv/a?cas=99").short == "200 false")
-        #expect(await self.desk.delete("/v1/kv/a?cas=11").short == "200 true")
-        #expect(await self.desk.delete("/v1/kv/a?cas=11").short == "200 true")
-        #expect(await self.desk.delete("/v1/kv/never").short == "200 true")
-        for key in ["t/1", "t/2", "u"] { _ = await self.desk.put("/v1/kv/\(key)", "x") }
-        #expect(await self.desk.delete("/v1/kv/t/?recurse").short == "200 true")
-        #expect(await self.desk.get("/v1/kv/?keys").body == #"["u"]"#)
-        #expect(await self.desk.delete("/v1/kv/?recurse").short == "200 true")
-        #expect(await self.desk.get("/v1/kv/?keys").body == "[]")
+        _ = await self.fixture.put("/v1/kv/a", "1")
+        #expect(await self.fixture.delete("/v1/kv/a?cas=0").short == "200 false")
+        #expect(await self.fixture.delete("/v1/kv/a?cas=99").short == "200 false")
+        #expect(await self.fixture.delete("/v1/kv/a?cas=11").short == "200 true")
+        #expect(await self.fixture.delete("/v1/kv/a?cas=11").short == "200 true")
+        #expect(await self.fixture.delete("/v1/kv/never").short == "200 true")
+        for key in ["t/1", "t/2", "u"] { _ = await self.fixture.put("/v1/kv/\(key)", "x") }
+        #expect(await self.fixture.delete("/v1/kv/t/?recurse").short == "200 true")
+        #expect(await self.fixture.get("/v1/kv/?keys").body == #"["u"]"#)
+        #expect(await self.fixture.delete("/v1/kv/?recurse").short == "200 true")
+        #expect(await self.fixture.get("/v1/kv/?keys").body == "[]")
     }
 
     @Test(
@@ -199,27 +199,27 @@ import Testing
             ),
         ])
     func refusalsUseConsulsTexts(_ method: String, _ target: String, _ expected: String) async {
-        #expect(await self.desk.ask(method, target).short == expected)
+        #expect(await self.fixture.ask(method, target).short == expected)
     }
 
     @Test func aValueAboveTheLimitIsRefused() async {
         let exact = [UInt8](repeating: 120, count: 524_288)
-        #expect(await self.desk.ask("PUT", "/v1/kv/big", bytes: exact).short == "200 true")
+        #expect(await self.fixture.ask("PUT", "/v1/kv/big", bytes: exact).short == "200 true")
         #expect(
-            await self.desk.ask("PUT", "/v1/kv/big", bytes: exact + [1]).short
+            await self.fixture.ask("PUT", "/v1/kv/big", bytes: exact + [1]).short
                 == "413 Request body(524289 bytes) too large, max size: 524288 bytes. "
                 + "See https://www.consul.io/docs/agent/options.html#kv_max_value_size.")
     }
 
     @Test func keysThatAreNotUTF8ShowTheReplacementCharacter() async {
-        _ = await self.desk.put("/v1/kv/a%FFb", "x")
-        #expect(await self.desk.get("/v1/kv/?keys").body == #"["a\ufffdb"]"#)
-        #expect(await self.desk.get("/v1/kv/a%FFb?raw").body == "x")
+        _ = await self.fixture.put("/v1/kv/a%FFb", "x")
+        #expect(await self.fixture.get("/v1/kv/?keys").body == #"["a\ufffdb"]"#)
+        #expect(await self.fixture.get("/v1/kv/a%FFb?raw").body == "x")
     }
 
     @Test func headAnswersLikeGet() async {
-        _ = await self.desk.put("/v1/kv/a", "hello")
-        let reply = await self.desk.ask("HEAD", "/v1/kv/a")
+        _ = await self.fixture.put("/v1/kv/a", "hello")
+        let reply = await self.fixture.ask("HEAD", "/v1/kv/a")
         #expect(reply.status == 200)
         #expect(reply["X-Consul-Index"] == "11")
     }

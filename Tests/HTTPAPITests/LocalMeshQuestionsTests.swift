@@ -8,7 +8,7 @@ import Testing
 @Suite(.inOneRole("each test asks both as a server and as a client agent")) struct LocalMeshQuestionsTests {
     /// Asks directly and through the routes, and expects the same.
     /// - Returns: the answer, or the error's status and text.
-    private func ask(_ mesh: ConnectDesk, _ question: (any MeshQuestions) async throws -> String) async -> String {
+    private func ask(_ mesh: ConnectFixture, _ question: (any MeshQuestions) async throws -> String) async -> String {
         var answers: [String] = []
         for questions in [mesh.local, mesh.forwarded] {
             do {
@@ -23,14 +23,14 @@ import Testing
         return answers[0]
     }
 
-    private func sign(_ mesh: ConnectDesk, _ service: String, token: String? = nil) async -> String {
+    private func sign(_ mesh: ConnectFixture, _ service: String, token: String? = nil) async -> String {
         await self.ask(mesh) {
             try await $0.sign(MeshSignRequest(service: service, request: MeshKey().request()), token: token).identity
         }
     }
 
     @Test func onlyWhatIsRegisteredOnTheNodeGetsACertificate() async throws {
-        let mesh = ConnectDesk()
+        let mesh = ConnectFixture()
         try await mesh.register("web")
         #expect(await self.sign(mesh, "web").hasSuffix("/svc/web"))
         #expect(await self.sign(mesh, "db") == #"403 no service "db" is registered on node "s1""#)
@@ -41,10 +41,10 @@ import Testing
     }
 
     @Test func aTokenNeedsTheRightToRegisterTheService() async {
-        let access = AccessDesk()
-        let mesh = ConnectDesk(access.desk)
+        let access = AccessFixture()
+        let mesh = ConnectFixture(access.fixture)
         let management = await access.bootstrap()
-        let node = #"{"Node":"s1","ID":"\#(mesh.desk.cluster.identity.nodeUUID)","Address":"10.0.0.1"}"#
+        let node = #"{"Node":"s1","ID":"\#(mesh.fixture.cluster.identity.nodeUUID)","Address":"10.0.0.1"}"#
         #expect(await access.ask("PUT", "catalog/register", node, as: management).status == 200)
         #expect(await self.sign(mesh, "web", token: management).hasSuffix("/svc/web"))
         for token in [nil, "", "00000000-0000-4000-8000-00000000dead"] {
@@ -58,24 +58,24 @@ import Testing
         (.shuttingDown, "503 shutting down"), (.overloaded(leaderOnly: false), "too many requests"),
     ])
     func aFailureOfTheClusterHasTheSameText(_ failure: ClusterError, _ text: String) async throws {
-        let mesh = ConnectDesk()
+        let mesh = ConnectFixture()
         _ = try await mesh.local.roots(after: nil)
-        mesh.desk.cluster.fail(failure)
+        mesh.fixture.cluster.fail(failure)
         #expect(await self.sign(mesh, "web") == text)
         #expect(await self.ask(mesh) { try await $0.roots(after: nil).activeID } == text)
     }
 
     @Test func aQuestionForRootsWaitsUntilTheyChange() async throws {
-        let mesh = ConnectDesk()
+        let mesh = ConnectFixture()
         let first = try await mesh.local.roots(after: nil)
         #expect(try await mesh.forwarded.roots(after: nil) == first)
         #expect(try await mesh.local.roots(after: first.index + 1) == first)
         let local = mesh.local
         async let next = local.roots(after: first.index)
-        #expect(await eventually { mesh.desk.cluster.waiterCount > 0 })
+        #expect(await eventually { mesh.fixture.cluster.waiterCount > 0 })
         let key = MeshKey().pem.replacingOccurrences(of: "\n", with: "\\n")
         let change = #"{"Provider":"consul","Config":{"PrivateKey":"\#(key)"}}"#
-        #expect(await mesh.desk.put("/v1/connect/ca/configuration", change).status == 200)
+        #expect(await mesh.fixture.put("/v1/connect/ca/configuration", change).status == 200)
         #expect(try await next.activeID != first.activeID)
     }
 }

@@ -49,7 +49,7 @@ final class TrustingProviders: IdentityProviders {
 }
 
 @Suite(.inBothRoles) struct LoginTests {
-    let access = AccessDesk()
+    let access = AccessFixture()
 
     static let jwt =
         #""Type":"jwt","Config":{"JWKSURL":"http://127.0.0.1/keys","ClaimMappings":{"a":"service","b":"user"}}"#
@@ -198,7 +198,7 @@ final class TrustingProviders: IdentityProviders {
         let hidden = await self.access.ask("GET", "acl/auth-method/ci", as: reader).body
         #expect(hidden.contains(#""OIDCClientSecret":"\u003chidden\u003e""#) && !hidden.contains("sssh"))
         // Neither the log nor a snapshot contains the secret.
-        for case .documentPut(let put)? in self.access.desk.cluster.proposals.map(\.kind) {
+        for case .documentPut(let put)? in self.access.fixture.cluster.proposals.map(\.kind) {
             #expect(!String(decoding: put.body.array, as: UTF8.self).contains("sssh"))
         }
     }
@@ -263,7 +263,7 @@ final class TrustingProviders: IdentityProviders {
 @Suite(.inOneRole("the logins come from an agent")) struct RepeatedLoginTests {
     @Test("A repeated login proves the identity once and makes one token, and a repeated logout succeeds")
     func repeated() async {
-        let access = AccessDesk()
+        let access = AccessFixture()
         let root = await access.bootstrap()
         _ = await access.ask("PUT", "acl/auth-method", #"{"Name":"ci",\#(LoginTests.jwt)}"#, as: root)
         _ = await access.ask(
@@ -273,7 +273,7 @@ final class TrustingProviders: IdentityProviders {
             (request.method, request.target, request.body) = ("POST", target, .init(Array(body.utf8)))
             (request.client, request.sequence, request.lowestOutstanding) = (7, sequence, 1)
             if !token.isEmpty { request.headers = [PeerHeader("X-Consul-Token", token)] }
-            return Reply(await access.desk.server.respond(to: request, origin: "a1"))
+            return Reply(await access.fixture.server.respond(to: request, origin: "a1"))
         }
         let login = #"{"AuthMethod":"ci","BearerToken":"{}"}"#
         let first = await send("/v1/acl/login", login, 1)

@@ -6,7 +6,7 @@ import Testing
 
 /// The log as a stream, and other requests about the process.
 @Suite(.inBothRoles) struct MonitorTests {
-    let desk = Desk()
+    let fixture = APIFixture()
 
     @Test(
         arguments: [
@@ -14,30 +14,30 @@ import Testing
             ("?loglevel=err", "error false"), ("?loglevel=trace&logjson=true", "trace true"),
         ])
     func theLogIsStreamedWhileItIsWritten(_ query: String, _ asked: String) async throws {
-        let desk = self.desk
-        try await desk.serving { port in
+        let fixture = self.fixture
+        try await fixture.serving { port in
             let client = try await Client(port: port)
             try await client.send("GET /v1/agent/monitor\(query) HTTP/1.1\r\nHost: x\r\n\r\n")
             // The head arrives before the first line is logged.
             let head = try await client.head()
             #expect(head.hasPrefix("HTTP/1.1 200 OK\r\n") && head.contains("Transfer-Encoding: chunked\r\n"))
-            #expect(desk.process.asked == [asked])
-            desk.process.log("one")
+            #expect(fixture.process.asked == [asked])
+            fixture.process.log("one")
             #expect(try await client.line() == "4")
             #expect(try await client.line() == "one")
             _ = try await client.line()
-            desk.process.log("two")
+            fixture.process.log("two")
             #expect(try await client.line() == "4")
             #expect(try await client.line() == "two")
             try await client.close()
-            #expect(await eventually { desk.process.ended == 1 })
+            #expect(await eventually { fixture.process.ended == 1 })
         }
     }
 
     @Test func whoReadsAtLevelDebugSeesEachRequestWithoutItsSecrets() async throws {
         let lines = LogLines()
-        let desk = Desk(logger: Logger(label: "test") { _ in lines })
-        try await desk.serving { port in
+        let fixture = APIFixture(logger: Logger(label: "test") { _ in lines })
+        try await fixture.serving { port in
             let client = try await Client(port: port)
             for target in ["/v1/kv/none?token=secret&raw", "/ui/oidc/callback?code=secret&state=secret"] {
                 try await client.send("GET \(target) HTTP/1.1\r\nHost: x\r\n\r\n")
@@ -53,24 +53,24 @@ import Testing
     }
 
     @Test func theListenersEndIsTheStreams() async throws {
-        let desk = self.desk
-        try await desk.serving { port in
+        let fixture = self.fixture
+        try await fixture.serving { port in
             let client = try await Client(port: port)
             try await client.send("GET /v1/agent/monitor HTTP/1.1\r\nHost: x\r\n\r\n")
             _ = try await client.head()
         }
-        #expect(desk.process.ended == 1)
+        #expect(fixture.process.ended == 1)
     }
 
     @Test func anUnknownLevelIsRefusedAndSoAreTooMany() async {
-        #expect(await self.desk.get("/v1/agent/monitor?loglevel=loud").short == "400 Unknown log level: loud")
-        self.desk.process.refuse()
-        let reply = await self.desk.get("/v1/agent/monitor")
+        #expect(await self.fixture.get("/v1/agent/monitor?loglevel=loud").short == "400 Unknown log level: loud")
+        self.fixture.process.refuse()
+        let reply = await self.fixture.get("/v1/agent/monitor")
         #expect(reply.status == 429 && reply["Retry-After"] == "10")
     }
 
     @Test func theMachineIsDescribed() async {
-        #expect(await self.desk.get("/v1/agent/host").short == #"200 {"Memory":null}"#)
+        #expect(await self.fixture.get("/v1/agent/host").short == #"200 {"Memory":null}"#)
     }
 }
 

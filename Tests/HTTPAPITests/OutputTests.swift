@@ -10,13 +10,13 @@ import Units
 
 /// Check outputs that did not come through the log.
 @Suite(.inBothRoles) struct OutputTests {
-    let desk = Desk()
+    let fixture = APIFixture()
 
     private func register() async {
         let body =
             #"{"Node":"n1","Address":"10.0.0.7","Service":{"Service":"web","Port":80},"#
             + #""Check":{"CheckID":"c","Name":"c","ServiceID":"web","Status":"passing","Output":"one"}}"#
-        #expect(await self.desk.put("/v1/catalog/register", body).short == "200 true")
+        #expect(await self.fixture.put("/v1/catalog/register", body).short == "200 true")
     }
 
     private func tell(_ text: String, status: String = "passing") {
@@ -24,8 +24,8 @@ import Units
         output.check = "c"
         output.output = text
         output.status = status
-        guard let registry = self.desk.cluster.currentView?.registry else { return }
-        _ = self.desk.cluster.outputStore.take([output], ofNode: "n1", in: registry)
+        guard let registry = self.fixture.cluster.currentView?.registry else { return }
+        _ = self.fixture.cluster.outputStore.take([output], ofNode: "n1", in: registry)
     }
 
     @Test(
@@ -35,43 +35,45 @@ import Units
         ])
     func everyListOfChecksShowsTheNewestOutputAtTheSameIndex(_ path: String) async {
         await self.register()
-        let before = await self.desk.get(path)
+        let before = await self.fixture.get(path)
         #expect(before.body.contains(#""Output":"one""#))
         self.tell("two")
         // A different body than the cached one.
-        let after = await self.desk.get(path + "?passing=false")
+        let after = await self.fixture.get(path + "?passing=false")
         #expect(after.body == before.body.replacing(#""Output":"one""#, with: #""Output":"two""#))
         #expect(after["X-Consul-Index"] == before["X-Consul-Index"])
         let body = #"{"Node":"n1","Address":"10.0.0.7","Check":{"CheckID":"c","Name":"c","ServiceID":"web","#
         #expect(
-            await self.desk.put("/v1/catalog/register", body + #""Status":"critical","Output":"gone"}}"#).status == 200)
+            await self.fixture.put("/v1/catalog/register", body + #""Status":"critical","Output":"gone"}}"#).status
+                == 200)
         self.tell("three")
-        #expect(await self.desk.get(path.replacing("passing", with: "critical")).body.contains(#""Output":"gone""#))
+        #expect(await self.fixture.get(path.replacing("passing", with: "critical")).body.contains(#""Output":"gone""#))
     }
 
     @Test func transactionsAndQueriesShowItToo() async {
         await self.register()
         self.tell("two")
         let read = #"[{"Check":{"Verb":"get","Check":{"Node":"n1","CheckID":"c"}}}]"#
-        #expect(await self.desk.put("/v1/txn", read).body.contains(#""Output":"two""#))
+        #expect(await self.fixture.put("/v1/txn", read).body.contains(#""Output":"two""#))
         let query = #"{"Name":"q","Service":{"Service":"web"}}"#
-        #expect(await self.desk.ask("POST", "/v1/query", query).status == 200)
-        #expect(await self.desk.get("/v1/query/q/execute").body.contains(#""Output":"two""#))
+        #expect(await self.fixture.ask("POST", "/v1/query", query).status == 200)
+        #expect(await self.fixture.get("/v1/query/q/execute").body.contains(#""Output":"two""#))
     }
 
     @Test func aFilterSeesWhatIsShown() async {
         await self.register()
         self.tell("two")
         let path = "/v1/health/checks/web?filter=Output=="
-        #expect(await self.desk.get(path + "two").body.contains(#""CheckID":"c""#))
-        #expect(await self.desk.get(path + "one").short == "200 []")
+        #expect(await self.fixture.get(path + "two").body.contains(#""CheckID":"c""#))
+        #expect(await self.fixture.get(path + "one").short == "200 []")
     }
 
     /// A body that contains outputs is cached for one second, or until there is a newer output.
     @Test func aKeptBodyShowsNoOldOutputForLong() async {
         let time = Clock(1_000_000_000)
         let api = HTTPAPI(
-            cluster: self.desk.cluster, routes: .complete(agent: self.desk.agent, snapshot: self.desk.snapshot),
+            cluster: self.fixture.cluster,
+            routes: .complete(agent: self.fixture.agent, snapshot: self.fixture.snapshot),
             logger: Logger(label: "test", factory: { _ in SwiftLogNoOpLogHandler() }),
             surroundings: ClusterSurroundings(
                 now: { time.now }, pause: { try await Task.sleep(nanoseconds: $0.rawValue) }, random: { _ in 0 },
@@ -89,7 +91,7 @@ import Units
         // A request whose wait ended without a change gets the same body. It is not written again.
         let index = await ask("")["X-Consul-Index"] ?? ""
         let waiting = Task { await ask("?index=\(index)&wait=500ms") }
-        while self.desk.cluster.waiterCount == 0 { await Task.yield() }
+        while self.fixture.cluster.waiterCount == 0 { await Task.yield() }
         time.advance(.milliseconds(999))
         #expect(await waiting.value.body.contains(#""Output":"one""#))
         #expect(await body().contains(#""Output":"one""#))

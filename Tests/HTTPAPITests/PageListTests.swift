@@ -4,13 +4,13 @@ import Testing
 
 /// The lists that only the web interface asks for.
 @Suite(.inBothRoles) struct PageListTests {
-    let desk = Desk()
+    let fixture = APIFixture()
 
     private func write(_ keys: String...) async {
-        for key in keys { #expect(await self.desk.put("/v1/kv/\(key)", "12").short == "200 true") }
+        for key in keys { #expect(await self.fixture.put("/v1/kv/\(key)", "12").short == "200 true") }
     }
 
-    private func keys(_ rest: String) async -> String { await self.desk.get("/v1/internal/ui/keys/\(rest)").short }
+    private func keys(_ rest: String) async -> String { await self.fixture.get("/v1/internal/ui/keys/\(rest)").short }
 
     @Test func aFolderShowsItsKeysAndHowManyAreInEachFolder() async {
         await self.write("a", "b/1", "b/c/2", "b/c/3", "d")
@@ -43,10 +43,10 @@ import Testing
             #"{"Node":"n1","Address":"10.0.0.1","NodeMeta":{"zone":"a"},"Service":{"Service":"api"},"Check":{"Name":"up","ServiceID":"api","Status":"critical"}}"#,
             #"{"Node":"n2","Address":"10.0.0.2","Service":{"Service":"web"},"Check":{"CheckID":"serfHealth","Name":"agent","Status":"critical"}}"#,
         ] {
-            #expect(await self.desk.put("/v1/catalog/register", body).short == "200 true")
+            #expect(await self.fixture.put("/v1/catalog/register", body).short == "200 true")
         }
         #expect(
-            await self.desk.get("/v1/health/nodes").body
+            await self.fixture.get("/v1/health/nodes").body
                 == #"[{"Name":"n1","Address":"10.0.0.1","Status":"passing","Instances":2,"Critical":1,"Meta":{"zone":"a"}},"#
                 + #"{"Name":"n2","Address":"10.0.0.2","Status":"critical","Lost":true,"Instances":1,"Critical":1,"Meta":null}]"#
         )
@@ -54,7 +54,7 @@ import Testing
 }
 
 @Suite(.inBothRoles) struct PageListAccessTests {
-    private let access = AccessDesk()
+    private let access = AccessFixture()
 
     @Test func keysThatTheTokenMayNotReadAreNeitherShownNorCounted() async throws {
         let root = await self.access.bootstrap()

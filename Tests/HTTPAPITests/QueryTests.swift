@@ -4,7 +4,7 @@ import TestSupport
 import Testing
 
 @Suite(.inBothRoles) struct QueryTests {
-    let desk = Desk()
+    let fixture = APIFixture()
 
     init() async {
         await self.register("n1", "passing", #""Tags":["v1"],"#)
@@ -14,7 +14,7 @@ import Testing
 
     private func register(_ node: String, _ status: String, _ more: String) async {
         let check = #"{"CheckID":"c","Name":"c","Status":"\#(status)","ServiceID":"web"}"#
-        let reply = await self.desk.put(
+        let reply = await self.fixture.put(
             "/v1/catalog/register",
             #"{"Node":"\#(node)","Address":"10.0.0.1","Service":{\#(more)"ID":"web","Service":"web"},"Check":\#(check)}"#
         )
@@ -24,13 +24,13 @@ import Testing
     /// The new query's id. If it was refused, the status and the body.
     @discardableResult
     private func create(_ body: String) async -> String {
-        let reply = await self.desk.ask("POST", "/v1/query", body)
+        let reply = await self.fixture.ask("POST", "/v1/query", body)
         guard reply.body.hasPrefix(#"{"ID":""#) else { return reply.short }
         return String(reply.body.dropFirst(7).dropLast(2))
     }
 
     private func nodes(_ target: String) async -> [String] {
-        let pieces = await self.desk.get(target).body.components(between: #"{"Node":{"ID":"","Node":""#, and: "\"")
+        let pieces = await self.fixture.get(target).body.components(between: #"{"Node":{"ID":"","Node":""#, and: "\"")
         return pieces
     }
 
@@ -44,11 +44,11 @@ import Testing
             + #""Datacenters":null,"Targets":null},"OnlyPassing":false,"IgnoreCheckIDs":null,"Near":"","Tags":[],"#
             + #""NodeMeta":{"a":"b"},"ServiceMeta":null,"Connect":false,"Peer":""},"DNS":{"TTL":"10s"},"#
             + #""CreateIndex":14,"ModifyIndex":14}]"#
-        let reply = await self.desk.get("/v1/query/\(id)")
+        let reply = await self.fixture.get("/v1/query/\(id)")
         #expect(reply.body == expected)
         #expect(reply["X-Consul-Index"] == "14" && reply["X-Consul-Effective-Consistency"] == "leader")
-        #expect(await self.desk.get("/v1/query").body == expected)
-        #expect(await self.desk.get("/v1/query/\(id.uppercased())").body == expected)
+        #expect(await self.fixture.get("/v1/query").body == expected)
+        #expect(await self.fixture.get("/v1/query/\(id.uppercased())").body == expected)
     }
 
     @Test(
@@ -105,7 +105,7 @@ import Testing
         ])
     func whatConsulRefusesIsRefusedInItsWords(_ body: String, _ expected: String) async {
         #expect(await self.create(body) == expected)
-        #expect(await self.desk.get("/v1/query").body == "[]")
+        #expect(await self.fixture.get("/v1/query").body == "[]")
     }
 
     @Test func aNameBelongsToOneQuery() async {
@@ -119,42 +119,43 @@ import Testing
         #expect(await self.create(nameless).utf8.count == 36)
         #expect(await self.create(nameless) == "500 a query template with an empty name already exists")
         let other = await self.create(#"{"Name":"other","Service":{"Service":"web"}}"#)
-        #expect(await self.desk.put("/v1/query/\(other)", #"{"Name":"WEB","Service":{"Service":"x"}}"#).short == taken)
-        #expect(await self.desk.put("/v1/query/\(id)", #"{"Name":"WEB","Service":{"Service":"x"}}"#).short == "200 ")
+        #expect(
+            await self.fixture.put("/v1/query/\(other)", #"{"Name":"WEB","Service":{"Service":"x"}}"#).short == taken)
+        #expect(await self.fixture.put("/v1/query/\(id)", #"{"Name":"WEB","Service":{"Service":"x"}}"#).short == "200 ")
     }
 
     @Test func aQueryIsChangedAndDeletedByItsID() async {
         let id = await self.create(#"{"Name":"a","Service":{"Service":"web"}}"#)
         #expect(
-            await self.desk.put("/v1/query/\(id)", #"{"ID":"x","Name":"b","Service":{"Service":"web"}}"#).short
+            await self.fixture.put("/v1/query/\(id)", #"{"ID":"x","Name":"b","Service":{"Service":"web"}}"#).short
                 == "200 ")
-        #expect(await self.desk.get("/v1/query/a/explain").short == "404 Query not found")
-        #expect(await self.desk.get("/v1/query/b/explain").status == 200)
+        #expect(await self.fixture.get("/v1/query/a/explain").short == "404 Query not found")
+        #expect(await self.fixture.get("/v1/query/b/explain").status == 200)
         #expect(
-            await self.desk.put("/v1/query/\(id)").short == "500 Invalid prepared query: Must be bound to a session")
-        #expect(await self.desk.delete("/v1/query/\(id)").short == "200 ")
+            await self.fixture.put("/v1/query/\(id)").short == "500 Invalid prepared query: Must be bound to a session")
+        #expect(await self.fixture.delete("/v1/query/\(id)").short == "200 ")
         let gone = "500 Cannot modify non-existent prepared query: '\(id)'"
-        #expect(await self.desk.delete("/v1/query/\(id)").short == gone)
-        #expect(await self.desk.put("/v1/query/\(id)", #"{"Service":{"Service":"web"}}"#).short == gone)
-        #expect(await self.desk.get("/v1/query/\(id)").short == "404 Query not found")
+        #expect(await self.fixture.delete("/v1/query/\(id)").short == gone)
+        #expect(await self.fixture.put("/v1/query/\(id)", #"{"Service":{"Service":"web"}}"#).short == gone)
+        #expect(await self.fixture.get("/v1/query/\(id)").short == "404 Query not found")
         let malformed = "failed prepared query lookup: index error: UUID must be 36 characters"
-        #expect(await self.desk.get("/v1/query/x").short == "500 " + malformed)
-        #expect(await self.desk.delete("/v1/query/x").short == "500 Prepared Query lookup failed: " + malformed)
+        #expect(await self.fixture.get("/v1/query/x").short == "500 " + malformed)
+        #expect(await self.fixture.delete("/v1/query/x").short == "500 Prepared Query lookup failed: " + malformed)
     }
 
     @Test func aQueryGoesWithItsSession() async {
-        let session = await self.desk.put("/v1/session/create", #"{"Node":"n1","NodeChecks":[]}"#).body
+        let session = await self.fixture.put("/v1/session/create", #"{"Node":"n1","NodeChecks":[]}"#).body
             .dropFirst(7).dropLast(2)
         let id = await self.create(#"{"Session":"\#(session)","Service":{"Service":"web"}}"#)
-        #expect(await self.desk.get("/v1/query/\(id)").body.contains(#""Session":"\#(session)""#))
+        #expect(await self.fixture.get("/v1/query/\(id)").body.contains(#""Session":"\#(session)""#))
         #expect(await self.nodes("/v1/query/\(id)/execute").sorted() == ["n1", "n2"])
-        _ = await self.desk.put("/v1/session/destroy/\(session)")
-        #expect(await self.desk.get("/v1/query/\(id)").short == "404 Query not found")
+        _ = await self.fixture.put("/v1/session/destroy/\(session)")
+        #expect(await self.fixture.get("/v1/query/\(id)").short == "404 Query not found")
     }
 
     @Test func executionTellsWhatWasFoundAndHow() async {
         await self.create(#"{"Name":"passing","Service":{"Service":"web","OnlyPassing":true},"DNS":{"TTL":"1s"}}"#)
-        let reply = await self.desk.get("/v1/query/passing/execute?stale")
+        let reply = await self.fixture.get("/v1/query/passing/execute?stale")
         #expect(reply.body.hasPrefix(#"{"Service":"web","Nodes":[{"Node":{"ID":"","Node":"n1","#))
         #expect(
             reply.body.hasSuffix(
@@ -162,19 +163,19 @@ import Testing
                     + #""KnownLeader":true,"ConsistencyLevel":"stale"}"#))
         #expect(reply["X-Consul-Index"] == "1")
         await self.create(#"{"Name":"bare","Service":{"Service":"web","Tags":["!v1"]}}"#)
-        let bare = await self.desk.get("/v1/query/bare/execute").body
+        let bare = await self.fixture.get("/v1/query/bare/execute").body
         #expect(bare.contains(#""Service":"web","Tags":null"#) && bare.contains(#""ServiceTags":null"#))
-        #expect(await self.desk.get("/v1/query/none/execute").short == "404 Query not found")
+        #expect(await self.fixture.get("/v1/query/none/execute").short == "404 Query not found")
         #expect(
-            await self.desk.get("/v1/query/passing/execute?limit=x").short
+            await self.fixture.get("/v1/query/passing/execute?limit=x").short
                 == "500 Bad limit: strconv.Atoi: parsing \"x\": invalid syntax")
-        #expect(await self.desk.put("/v1/query/passing/execute")["Allow"] == "GET")
+        #expect(await self.fixture.put("/v1/query/passing/execute")["Allow"] == "GET")
     }
 
     @Test func withoutAnInstanceThereIsNobodyElseToAsk() async {
         await self.create(
             #"{"Name":"none","Service":{"Service":"none","Failover":{"NearestN":3,"Datacenters":["dc2"]}}}"#)
-        let body = await self.desk.get("/v1/query/none/execute").body
+        let body = await self.fixture.get("/v1/query/none/execute").body
         #expect(body.contains(#""Nodes":[],"#) && body.contains(#""Failovers":0"#))
     }
 
@@ -194,10 +195,10 @@ import Testing
     /// A proxy in front of the server, or a client agent, reports the client's address.
     @Test func anInstanceAtTheClientsAddressComesFirst() async {
         await self.create(#"{"Name":"near","Service":{"Service":"web","Near":"_ip"}}"#)
-        _ = await self.desk.put("/v1/catalog/register", #"{"Node":"n2","Address":"10.0.0.2"}"#)
+        _ = await self.fixture.put("/v1/catalog/register", #"{"Node":"n2","Address":"10.0.0.2"}"#)
         for (clients, node) in [("10.0.0.2, 10.9.9.9", "n2"), ("10.0.0.1", "n1")] {
             for _ in 0..<16 {
-                let reply = await self.desk.ask(
+                let reply = await self.fixture.ask(
                     "GET", "/v1/query/near/execute?limit=1", headers: [("X-Forwarded-For", clients)])
                 #expect(reply.body.contains(#""Node":"\#(node)","Address""#))
             }
@@ -212,7 +213,7 @@ import Testing
             var request = PeerHTTPRequest()
             request.method = "GET"
             request.target = "/v1/query/near/execute?limit=1"
-            let body = Reply(await self.desk.api.respond(to: request, origin: agent)).body
+            let body = Reply(await self.fixture.api.respond(to: request, origin: agent)).body
             #expect(body.contains(#""Node":"\#(agent)","Address""#))
         }
         var create = PeerHTTPRequest()
@@ -220,28 +221,28 @@ import Testing
         create.target = "/v1/query"
         create.body = .init(#"{"Name":"twice","Service":{"Service":"web"}}"#.utf8)
         (create.client, create.sequence, create.lowestOutstanding) = (77, 5, 1)
-        let first = Reply(await self.desk.api.respond(to: create, origin: "n1"))
+        let first = Reply(await self.fixture.api.respond(to: create, origin: "n1"))
         #expect(first.status == 200)
-        #expect(Reply(await self.desk.api.respond(to: create, origin: "n1")).body == first.body)
+        #expect(Reply(await self.fixture.api.respond(to: create, origin: "n1")).body == first.body)
         var delete = PeerHTTPRequest()
         delete.method = "DELETE"
         delete.target = "/v1/query/" + first.body.dropFirst(7).dropLast(2)
         (delete.client, delete.sequence, delete.lowestOutstanding) = (77, 6, 1)
-        for _ in 0..<2 { #expect(await self.desk.api.respond(to: delete, origin: "n1").status == 200) }
+        for _ in 0..<2 { #expect(await self.fixture.api.respond(to: delete, origin: "n1").status == 200) }
         delete.sequence = 7
-        #expect(await self.desk.api.respond(to: delete, origin: "n1").status == 500)
+        #expect(await self.fixture.api.respond(to: delete, origin: "n1").status == 500)
     }
 
     @Test func aTemplateIsExplainedFilledIn() async {
         let id = await self.create(
             #"{"Name":"find-","Template":{"Type":"name_prefix_match","Regexp":"^find-(.*)$"},"#
                 + #""Service":{"Service":"${match(1)}"}}"#)
-        let body = await self.desk.get("/v1/query/find-web/explain").body
+        let body = await self.fixture.get("/v1/query/find-web/explain").body
         #expect(
             body.hasPrefix(#"{"Query":{"ID":"\#(id)","Name":"find-""#) && body.contains(#""Service":{"Service":"web""#))
         #expect(body.hasSuffix(#"},"Index":0,"LastContact":0,"KnownLeader":true,"ConsistencyLevel":"leader"}"#))
         #expect(await self.nodes("/v1/query/find-web/execute").sorted() == ["n1", "n2"])
-        let reply = await self.desk.get("/v1/query/\(id)/execute")
+        let reply = await self.fixture.get("/v1/query/\(id)/execute")
         #expect(reply.short == "500 prepared query templates can only be resolved up by name, not by ID")
         #expect(reply["X-Consul-Knownleader"] == "false")
     }

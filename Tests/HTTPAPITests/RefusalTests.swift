@@ -5,7 +5,7 @@ import Testing
 
 /// What Consul refuses, with its texts, and what it accepts.
 @Suite(.inBothRoles) struct RefusalTests {
-    let desk = Desk()
+    let fixture = APIFixture()
 
     @Test(
         arguments: [
@@ -14,7 +14,7 @@ import Testing
             ("/v1/kv/a%C3%A9", 404), ("/v1/kv/a%20b", 404), ("/v1/kv/a%FF", 404), ("/v1/kv/%F0%9F%98%80", 404),
         ])
     func charactersThatCannotBePrintedAreRefused(_ target: String, _ status: Int) async {
-        let reply = await self.desk.get(target)
+        let reply = await self.fixture.get(target)
         #expect(reply.short == "\(status) ")
         #expect((reply["Vary"] == nil) == (status == 400))
     }
@@ -22,7 +22,7 @@ import Testing
     @Test func theFilterOfPathsCanBeTurnedOff() async {
         var settings = HTTPAPISettings()
         settings.refusesUnprintablePaths = false
-        #expect(await Desk(settings: settings).put("/v1/kv/a%01b", "1").short == "200 true")
+        #expect(await APIFixture(settings: settings).put("/v1/kv/a%01b", "1").short == "200 true")
     }
 
     @Test(
@@ -31,10 +31,10 @@ import Testing
             ("max-age=5, must-revalidate", 200), ("Max-Age=0", 200), ("no-cache", 200), ("nonsense", 200), ("", 200),
         ])
     func aCacheControlThatCannotBeReadIsRefused(_ value: String, _ status: Int) async {
-        let reply = await self.desk.ask("GET", "/v1/catalog/nodes", headers: [("Cache-Control", value)])
+        let reply = await self.fixture.ask("GET", "/v1/catalog/nodes", headers: [("Cache-Control", value)])
         #expect(reply.status == status)
         if status == 400 { #expect(reply.body == "Invalid Cache-Control header.") }
-        let own = await self.desk.ask("GET", "/v1/agent/self", headers: [("Cache-Control", value)])
+        let own = await self.fixture.ask("GET", "/v1/agent/self", headers: [("Cache-Control", value)])
         #expect(own.status == 200)
     }
 
@@ -58,27 +58,27 @@ import Testing
     func fieldsOfTheEnterpriseEditionAreRefused(_ target: String, _ body: String, _ field: String, _ why: Bool) async {
         let reason = why ? " - \(field)s are a Consul Enterprise feature" : ""
         #expect(
-            await self.desk.put(target, body).short
+            await self.fixture.put(target, body).short
                 == "400 Request decode failed: json: unknown field \"\(field)\"" + reason)
     }
 
     @Test func everyoneIsInTheDefaultNamespace() async {
         let names = #""Namespace":"default","Partition":"default""#
         #expect(
-            await self.desk.put("/v1/catalog/register", "{\"Node\":\"n\",\"Address\":\"1.1.1.1\",\(names)}").status
+            await self.fixture.put("/v1/catalog/register", "{\"Node\":\"n\",\"Address\":\"1.1.1.1\",\(names)}").status
                 == 200)
-        #expect(await self.desk.put("/v1/agent/service/register", "{\"Name\":\"s\",\(names)}").status == 200)
-        #expect(await self.desk.put("/v1/session/create", "{\"Node\":\"n\",\"Checks\":[],\(names)}").status == 200)
+        #expect(await self.fixture.put("/v1/agent/service/register", "{\"Name\":\"s\",\(names)}").status == 200)
+        #expect(await self.fixture.put("/v1/session/create", "{\"Node\":\"n\",\"Checks\":[],\(names)}").status == 200)
     }
 
     @Test func aProxyWithoutDestinationIsNotForTheCatalog() async {
         let body = #"{"Node":"n","Address":"1.1.1.1","Service":{"Service":"p","Kind":"connect-proxy","Port":1}}"#
         let text =
             "1 error occurred:\n\t* Proxy.DestinationServiceName must be non-empty for Connect proxy services\n\n"
-        #expect(await self.desk.put("/v1/catalog/register", body).short == "500 " + text)
+        #expect(await self.fixture.put("/v1/catalog/register", body).short == "500 " + text)
         let registration = #"{"Name":"p","Kind":"connect-proxy","Port":1}"#
-        #expect(await self.desk.put("/v1/agent/service/register", registration).short == "400 " + text)
-        #expect(self.desk.cluster.proposals.isEmpty && self.desk.agent.definitions.isEmpty)
+        #expect(await self.fixture.put("/v1/agent/service/register", registration).short == "400 " + text)
+        #expect(self.fixture.cluster.proposals.isEmpty && self.fixture.agent.definitions.isEmpty)
     }
 
     /// Blocks with wrong types would be stored unchanged, and every client that decodes them into a struct would fail.
@@ -89,17 +89,17 @@ import Testing
         #""Proxy":{"DestinationServiceName":"a","Expose":{"Paths":[{"LocalPathPort":"1"}]}}"#,
     ])
     func aProxyOfWrongTypesIsRefused(_ block: String) async {
-        let own = await self.desk.put("/v1/agent/service/register", "{\"Name\":\"p\",\"Port\":1,\(block)}")
+        let own = await self.fixture.put("/v1/agent/service/register", "{\"Name\":\"p\",\"Port\":1,\(block)}")
         let row = "{\"Node\":\"n\",\"Address\":\"1.1.1.1\",\"Service\":{\"Service\":\"p\",\(block)}}"
-        let written = await self.desk.put("/v1/catalog/register", row)
+        let written = await self.fixture.put("/v1/catalog/register", row)
         for reply in [own, written] {
             #expect(reply.status == 400 && reply.body.contains("json: cannot unmarshal"), "\(reply.short)")
         }
-        #expect(self.desk.cluster.proposals.isEmpty && self.desk.agent.definitions.isEmpty)
+        #expect(self.fixture.cluster.proposals.isEmpty && self.fixture.agent.definitions.isEmpty)
     }
 
     @Test func aCheckNeedsAName() async {
-        let reply = await self.desk.put(
+        let reply = await self.fixture.put(
             "/v1/catalog/register", #"{"Node":"n","Address":"1.1.1.1","Check":{"Status":"passing"}}"#)
         #expect(
             reply.short
@@ -107,10 +107,10 @@ import Testing
     }
 
     @Test func segmentsAreNotForThisEdition() async {
-        let reply = await self.desk.get("/v1/agent/members?segment=x")
+        let reply = await self.fixture.get("/v1/agent/members?segment=x")
         #expect(reply.short == "500 Network segments are not supported in this version of Consul")
-        #expect(await self.desk.get("/v1/agent/members?segment=_all").status == 200)
-        #expect(await self.desk.get("/v1/agent/members?segment=").status == 200)
+        #expect(await self.fixture.get("/v1/agent/members?segment=_all").status == 200)
+        #expect(await self.fixture.get("/v1/agent/members?segment=").status == 200)
     }
 
     @Test(
@@ -124,16 +124,17 @@ import Testing
             ("POST", "login", 401, nil), ("GET", "unknown", 404, nil), ("GET", "role/name/r", 401, nil),
         ] as [(String, String, Int, String?)])
     func aWrongMethodComesBeforeAccessLists(_ method: String, _ path: String, _ status: Int, _ allow: String?) async {
-        let reply = await self.desk.ask(method, "/v1/acl/" + path)
+        let reply = await self.fixture.ask(method, "/v1/acl/" + path)
         #expect(reply.status == status)
         #expect(reply["Allow"] == allow)
         if status == 401 { #expect(reply.body == "ACL support disabled") }
     }
 
     @Test func tokensOfTheAgentAreRefusedToo() async {
-        #expect(await self.desk.put("/v1/agent/token/default", #"{"Token":"x"}"#).short == "401 ACL support disabled")
-        #expect(await self.desk.get("/v1/agent/token/default").status == 405)
-        #expect(await self.desk.ask("POST", "/v1/internal/acl/authorize", "[]").short == "401 ACL support disabled")
+        #expect(
+            await self.fixture.put("/v1/agent/token/default", #"{"Token":"x"}"#).short == "401 ACL support disabled")
+        #expect(await self.fixture.get("/v1/agent/token/default").status == 405)
+        #expect(await self.fixture.ask("POST", "/v1/internal/acl/authorize", "[]").short == "401 ACL support disabled")
     }
 
     @Test(
@@ -142,7 +143,7 @@ import Testing
             ("/v1/session/info/x", true), ("/v1/kv/a?dc=x", false), ("/v1/operator/raft/configuration?dc=x", false),
         ])
     func aRefusedReadSaysThatItKnowsNoLeader(_ target: String, _ isMarked: Bool) async {
-        let reply = await self.desk.get(target)
+        let reply = await self.fixture.get(target)
         #expect(reply.status == 500)
         #expect(reply["X-Consul-Index"] == (isMarked ? "1" : nil))
         #expect(reply["X-Consul-Knownleader"] == (isMarked ? "false" : nil))
@@ -151,11 +152,11 @@ import Testing
     @Test func whatIsBlockedIsBlockedWithoutTheLastSlashToo() async {
         var settings = HTTPAPISettings()
         settings.blockedPaths = ["/v1/kv/", "/v1/agent/self"]
-        let desk = Desk(settings: settings)
+        let fixture = APIFixture(settings: settings)
         for target in ["/v1/kv/a", "/v1/kv/?recurse", "/v1/kv?recurse", "/v1/agent/self"] {
-            #expect(await desk.get(target).status == 403, "\(target)")
+            #expect(await fixture.get(target).status == 403, "\(target)")
         }
-        #expect(await desk.delete("/v1/kv?recurse").status == 403)
-        #expect(await desk.get("/v1/status/leader").status == 200)
+        #expect(await fixture.delete("/v1/kv?recurse").status == 403)
+        #expect(await fixture.get("/v1/status/leader").status == 200)
     }
 }

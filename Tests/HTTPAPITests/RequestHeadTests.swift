@@ -3,7 +3,7 @@ import Testing
 
 /// Requests that Go's server accepts or refuses. Clients rely on this.
 @Suite(.inBothRoles) struct RequestHeadTests {
-    let desk = Desk()
+    let fixture = APIFixture()
 
     @Test(
         arguments: [
@@ -16,8 +16,8 @@ import Testing
             "GET /v1/status/leader HTTP/1.1\r\nHost: [::1]:8500\r\n\r\n",
         ])
     func untidyHeadsAreTaken(_ request: String) async throws {
-        let desk = self.desk
-        try await desk.serving { port in
+        let fixture = self.fixture
+        try await fixture.serving { port in
             for pieces in [[request], request.unicodeScalars.map(String.init)] {
                 let client = try await Client(port: port)
                 for piece in pieces { try await client.send(piece) }
@@ -29,15 +29,15 @@ import Testing
     }
 
     @Test func untidyRequestsMayFollowEachOtherInOnePiece() async throws {
-        let desk = self.desk
-        try await desk.serving { port in
+        let fixture = self.fixture
+        try await fixture.serving { port in
             let client = try await Client(port: port)
             let one = "GET /v1/status/leader HTTP/1.1\nHost: x\n\n"
             try await client.send(one + one + "PUT /v1/kv/a HTTP/1.1\nHost: x\nContent-Length: 2\n\nab")
             for _ in 1...3 { #expect(try await client.response().head.hasPrefix("HTTP/1.1 200 ")) }
             try await client.close()
         }
-        #expect(await desk.get("/v1/kv/a?raw").body == "ab")
+        #expect(await fixture.get("/v1/kv/a?raw").body == "ab")
     }
 
     /// The body of the second request looks like a plain request, and may arrive in a piece of its own.
@@ -46,8 +46,8 @@ import Testing
         let first = "PUT /v1/kv/a HTTP/1.1\r\nHost: x\r\nContent-Length: 1\r\n\r\n1"
         let second = "PUT /v1/kv/b HTTP/1.1\r\nHost: x\r\nContent-Length: \(inner.utf8.count)\r\n\r\n\(inner)"
         let bytes = Array((first + second + "GET /v1/kv/a?raw HTTP/1.1\r\nHost: x\r\n\r\n").utf8)
-        let desk = self.desk
-        try await desk.serving { port in
+        let fixture = self.fixture
+        try await fixture.serving { port in
             for cut in first.utf8.count..<bytes.count {
                 let client = try await Client(port: port)
                 try await client.send(String(decoding: bytes[..<cut], as: UTF8.self))
@@ -59,7 +59,7 @@ import Testing
                 try await client.close()
             }
         }
-        #expect(await desk.get("/v1/kv/b?raw").body == inner)
+        #expect(await fixture.get("/v1/kv/b?raw").body == inner)
     }
 
     /// The value has all that is corrected in headers: other letters than ASCII, bare line feeds and an empty line.
@@ -73,8 +73,8 @@ import Testing
         let value = "één\ntwo\n\nrest"
         let head = ["PUT /v1/kv/b HTTP/1.1", "Host: x", "Content-Length: \(value.utf8.count)", "", ""]
         let second = Array((head.joined(separator: lineEnd) + value).unicodeScalars)
-        let desk = self.desk
-        try await desk.serving { port in
+        let fixture = self.fixture
+        try await fixture.serving { port in
             for cut in second.indices {
                 let client = try await Client(port: port)
                 try await client.send(first + String(String.UnicodeScalarView(second[..<cut])))
@@ -102,14 +102,14 @@ import Testing
             ),
         ])
     func whatCouldBeReadInTwoWaysIsRefused(_ request: String, _ refusal: String) async throws {
-        let desk = self.desk
-        try await desk.serving { port in
+        let fixture = self.fixture
+        try await fixture.serving { port in
             let client = try await Client(port: port)
             try await client.send(request)
             let response = try await client.response()
             #expect(response.head.hasPrefix("HTTP/1.1 400 Bad Request\r\n") && response.body == refusal)
             #expect(response.head.contains("\r\nConnection: close\r\n"))
         }
-        #expect(desk.cluster.proposals.isEmpty)
+        #expect(fixture.cluster.proposals.isEmpty)
     }
 }

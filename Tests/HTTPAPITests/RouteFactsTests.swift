@@ -30,9 +30,9 @@ struct RouteFactsTests {
     ])
     func theRouteTellsAnAgentWhetherToSendARequestAgain(_ method: String, _ target: String, _ retry: ForwardRetry) async
     {
-        let server = Desk(cluster: FakeCluster())
+        let server = APIFixture(cluster: FakeCluster())
         let link = FakeCluster(isServer: false) { await server.api.respond(to: $0) }
-        _ = await Desk(cluster: link).ask(method, target)
+        _ = await APIFixture(cluster: link).ask(method, target)
         #expect(link.retries == [retry])
     }
 

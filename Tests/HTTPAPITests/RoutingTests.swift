@@ -4,7 +4,7 @@ import TestSupport
 import Testing
 
 @Suite(.inBothRoles) struct RoutingTests {
-    let desk = Desk()
+    let fixture = APIFixture()
 
     @Test(
         arguments: [
@@ -16,7 +16,7 @@ import Testing
             ("GET", "/v1/operator/raft/transfer-leader", "OPTIONS,POST,PUT"),
         ])
     func anotherMethodIs405WithAllow(_ method: String, _ target: String, _ allow: String) async {
-        let reply = await self.desk.ask(method, target)
+        let reply = await self.fixture.ask(method, target)
         #expect(
             reply.full
                 == """
@@ -31,7 +31,7 @@ import Testing
     }
 
     @Test func optionsNamesTheMethods() async {
-        let reply = await self.desk.ask("OPTIONS", "/v1/kv/a")
+        let reply = await self.fixture.ask("OPTIONS", "/v1/kv/a")
         #expect(reply.short == "200 ")
         #expect(reply["Allow"] == "OPTIONS,GET,PUT,DELETE")
     }
@@ -53,12 +53,12 @@ import Testing
             ("nonsense", "400 "),
         ])
     func pathsAreFoundOrNot(_ target: String, _ expected: String) async {
-        #expect(await self.desk.get(target).short == expected)
+        #expect(await self.fixture.get(target).short == expected)
     }
 
     @Test func statusNeedsNoState() async {
         #expect(
-            await self.desk.get("/v1/status/leader").full
+            await self.fixture.get("/v1/status/leader").full
                 == """
                 200
                 Content-Type: application/json
@@ -67,8 +67,8 @@ import Testing
 
                 "10.0.0.1:8300"
                 """)
-        #expect(await self.desk.get("/v1/status/peers").body == #"["10.0.0.1:8300","10.0.0.2:8300"]"#)
-        #expect(await self.desk.get("/v1/status/leader?dc=x").short == "500 No path to datacenter")
+        #expect(await self.fixture.get("/v1/status/peers").body == #"["10.0.0.1:8300","10.0.0.2:8300"]"#)
+        #expect(await self.fixture.get("/v1/status/leader?dc=x").short == "500 No path to datacenter")
     }
 
     @Test(
@@ -82,9 +82,9 @@ import Testing
     func theTokenComesFromQueryHeaderOrBearer(
         _ target: String, _ headers: [(String, String)], _ status: Int
     ) async {
-        let access = AccessDesk()
+        let access = AccessFixture()
         let good = await access.bootstrap()
-        let reply = await access.desk.ask(
+        let reply = await access.fixture.ask(
             "GET", target.replacing("GOOD", with: good),
             headers: headers.map { ($0.0, $0.1.replacing("GOOD", with: good)) })
         #expect(reply.status == status)
@@ -92,15 +92,15 @@ import Testing
     }
 
     @Test func aNamespaceHeaderIsRefused() async {
-        let reply = await self.desk.ask("GET", "/v1/kv/a", headers: [("X-Consul-Namespace", "team")])
+        let reply = await self.fixture.ask("GET", "/v1/kv/a", headers: [("X-Consul-Namespace", "team")])
         #expect(reply.status == 400)
     }
 
     @Test func requestsAreCountedByPart() async {
-        _ = await self.desk.get("/v1/kv/a")
-        _ = await self.desk.put("/v1/kv/a", "x")
-        _ = await self.desk.put("/v1/kv/", "x")
-        let kv = self.desk.api.counters.snapshot().first { $0.part == .kv }?.count
+        _ = await self.fixture.get("/v1/kv/a")
+        _ = await self.fixture.put("/v1/kv/a", "x")
+        _ = await self.fixture.put("/v1/kv/", "x")
+        let kv = self.fixture.api.counters.snapshot().first { $0.part == .kv }?.count
         #expect(kv == RequestCounters.Count(reads: 1, writes: 2, refused: 2))
     }
 
@@ -119,7 +119,7 @@ import Testing
             // A blocking query would delay the test.
             target = target.replacing("index", with: "idx")
             let method = ["GET", "PUT", "DELETE", "HEAD", "OPTIONS"].randomElement(using: &dice) ?? "GET"
-            let reply = await self.desk.ask(method, target, "x")
+            let reply = await self.fixture.ask(method, target, "x")
             #expect(
                 [200, 301, 400, 401, 404, 405, 409, 500].contains(reply.status), "\(method) \(target): \(reply.short)")
         }

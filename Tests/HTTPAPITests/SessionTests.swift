@@ -3,17 +3,17 @@ import TestSupport
 import Testing
 
 @Suite(.inBothRoles) struct SessionTests {
-    let desk = Desk()
+    let fixture = APIFixture()
 
     init() async {
-        _ = await self.desk.put(
+        _ = await self.fixture.put(
             "/v1/catalog/register",
             #"{"Node":"s1","Address":"10.0.0.1","Check":{"Name":"alive","CheckID":"serfHealth","Status":"passing"}}"#)
-        _ = await self.desk.put("/v1/catalog/register", #"{"Node":"bare","Address":"10.0.0.9"}"#)
+        _ = await self.fixture.put("/v1/catalog/register", #"{"Node":"bare","Address":"10.0.0.9"}"#)
     }
 
     private func create(_ body: String) async -> String {
-        let reply = await self.desk.put("/v1/session/create", body)
+        let reply = await self.fixture.put("/v1/session/create", body)
         guard reply.body.hasPrefix(#"{"ID":""#) else { return reply.short }
         return String(reply.body.dropFirst(7).dropLast(2))
     }
@@ -21,7 +21,7 @@ import Testing
     @Test func aSessionWithoutABodyStandsOnTheNodesAgentCheck() async {
         let id = await self.create("")
         #expect(id.utf8.count == 36)
-        let reply = await self.desk.get("/v1/session/info/\(id)")
+        let reply = await self.fixture.get("/v1/session/info/\(id)")
         #expect(
             reply.full
                 == """
@@ -42,7 +42,7 @@ import Testing
         let id = await self.create(
             #"{"name":"lk","ttl":"15.0s","behavior":"delete","lockdelay":"0.001s","checks":[]}"#)
         #expect(
-            await self.desk.get("/v1/session/list").body
+            await self.fixture.get("/v1/session/list").body
                 == #"[{"ID":"\#(id)","Name":"lk","Node":"s1","LockDelay":1000000,"Behavior":"delete","TTL":"15.0s","#
                 + #""NodeChecks":[],"ServiceChecks":null,"CreateIndex":13,"ModifyIndex":13}]"#)
     }
@@ -54,7 +54,7 @@ import Testing
         ] as [(String, UInt64)])
     func smallLockDelaysAreSeconds(_ written: String, _ expected: UInt64) async {
         _ = await self.create(#"{"LockDelay":\#(written)}"#)
-        guard case .sessionCreate(let create)? = self.desk.cluster.proposals.last?.kind else {
+        guard case .sessionCreate(let create)? = self.fixture.cluster.proposals.last?.kind else {
             Issue.record("no session was proposed")
             return
         }
@@ -91,7 +91,7 @@ import Testing
 
     @Test func ttlZeroMeansNone() async {
         _ = await self.create(#"{"TTL":"0s"}"#)
-        guard case .sessionCreate(let create)? = self.desk.cluster.proposals.last?.kind else {
+        guard case .sessionCreate(let create)? = self.fixture.cluster.proposals.last?.kind else {
             Issue.record("no session was proposed")
             return
         }
@@ -100,33 +100,33 @@ import Testing
 
     @Test func aLockIsHeldReleasedAndGivenBackOnDestroy() async {
         let id = await self.create(#"{"LockDelay":0}"#)
-        #expect(await self.desk.put("/v1/kv/lock?acquire=\(id)", "v1").short == "200 true")
+        #expect(await self.fixture.put("/v1/kv/lock?acquire=\(id)", "v1").short == "200 true")
         #expect(
-            await self.desk.get("/v1/kv/lock").body
+            await self.fixture.get("/v1/kv/lock").body
                 == #"[{"LockIndex":1,"Key":"lock","Flags":0,"Value":"djE=","Session":"\#(id)","CreateIndex":14,"ModifyIndex":14}]"#
         )
         let other = await self.create("")
-        #expect(await self.desk.put("/v1/kv/lock?acquire=\(other)").short == "200 false")
-        #expect(await self.desk.put("/v1/session/destroy/\(id)").short == "200 true")
-        #expect(!(await self.desk.get("/v1/kv/lock").body.contains("Session")))
-        #expect(await self.desk.put("/v1/session/destroy/\(id)").short == "200 true")
+        #expect(await self.fixture.put("/v1/kv/lock?acquire=\(other)").short == "200 false")
+        #expect(await self.fixture.put("/v1/session/destroy/\(id)").short == "200 true")
+        #expect(!(await self.fixture.get("/v1/kv/lock").body.contains("Session")))
+        #expect(await self.fixture.put("/v1/session/destroy/\(id)").short == "200 true")
     }
 
     @Test func renewingShowsTheSessionOr404() async {
         let id = await self.create(#"{"TTL":"10s"}"#)
-        let reply = await self.desk.put("/v1/session/renew/\(id)")
+        let reply = await self.fixture.put("/v1/session/renew/\(id)")
         #expect(reply.status == 200)
         #expect(reply.body.hasPrefix(#"[{"ID":"\#(id)""#))
         #expect(reply["X-Consul-Index"] == nil)
         let none = "00000000-0000-0000-0000-000000000000"
-        #expect(await self.desk.put("/v1/session/renew/\(none)").short == "404 Session id '\(none)' not found")
+        #expect(await self.fixture.put("/v1/session/renew/\(none)").short == "404 Session id '\(none)' not found")
     }
 
     @Test func sessionsAreListedByNode() async {
         let id = await self.create("")
-        #expect(await self.desk.get("/v1/session/node/s1").body.contains(id))
-        #expect(await self.desk.get("/v1/session/node/bare").short == "200 []")
-        #expect(await self.desk.get("/v1/session/node/").short == "400 Missing node name")
+        #expect(await self.fixture.get("/v1/session/node/s1").body.contains(id))
+        #expect(await self.fixture.get("/v1/session/node/bare").short == "200 []")
+        #expect(await self.fixture.get("/v1/session/node/").short == "400 Missing node name")
     }
 
     @Test(
@@ -140,17 +140,18 @@ import Testing
             ("GET", "/v1/session/create", "405 method GET not allowed"),
         ])
     func idsAreChecked(_ method: String, _ target: String, _ expected: String) async {
-        #expect(await self.desk.ask(method, target).short == expected)
+        #expect(await self.fixture.ask(method, target).short == expected)
     }
 
     @Test func serviceChecksShowAsObjects() async {
-        _ = await self.desk.put(
+        _ = await self.fixture.put(
             "/v1/catalog/register",
             #"{"Node":"s1","Address":"10.0.0.1","Service":{"Service":"web"},"Check":{"Name":"c","ServiceID":"web","Status":"passing"}}"#
         )
         let id = await self.create(#"{"ServiceChecks":[{"ID":"c"}]}"#)
         #expect(
-            await self.desk.get("/v1/session/info/\(id)").body.contains(#""ServiceChecks":[{"ID":"c","Namespace":""}]"#)
+            await self.fixture.get("/v1/session/info/\(id)").body.contains(
+                #""ServiceChecks":[{"ID":"c","Namespace":""}]"#)
         )
     }
 }

@@ -9,15 +9,15 @@ import Units
 
 /// Behaviour that only a real connection can show.
 @Suite(.inBothRoles) struct SocketTests {
-    let desk = Desk()
+    let fixture = APIFixture()
 
-    private func serving(_ desk: Desk, _ body: @Sendable @escaping (Int) async throws -> Void) async throws {
-        try await desk.serving(body)
+    private func serving(_ fixture: APIFixture, _ body: @Sendable @escaping (Int) async throws -> Void) async throws {
+        try await fixture.serving(body)
     }
 
     @Test func requestsOnOneConnectionAreAnsweredInOrder() async throws {
-        let desk = self.desk
-        try await self.serving(desk) { port in
+        let fixture = self.fixture
+        try await self.serving(fixture) { port in
             let client = try await Client(port: port)
             try await client.send(
                 "PUT /v1/kv/a HTTP/1.1\r\nHost: x\r\nContent-Length: 5\r\n\r\nhello"
@@ -58,8 +58,8 @@ import Units
 
     /// Requests for single keys are answered on the event loop, and those for lists in a task.
     @Test func pipelinedRequestsOfBothWaysAreAnsweredInOrder() async throws {
-        let desk = self.desk
-        try await self.serving(desk) { port in
+        let fixture = self.fixture
+        try await self.serving(fixture) { port in
             let client = try await Client(port: port)
             var requests = ""
             for number in 0..<40 {
@@ -83,15 +83,15 @@ import Units
     /// From the second time on, a list is answered on the event loop, from its kept body.
     @Test(arguments: ["", "?passing", "?stale", "?pretty"])
     func aKeptListIsTheSameAnswerUntilItChanges(_ query: String) async throws {
-        let desk = self.desk
-        try await self.serving(desk) { port in
+        let fixture = self.fixture
+        try await self.serving(fixture) { port in
             let client = try await Client(port: port)
             func list() async throws -> Client.Response {
                 try await client.send("GET /v1/health/service/web\(query) HTTP/1.1\r\nHost: x\r\n\r\n")
                 return try await client.response()
             }
             for port in 80...83 {
-                _ = await desk.put(
+                _ = await fixture.put(
                     "/v1/catalog/register", #"{"Node":"n","Address":"::1","Service":{"Service":"web","Port":\#(port)}}"#
                 )
                 let first = try await list()
@@ -101,16 +101,16 @@ import Units
             // A service whose name contains a parameter has another list. Its key in the cache was once the same.
             try await client.send("GET /v1/health/service/web%3F7:passing%3F0: HTTP/1.1\r\nHost: x\r\n\r\n")
             #expect(try await client.response().body == "[]")
-            desk.cluster.fail(.noLeader)
+            fixture.cluster.fail(.noLeader)
             if query != "?stale" { #expect(try await list().head.hasPrefix("HTTP/1.1 500")) }
             try await client.close()
         }
     }
 
     @Test func headHasTheLengthButNoBody() async throws {
-        let desk = self.desk
-        try await self.serving(desk) { port in
-            _ = await desk.put("/v1/kv/a", "hello")
+        let fixture = self.fixture
+        try await self.serving(fixture) { port in
+            _ = await fixture.put("/v1/kv/a", "hello")
             let client = try await Client(port: port)
             try await client.send(
                 "HEAD /v1/kv/a?raw HTTP/1.1\r\nHost: x\r\n\r\nGET /v1/status/leader HTTP/1.1\r\nHost: x\r\n\r\n")
@@ -122,21 +122,21 @@ import Units
     }
 
     @Test func aClientThatGoesAwayFreesItsWatchAtOnce() async throws {
-        let desk = self.desk
-        _ = await desk.put("/v1/kv/a", "1")
-        try await self.serving(desk) { port in
+        let fixture = self.fixture
+        _ = await fixture.put("/v1/kv/a", "1")
+        try await self.serving(fixture) { port in
             let client = try await Client(port: port)
             try await client.send("GET /v1/kv/a?index=11&wait=10m HTTP/1.1\r\nHost: x\r\n\r\n")
-            #expect(await eventually { desk.cluster.waiterCount == 1 })
+            #expect(await eventually { fixture.cluster.waiterCount == 1 })
             try await client.close()
-            #expect(await eventually { desk.cluster.waiterCount == 0 && desk.api.waitingCount == 0 })
+            #expect(await eventually { fixture.cluster.waiterCount == 0 && fixture.api.waitingCount == 0 })
         }
     }
 
     @Test func aThousandThatGoAwayLeaveNoWatchBehind() async throws {
-        let desk = self.desk
-        _ = await desk.put("/v1/kv/a", "1")
-        try await self.serving(desk) { port in
+        let fixture = self.fixture
+        _ = await fixture.put("/v1/kv/a", "1")
+        try await self.serving(fixture) { port in
             for _ in 0..<10 {
                 var clients: [Client] = []
                 for _ in 0..<100 {
@@ -144,17 +144,17 @@ import Units
                     try await client.send("GET /v1/kv/a?index=11&wait=10m HTTP/1.1\r\nHost: x\r\n\r\n")
                     clients.append(client)
                 }
-                #expect(await eventually { desk.cluster.waiterCount == 100 })
+                #expect(await eventually { fixture.cluster.waiterCount == 100 })
                 for client in clients { try await client.close() }
-                #expect(await eventually { desk.cluster.waiterCount == 0 && desk.api.waitingCount == 0 })
+                #expect(await eventually { fixture.cluster.waiterCount == 0 && fixture.api.waitingCount == 0 })
             }
         }
     }
 
     /// As curl sends it.
     @Test func aRequestLineMayHaveLettersBeyondASCII() async throws {
-        let desk = self.desk
-        try await self.serving(desk) { port in
+        let fixture = self.fixture
+        try await self.serving(fixture) { port in
             let client = try await Client(port: port)
             for (request, body) in [
                 ("PUT /v1/kv/é?flags=1 HTTP/1.1\r\nHost: x\r\nContent-Length: 5\r\n\r\né\né", "true"),
@@ -170,8 +170,8 @@ import Units
 
     /// Some answers combine others that wait.
     @Test func whatWaitsWithoutBeingParkedIsAnsweredToo() async throws {
-        let desk = self.desk
-        try await self.serving(desk) { port in
+        let fixture = self.fixture
+        try await self.serving(fixture) { port in
             let client = try await Client(port: port)
             for path in ["/v1/event/list", "/v1/catalog/nodes", "/v1/health/service/web", "/v1/session/list"] {
                 try await client.send("GET \(path)?index=1&wait=50ms HTTP/1.1\r\nHost: x\r\n\r\n")
@@ -182,19 +182,19 @@ import Units
             try await client.send(
                 "PUT /v1/kv/once?index=1 HTTP/1.1\r\nHost: x\r\nContent-Length: 1\r\n\r\n1")
             #expect(try await client.response().body == "true")
-            #expect(desk.cluster.proposals.count == 1)
+            #expect(fixture.cluster.proposals.count == 1)
             try await client.close()
         }
     }
 
     @Test func aConnectionLivesOnAfterAWait() async throws {
-        let desk = self.desk
-        _ = await desk.put("/v1/kv/a", "1")
-        try await self.serving(desk) { port in
+        let fixture = self.fixture
+        _ = await fixture.put("/v1/kv/a", "1")
+        try await self.serving(fixture) { port in
             let client = try await Client(port: port)
             try await client.send("GET /v1/kv/a?index=11&wait=10m&raw HTTP/1.1\r\nHost: x\r\n\r\n")
-            #expect(await eventually { desk.cluster.waiterCount == 1 })
-            _ = await desk.put("/v1/kv/a", "2")
+            #expect(await eventually { fixture.cluster.waiterCount == 1 })
+            _ = await fixture.put("/v1/kv/a", "2")
             #expect(try await client.response().body == "2")
             try await client.send("GET /v1/kv/a?raw HTTP/1.1\r\nHost: x\r\n\r\n")
             #expect(try await client.response().body == "2")
@@ -203,13 +203,13 @@ import Units
     }
 
     @Test func shuttingDownAnswersThoseWhoWait() async throws {
-        let desk = self.desk
-        _ = await desk.put("/v1/kv/a", "1")
+        let fixture = self.fixture
+        _ = await fixture.put("/v1/kv/a", "1")
         let clients = Mutex<Client?>(nil)
-        try await self.serving(desk) { port in
+        try await self.serving(fixture) { port in
             let client = try await Client(port: port)
             try await client.send("GET /v1/kv/a?index=11&wait=10m&raw HTTP/1.1\r\nHost: x\r\n\r\n")
-            #expect(await eventually { desk.cluster.waiterCount == 1 })
+            #expect(await eventually { fixture.cluster.waiterCount == 1 })
             clients.withLock { $0 = client }
         }
         let client = try #require(clients.withLock { $0 })
@@ -218,10 +218,10 @@ import Units
     }
 
     @Test func shuttingDownAnswersWhoIsAboutToAskAndTellsItThatThisWasTheLastTime() async throws {
-        let desk = self.desk
-        _ = await desk.put("/v1/kv/a", "1")
+        let fixture = self.fixture
+        _ = await fixture.put("/v1/kv/a", "1")
         let clients = Mutex<[Client]>([])
-        async let ended: Void = self.serving(desk) { port in
+        async let ended: Void = self.serving(fixture) { port in
             for _ in 0..<2 {
                 let client = try await Client(port: port)
                 try await client.send("GET /v1/kv/a?raw HTTP/1.1\r\nHost: x\r\n\r\n")
@@ -245,8 +245,8 @@ import Units
     }
 
     @Test func aValueThatIsTooLargeIsRefusedBeforeItIsSent() async throws {
-        let desk = self.desk
-        try await self.serving(desk) { port in
+        let fixture = self.fixture
+        try await self.serving(fixture) { port in
             let client = try await Client(port: port)
             try await client.send(
                 "PUT /v1/kv/a HTTP/1.1\r\nHost: x\r\nExpect: 100-continue\r\nContent-Length: 600000\r\n\r\n")
@@ -259,14 +259,14 @@ import Units
     }
 
     @Test func chunkedBodiesAreReadAndBounded() async throws {
-        let desk = self.desk
-        try await self.serving(desk) { port in
+        let fixture = self.fixture
+        try await self.serving(fixture) { port in
             let client = try await Client(port: port)
             try await client.send(
                 "PUT /v1/kv/a HTTP/1.1\r\nHost: x\r\nTransfer-Encoding: chunked\r\n\r\n3\r\nabc\r\n2\r\nde\r\n0\r\n\r\n"
             )
             #expect(try await client.response().body == "true")
-            #expect(await desk.get("/v1/kv/a?raw").body == "abcde")
+            #expect(await fixture.get("/v1/kv/a?raw").body == "abcde")
             let piece = String(repeating: "x", count: 0x40000)
             try await client.send(
                 "PUT /v1/kv/a HTTP/1.1\r\nHost: x\r\nTransfer-Encoding: chunked\r\n\r\n"
@@ -277,8 +277,8 @@ import Units
     }
 
     @Test func aClientThatExpectsContinueGetsIt() async throws {
-        let desk = self.desk
-        try await self.serving(desk) { port in
+        let fixture = self.fixture
+        try await self.serving(fixture) { port in
             let client = try await Client(port: port)
             try await client.send(
                 "PUT /v1/kv/a HTTP/1.1\r\nHost: x\r\nExpect: 100-continue\r\nContent-Length: 5\r\n\r\n")
@@ -291,8 +291,8 @@ import Units
     }
 
     @Test func garbageIs400AndTheEndOfTheConnection() async throws {
-        let desk = self.desk
-        try await self.serving(desk) { port in
+        let fixture = self.fixture
+        try await self.serving(fixture) { port in
             let client = try await Client(port: port)
             try await client.send("this is not http\r\n\r\n")
             #expect(try await client.response().head.hasPrefix("HTTP/1.1 400 Bad Request\r\n"))
@@ -301,8 +301,8 @@ import Units
     }
 
     @Test func garbageAfterARequestDoesNotTakeItsAnswer() async throws {
-        let desk = self.desk
-        try await self.serving(desk) { port in
+        let fixture = self.fixture
+        try await self.serving(fixture) { port in
             let client = try await Client(port: port)
             try await client.send("PUT /v1/kv/a HTTP/1.1\r\nHost: x\r\nContent-Length: 1\r\n\r\n1 garbage\r\n\r\n")
             #expect(try await client.response().body == "true")
@@ -314,8 +314,8 @@ import Units
     @Test(.inOneRole("a client agent transfers a snapshot in one piece")) func snapshotsAreStreamedBothWays()
         async throws
     {
-        let desk = self.desk
-        try await self.serving(desk) { port in
+        let fixture = self.fixture
+        try await self.serving(fixture) { port in
             let client = try await Client(port: port)
             try await client.send("GET /v1/snapshot HTTP/1.1\r\nHost: x\r\n\r\n")
             let head = try await client.head()
@@ -327,14 +327,14 @@ import Units
                 "PUT /v1/snapshot HTTP/1.1\r\nHost: x\r\nTransfer-Encoding: chunked\r\n\r\n4\r\narch\r\n3\r\nive\r\n0\r\n\r\n"
             )
             #expect(try await client.response().head.hasPrefix("HTTP/1.1 200"))
-            #expect(desk.snapshot.restored == Array("archive".utf8))
+            #expect(fixture.snapshot.restored == Array("archive".utf8))
             try await client.close()
         }
     }
 
     @Test func theHeadOfAStreamHasNoBodyAndTheConnectionGoesOn() async throws {
-        let desk = self.desk
-        try await self.serving(desk) { port in
+        let fixture = self.fixture
+        try await self.serving(fixture) { port in
             let client = try await Client(port: port)
             try await client.send(
                 "HEAD /v1/snapshot HTTP/1.1\r\nHost: x\r\n\r\nGET /v1/status/leader HTTP/1.1\r\nHost: x\r\n\r\n")
@@ -345,8 +345,8 @@ import Units
     }
 
     @Test func anOldProtocolGetsAStreamWithoutChunks() async throws {
-        let desk = self.desk
-        try await self.serving(desk) { port in
+        let fixture = self.fixture
+        try await self.serving(fixture) { port in
             let client = try await Client(port: port)
             try await client.send("GET /v1/snapshot HTTP/1.0\r\n\r\n")
             let head = try await client.head()
@@ -356,20 +356,20 @@ import Units
     }
 
     @Test func aClientThatDoesNotReadItsAnswersIsNotGivenMoreOfThem() async throws {
-        let desk = self.desk
-        _ = await desk.put("/v1/kv/large", String(repeating: "x", count: 400_000))
-        let before = desk.cluster.views.count
-        try await self.serving(desk) { port in
+        let fixture = self.fixture
+        _ = await fixture.put("/v1/kv/large", String(repeating: "x", count: 400_000))
+        let before = fixture.cluster.views.count
+        try await self.serving(fixture) { port in
             let client = try await Client(port: port, reads: false)
             let request = "GET /v1/kv/large?raw HTTP/1.1\r\nHost: x\r\n\r\n"
             try await client.send(String(repeating: request, count: 300))
-            #expect(await eventually { desk.cluster.views.count > before })
+            #expect(await eventually { fixture.cluster.views.count > before })
             try await Task.sleep(for: .milliseconds(500))
             // The socket buffers hold a few megabytes.
-            #expect(desk.cluster.views.count - before < 150)
+            #expect(fixture.cluster.views.count - before < 150)
             try await client.startReading()
             for _ in 0..<300 { #expect(try await client.response().body.utf8.count == 400_000) }
-            #expect(desk.cluster.views.count - before == 300)
+            #expect(fixture.cluster.views.count - before == 300)
             try await client.close()
         }
     }
@@ -379,11 +379,11 @@ import Units
         settings.kvMaximumValue = .mebibytes(32)
         settings.maximumForwardedBody = settings.kvMaximumValue
         settings.connectionLimits.linger = .milliseconds(50)
-        let desk = Desk(settings: settings)
+        let fixture = APIFixture(settings: settings)
         // More than the socket buffers can hold.
         let size = 24 << 20
-        #expect(await desk.put("/v1/kv/large", String(repeating: "x", count: size)).short == "200 true")
-        try await self.serving(desk) { port in
+        #expect(await fixture.put("/v1/kv/large", String(repeating: "x", count: size)).short == "200 true")
+        try await self.serving(fixture) { port in
             let client = try await Client(port: port, reads: false)
             try await client.send("GET /v1/kv/large?raw HTTP/1.1\r\nHost: x\r\nConnection: close\r\n\r\n")
             try await Task.sleep(for: .milliseconds(500))
@@ -399,11 +399,11 @@ import Units
         settings.maximumForwardedBody = settings.kvMaximumValue
         settings.connectionLimits.writing = .milliseconds(600)
         settings.connectionLimits.idleCheckInterval = .milliseconds(20)
-        let desk = Desk(settings: settings)
+        let fixture = APIFixture(settings: settings)
         // More than the socket buffers can hold.
         let size = 48 << 20
-        #expect(await desk.put("/v1/kv/large", String(repeating: "x", count: size)).short == "200 true")
-        try await self.serving(desk) { port in
+        #expect(await fixture.put("/v1/kv/large", String(repeating: "x", count: size)).short == "200 true")
+        try await self.serving(fixture) { port in
             let slow = try await Client(port: port, reads: false)
             let idle = try await Client(port: port, reads: false)
             for client in [slow, idle] {
@@ -426,8 +426,8 @@ import Units
         var settings = HTTPAPISettings()
         settings.connectionLimits.reading = .milliseconds(50)
         settings.connectionLimits.idleCheckInterval = .milliseconds(10)
-        let desk = Desk(settings: settings)
-        try await self.serving(desk) { port in
+        let fixture = APIFixture(settings: settings)
+        try await self.serving(fixture) { port in
             for target in ["/v1/txn", "/v1/snapshot"] {
                 let client = try await Client(port: port)
                 try await client.send("PUT \(target) HTTP/1.1\r\nHost: x\r\nContent-Length: 100\r\n\r\nhalf")
@@ -440,8 +440,8 @@ import Units
     @Test func aLineBreakFromAClientNeverBecomesAHeader() async throws {
         var settings = HTTPAPISettings()
         settings.refusesUnprintablePaths = false
-        let desk = Desk(settings: settings)
-        try await self.serving(desk) { port in
+        let fixture = APIFixture(settings: settings)
+        try await self.serving(fixture) { port in
             let client = try await Client(port: port)
             try await client.send(
                 "GET /v1/agent/health/service/id/x%0D%0AInjected:%20yes HTTP/1.1\r\nHost: x\r\n\r\n")
@@ -453,8 +453,8 @@ import Units
     }
 
     @Test func anOldProtocolOrACloseEndsTheConnection() async throws {
-        let desk = self.desk
-        try await self.serving(desk) { port in
+        let fixture = self.fixture
+        try await self.serving(fixture) { port in
             for request in [
                 "GET /v1/status/leader HTTP/1.0\r\n\r\n",
                 "GET /v1/status/leader HTTP/1.1\r\nHost: x\r\nConnection: close\r\n\r\n",
@@ -468,8 +468,8 @@ import Units
     }
 
     @Test func aStreamOfMetricsEndsWithItsClientOrTheServer() async throws {
-        let desk = self.desk
-        try await self.serving(desk) { port in
+        let fixture = self.fixture
+        try await self.serving(fixture) { port in
             let gone = try await Client(port: port)
             let staying = try await Client(port: port)
             for client in [gone, staying] {

@@ -5,17 +5,17 @@ import Testing
 
 /// Tests `?stream`: a list and its changes as Server-Sent Events.
 @Suite(.inBothRoles) struct StreamTests {
-    let desk = Desk()
+    let fixture = APIFixture()
 
     private func opening(_ client: Client, _ target: String, _ header: String = "") async throws {
         try await client.send("GET \(target) HTTP/1.1\r\nHost: x\r\n\(header)\r\n")
     }
 
     @Test func aStreamBeginsWithAllRowsAndGoesOnWithEachChange() async throws {
-        let desk = self.desk
-        _ = await desk.put("/v1/kv/a/1", "one")
-        _ = await desk.put("/v1/kv/a/2", "two")
-        try await desk.serving { port in
+        let fixture = self.fixture
+        _ = await fixture.put("/v1/kv/a/1", "one")
+        _ = await fixture.put("/v1/kv/a/2", "two")
+        try await fixture.serving { port in
             let client = try await Client(port: port)
             try await self.opening(client, "/v1/kv/a/?recurse&stream")
             var text = try await client.text(until: "event: ready")
@@ -24,25 +24,25 @@ import Testing
             #expect(text.components(of: "event: put") == 2)
             #expect(text.contains("\"Key\":\"a/1\"") && text.contains("\"Key\":\"a/2\""))
 
-            _ = await desk.put("/v1/kv/a/2", "zwei")
+            _ = await fixture.put("/v1/kv/a/2", "zwei")
             text = try await client.text(until: "event: put")
             #expect(text.components(of: "event: put") == 1 && text.contains("\"Key\":\"a/2\""))
-            _ = await desk.delete("/v1/kv/a/1")
+            _ = await fixture.delete("/v1/kv/a/1")
             text = try await client.text(until: "event: delete")
             #expect(text.contains("data: {\"Key\":\"a/1\"}"))
             // Deleting the last row is reported, too.
-            _ = await desk.delete("/v1/kv/a/2")
+            _ = await fixture.delete("/v1/kv/a/2")
             text = try await client.text(until: "event: delete")
             #expect(text.contains("data: {\"Key\":\"a/2\"}"))
             try await client.close()
         }
-        #expect(await eventually { desk.api.waitingCount == 0 })
+        #expect(await eventually { fixture.api.waitingCount == 0 })
     }
 
     @Test func whoComesBackAndHasMissedNothingGetsNothingAgain() async throws {
-        let desk = self.desk
-        for key in ["1", "2", "3"] { _ = await desk.put("/v1/kv/a/\(key)", "one") }
-        try await desk.serving { port in
+        let fixture = self.fixture
+        for key in ["1", "2", "3"] { _ = await fixture.put("/v1/kv/a/\(key)", "one") }
+        try await fixture.serving { port in
             let client = try await Client(port: port)
             try await self.opening(client, "/v1/kv/a/?recurse&stream")
             let id = try #require(try await client.text(until: "event: ready").lastID)
@@ -55,7 +55,7 @@ import Testing
                 try await back.close()
             }
             // A client that has missed a change gets the whole list.
-            _ = await desk.put("/v1/kv/a/2", "two")
+            _ = await fixture.put("/v1/kv/a/2", "two")
             let late = try await Client(port: port)
             try await self.opening(late, "/v1/kv/a/?recurse&stream&index=\(id)")
             #expect(try await late.text(until: "event: ready").components(of: "event: put") == 3)
@@ -64,9 +64,9 @@ import Testing
     }
 
     @Test func whoIsCutOffInTheMiddleHasNoIDThatSaysItHasAll() async throws {
-        let desk = self.desk
-        for key in ["1", "2", "3"] { _ = await desk.put("/v1/kv/a/\(key)", "one") }
-        try await desk.serving { port in
+        let fixture = self.fixture
+        for key in ["1", "2", "3"] { _ = await fixture.put("/v1/kv/a/\(key)", "one") }
+        try await fixture.serving { port in
             let client = try await Client(port: port)
             try await self.opening(client, "/v1/kv/a/?recurse&stream", "Last-Event-ID: 7-beef\r\n")
             let begun = try await client.text(until: "event: put")
@@ -76,14 +76,14 @@ import Testing
     }
 
     @Test func valuesThatSwiftTakesForOneAreTwo() async throws {
-        let desk = self.desk
-        _ = await desk.put("/v1/kv/a/caf%C3%A9", "1")
-        _ = await desk.put("/v1/kv/a/cafe%CC%81", "2")
-        try await desk.serving { port in
+        let fixture = self.fixture
+        _ = await fixture.put("/v1/kv/a/caf%C3%A9", "1")
+        _ = await fixture.put("/v1/kv/a/cafe%CC%81", "2")
+        try await fixture.serving { port in
             let client = try await Client(port: port)
             try await self.opening(client, "/v1/kv/a/?recurse&stream")
             #expect(try await client.text(until: "event: ready").components(of: "event: put") == 2)
-            _ = await desk.delete("/v1/kv/a/caf%C3%A9")
+            _ = await fixture.delete("/v1/kv/a/caf%C3%A9")
             #expect(try await client.text(until: "event: delete").contains("{\"Key\":\"a/caf\u{E9}\"}"))
             try await client.close()
         }
@@ -98,27 +98,27 @@ import Testing
             ("/v1/health/state/any", "{\"Node\":\"n1\",\"CheckID\":\"c1\"}"),
         ])
     func rowsAreToldApartByWhatNamesThem(_ target: String, _ identity: String) async throws {
-        let desk = self.desk
-        _ = await desk.put(
+        let fixture = self.fixture
+        _ = await fixture.put(
             "/v1/catalog/register",
             #"{"Node":"n1","Address":"10.0.0.1","Service":{"ID":"w1","Service":"web"},"Check":{"CheckID":"c1","Name":"c","ServiceID":"w1","Status":"passing"}}"#
         )
-        try await desk.serving { port in
+        try await fixture.serving { port in
             let client = try await Client(port: port)
             try await self.opening(client, target + "?stream")
             #expect(try await client.text(until: "event: ready").components(of: "event: put") == 1)
-            _ = await desk.put("/v1/catalog/deregister", #"{"Node":"n1"}"#)
+            _ = await fixture.put("/v1/catalog/deregister", #"{"Node":"n1"}"#)
             #expect(try await client.text(until: "event: delete").contains("data: \(identity)\n"))
             try await client.close()
         }
     }
 
     @Test(.inOneRole("only servers answer other nodes")) func aServerAnswersAnAgentWithTheListItself() async {
-        _ = await self.desk.put("/v1/kv/a", "one")
+        _ = await self.fixture.put("/v1/kv/a", "one")
         var request = PeerHTTPRequest()
         request.method = "GET"
         request.target = "/v1/kv/a?stream"
-        let reply = Reply(await self.desk.api.respond(to: request, origin: "agent-1"))
+        let reply = Reply(await self.fixture.api.respond(to: request, origin: "agent-1"))
         #expect(reply.status == 200 && reply.body.hasPrefix("[{"))
     }
 
@@ -127,29 +127,29 @@ import Testing
             "/v1/agent/self?stream", "/v1/kv/a?keys&stream", "/v1/kv/a?raw&stream", "/v1/status/leader?stream",
         ])
     func whatIsNoListIsRefused(_ target: String) async {
-        let reply = await self.desk.get(target)
+        let reply = await self.fixture.get(target)
         #expect(reply.status == 400 && reply.body.contains("?stream"))
     }
 
     @Test func oneStreamTooManyIsRefusedAndLeavesTheCountAlone() async {
         var settings = HTTPAPISettings()
         settings.maximumWaiting = 0
-        let desk = Desk(settings: settings)
-        for _ in 0..<3 { #expect(await desk.get("/v1/catalog/nodes?stream").status == 429) }
-        #expect(desk.api.waitingCount == 0)
+        let fixture = APIFixture(settings: settings)
+        for _ in 0..<3 { #expect(await fixture.get("/v1/catalog/nodes?stream").status == 429) }
+        #expect(fixture.api.waitingCount == 0)
     }
 
     @Test func aListWithTooManyRowsIsRefused() async {
         var settings = HTTPAPISettings()
         settings.maximumStreamRows = 1
-        let desk = Desk(settings: settings)
-        for key in ["a", "b"] { _ = await desk.put("/v1/kv/\(key)", "1") }
-        let reply = await desk.get("/v1/kv/?recurse&stream")
+        let fixture = APIFixture(settings: settings)
+        for key in ["a", "b"] { _ = await fixture.put("/v1/kv/\(key)", "1") }
+        let reply = await fixture.get("/v1/kv/?recurse&stream")
         #expect(reply.short == "400 ?stream: the list has 2 rows, the limit is 1: request a part of the list")
     }
 
     @Test func aListsOwnRefusalIsTheAnswer() async {
-        #expect(await self.desk.get("/v1/catalog/nodes?stream&stale&consistent").status == 400)
+        #expect(await self.fixture.get("/v1/catalog/nodes?stream&stale&consistent").status == 400)
     }
 }
 

@@ -12,7 +12,7 @@ import Units
 
 /// HTTPS and Unix domain sockets, with real connections.
 @Suite(.timeLimit(.minutes(1)), .inBothRoles) struct TLSTests {
-    private let desk = Desk()
+    private let fixture = APIFixture()
 
     @Test func requestsAreAnsweredOverTLSAndANewCertificateIsSeenByNewConnections() async throws {
         let folder = try Folder()
@@ -152,7 +152,7 @@ import Units
         let folder = try Folder()
         let path = folder.path("http.sock")
         let bound = AsyncStream<UnixSocketPermissions.Failure?>.makeStream()
-        let listener = self.desk.api.makeListener(
+        let listener = self.fixture.api.makeListener(
             socketPath: path, permissions: UnixSocketPermissions(mode: "0640")
         ) { bound.continuation.yield($0) }
         try await withThrowingTaskGroup(of: Void.self) { group in
@@ -187,7 +187,9 @@ import Units
 
     private func serving(_ tls: ServerTLS, _ body: @Sendable @escaping (Int) async throws -> Void) async throws {
         let ports = AsyncStream<Int>.makeStream()
-        let listener = self.desk.api.makeListener(host: "127.0.0.1", port: 0, tls: tls) { ports.continuation.yield($0) }
+        let listener = self.fixture.api.makeListener(host: "127.0.0.1", port: 0, tls: tls) {
+            ports.continuation.yield($0)
+        }
         try await withThrowingTaskGroup(of: Void.self) { group in
             group.addTask { try await listener.run() }
             var iterator = ports.stream.makeAsyncIterator()

@@ -20,7 +20,7 @@ struct TwinRequests {
     ]
     private static let keyOptions = [
         "raw", "raw", "keys", "recurse", "keys&separator=/", "flags=7", "flags=x", "cas=0", "cas=x", "cas=0&recurse",
-        "acquire=\(TwinDesk.session)", "release=\(TwinDesk.session)", "acquire=none", "cas=1&release=x",
+        "acquire=\(TwinFixture.session)", "release=\(TwinFixture.session)", "acquire=none", "cas=1&release=x",
     ]
     private static let listOptions = [
         "passing", "passing=x", "tag=v0", "tag=v1", "near=_agent", "node-meta=a:b", "filter=Service.Port==80",
@@ -34,8 +34,11 @@ struct TwinRequests {
         "Connection: keep-alive", "Last-Event-ID: 1", "Host: twice", "X_Odd:\tvalue ",
     ]
     private static let tokens =
-        [TwinDesk.everything, TwinDesk.everything, TwinDesk.everything, TwinDesk.recovery, TwinDesk.id(7), ""]
-        + TwinDesk.rules.map(\.0)
+        [
+            TwinFixture.everything, TwinFixture.everything, TwinFixture.everything, TwinFixture.recovery,
+            TwinFixture.id(7), "",
+        ]
+        + TwinFixture.rules.map(\.0)
 
     /// - Parameter index: that of the state. A blocking query waits for a millisecond.
     mutating func request(at index: UInt64) -> String {

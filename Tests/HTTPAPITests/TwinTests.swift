@@ -12,11 +12,11 @@ import Units
 @Suite(.inBothRoles, .timeLimit(.minutes(5))) struct TwinTests {
     private static let last = "OPTIONS /v1/kv/a HTTP/1.1\r\nHost: x\r\nConnection: close\r\n\r\n"
 
-    private func ask(_ twin: TwinDesk, _ requests: String) async throws -> String {
+    private func ask(_ twin: TwinFixture, _ requests: String) async throws -> String {
         try await twin.converse([Array((requests + Self.last).utf8)[...]])
     }
 
-    private func request(_ line: String, _ body: String = "", as token: String = TwinDesk.everything) -> String {
+    private func request(_ line: String, _ body: String = "", as token: String = TwinFixture.everything) -> String {
         "\(line) HTTP/1.1\r\nHost: x\r\nX-Consul-Token: \(token)\r\nContent-Length: \(body.utf8.count)\r\n\r\n\(body)"
     }
 
@@ -27,19 +27,19 @@ import Units
         try FileManager.default.createDirectory(atPath: folder, withIntermediateDirectories: true)
         defer { try? FileManager.default.removeItem(atPath: folder) }
         let trails = try ["fast", "usual"].map { seed == 1 ? nil : try self.trail(folder + "/" + $0) }
-        let fast = await TwinDesk(isFast: true, audit: trails[0]) { $0.kvMaximumValue = ByteCount(64) }
-        let usual = await TwinDesk(isFast: false, audit: trails[1]) { $0.kvMaximumValue = ByteCount(64) }
-        let before = fast.desk.cluster.proposals.count
+        let fast = await TwinFixture(isFast: true, audit: trails[0]) { $0.kvMaximumValue = ByteCount(64) }
+        let usual = await TwinFixture(isFast: false, audit: trails[1]) { $0.kvMaximumValue = ByteCount(64) }
+        let before = fast.fixture.cluster.proposals.count
         var requests = TwinRequests(seed: seed)
         for step in 0..<300 {
             await self.change([fast, usual], isStarting: step == 280, &requests.random)
-            let index = fast.desk.cluster.committed.appliedIndex.rawValue
+            let index = fast.fixture.cluster.committed.appliedIndex.rawValue
             let text = (0...requests.random.below(4)).map { _ in requests.request(at: index) }.joined()
             let answers = (fast: try await self.ask(fast, text), usual: try await self.ask(usual, text))
             try #require(answers.fast == answers.usual, "step \(step):\n\(text)")
         }
-        #expect(fast.desk.cluster.proposals[before...] == usual.desk.cluster.proposals[before...])
-        #expect(fast.desk.api.counters.snapshot().map(\.count) == usual.desk.api.counters.snapshot().map(\.count))
+        #expect(fast.fixture.cluster.proposals[before...] == usual.fixture.cluster.proposals[before...])
+        #expect(fast.fixture.api.counters.snapshot().map(\.count) == usual.fixture.api.counters.snapshot().map(\.count))
         #expect(self.uses(fast) == self.uses(usual))
         #expect(self.changes(in: trails[0]) == self.changes(in: trails[1]))
 
@@ -55,10 +55,10 @@ import Units
     }
 
     /// What happens in a cluster between two requests.
-    private func change(_ twins: [TwinDesk], isStarting: Bool, _ random: inout SeededGenerator) async {
+    private func change(_ twins: [TwinFixture], isStarting: Bool, _ random: inout SeededGenerator) async {
         let (event, number) = (random.below(100), random.below(6))
         for twin in twins {
-            let cluster = twin.desk.cluster
+            let cluster = twin.fixture.cluster
             let earlier = cluster.committed
             cluster.fail(nil)
             if isStarting { cluster.starts() }
@@ -77,8 +77,8 @@ import Units
     }
 
     /// The rights that were used, but not how often: a blocking query may be checked more than once.
-    private func uses(_ twin: TwinDesk) -> Set<String> {
-        let rows = twin.desk.uses.flatMap { $0.collect(at: 0).uses }
+    private func uses(_ twin: TwinFixture) -> Set<String> {
+        let rows = twin.fixture.uses.flatMap { $0.collect(at: 0).uses }
         // The accessor of the first token is random.
         return Set(
             rows.filter { $0.accessor?.contains("-0000-4000-8000-") ?? true }.map {
@@ -105,18 +105,18 @@ import Units
 
     // MARK: - Where a request begins and ends
 
-    private func openTwins() async throws -> (fast: TwinDesk, usual: TwinDesk) {
-        let twins = (await TwinDesk(isFast: true), await TwinDesk(isFast: false))
+    private func openTwins() async throws -> (fast: TwinFixture, usual: TwinFixture) {
+        let twins = (await TwinFixture(isFast: true), await TwinFixture(isFast: false))
         // The requests stay short, so that a cut at every byte is quick.
         for twin in [twins.0, twins.1] {
-            await twin.put("agent/token/default", #"{"Token":"\#(TwinDesk.everything)"}"#)
+            await twin.put("agent/token/default", #"{"Token":"\#(TwinFixture.everything)"}"#)
         }
         return twins
     }
 
     /// The answers and the written values. The state is the same as before afterwards.
-    private func outcome(_ twin: TwinDesk, _ pieces: [ArraySlice<UInt8>]) async throws -> [String] {
-        let cluster = twin.desk.cluster
+    private func outcome(_ twin: TwinFixture, _ pieces: [ArraySlice<UInt8>]) async throws -> [String] {
+        let cluster = twin.fixture.cluster
         let (state, before) = (cluster.committed, cluster.proposals.count)
         defer { cluster.replace(state) }
         let answers = try await twin.converse(pieces, ends: true)
@@ -161,12 +161,12 @@ import Units
     // MARK: - What both ways must do
 
     @Test(arguments: [true, false]) func aStaleReadIsNeverOlderThanItAllows(_ isFast: Bool) async throws {
-        let twin = await TwinDesk(isFast: isFast)
-        let earlier = twin.desk.cluster.committed
+        let twin = await TwinFixture(isFast: isFast)
+        let earlier = twin.fixture.cluster.committed
         await twin.put("kv/a", "second")
         // A client agent gets to know the token.
         _ = try await self.ask(twin, self.request("GET /v1/kv/a"))
-        twin.desk.cluster.lag(at: earlier)
+        twin.fixture.cluster.lag(at: earlier)
         #expect(try await self.ask(twin, self.request("GET /v1/kv/a?raw&stale&max_stale=1h")).contains("\r\n\r\nfirst"))
         #expect(
             try await self.ask(twin, self.request("GET /v1/kv/a?raw&stale&max_stale=1s")).contains("\r\n\r\nsecond"))
@@ -174,8 +174,8 @@ import Units
 
     @Test(.inOneRole("only servers lag"), arguments: [true, false])
     func aBlockingQueryShowsAllWritesThatWereAcknowledgedBeforeIt(_ isFast: Bool) async throws {
-        let twin = await TwinDesk(isFast: isFast)
-        let cluster = twin.desk.cluster
+        let twin = await TwinFixture(isFast: isFast)
+        let cluster = twin.fixture.cluster
         var states: [Registry] = []
         for value in ["second", "third", "fourth"] {
             await twin.put("kv/a", value)
@@ -193,21 +193,21 @@ import Units
 
     @Test(.inOneRole("only servers have a state"), arguments: [true, false])
     func aWriteWaitsForTheStateOfAServerThatStarts(_ isFast: Bool) async throws {
-        let twin = await TwinDesk(isFast: isFast)
-        twin.desk.cluster.starts()
-        let answer = try await self.ask(twin, self.request("PUT /v1/kv/a", as: TwinDesk.recovery))
+        let twin = await TwinFixture(isFast: isFast)
+        twin.fixture.cluster.starts()
+        let answer = try await self.ask(twin, self.request("PUT /v1/kv/a", as: TwinFixture.recovery))
         #expect(answer.hasPrefix("HTTP/1.1 403 "), "\(answer)")
     }
 
     @Test(arguments: ["/v1/kv/a", "/v1/%6Bv/a", "/%761/kv/a", "http://x/v1/kv/a"])
     func theLimitOfAValueHoldsForEverySpellingOfItsPath(_ target: String) async throws {
-        let twin = await TwinDesk(isFast: true) { $0.kvMaximumValue = ByteCount(8) }
+        let twin = await TwinFixture(isFast: true) { $0.kvMaximumValue = ByteCount(8) }
         let answer = try await self.ask(twin, self.request("PUT \(target)", "123456789"))
         #expect(answer.hasPrefix("HTTP/1.1 413 ") && answer.contains("kv_max_value_size"), "\(answer)")
     }
 
     @Test(arguments: [true, false]) func anAnswerThatIsTooLargeForAnAgentIsRefused(_ isFast: Bool) async throws {
-        let twin = await TwinDesk(isFast: isFast) { $0.maximumForwardedBody = ByteCount(4096) }
+        let twin = await TwinFixture(isFast: isFast) { $0.maximumForwardedBody = ByteCount(4096) }
         await twin.put("kv/a", String(repeating: "v", count: 4000))
         _ = try await self.ask(twin, self.request("GET /v1/kv/b"))
         let answer = try await self.ask(twin, self.request("GET /v1/kv/a"))

@@ -4,12 +4,12 @@ import TestSupport
 import Testing
 
 @Suite(.inBothRoles) struct TxnTests {
-    let desk = Desk()
+    let fixture = APIFixture()
 
     /// The end of the body if a transaction only reads.
     private static let mark = #","Index":0,"LastContact":0,"KnownLeader":true,"ConsistencyLevel":""}"#
 
-    private func txn(_ body: String) async -> Reply { await self.desk.put("/v1/txn", body) }
+    private func txn(_ body: String) async -> Reply { await self.fixture.put("/v1/txn", body) }
 
     @Test func aWriteAnswersItsRowsWithoutValues() async {
         let reply = await self.txn(
@@ -28,22 +28,22 @@ import Testing
     }
 
     @Test func aReadOnlyTransactionSkipsTheLog() async {
-        _ = await self.desk.put("/v1/kv/t", "hi")
-        let before = self.desk.cluster.proposals.count
+        _ = await self.fixture.put("/v1/kv/t", "hi")
+        let before = self.fixture.cluster.proposals.count
         let reply = await self.txn(#"[{"KV":{"Verb":"get","Key":"t"}}]"#)
-        #expect(self.desk.cluster.proposals.count == before)
+        #expect(self.fixture.cluster.proposals.count == before)
         #expect(reply["X-Consul-Index"] == nil)
         #expect(reply["X-Consul-Knownleader"] == "true")
         #expect(
             reply.short
                 == #"200 {"Results":[{"KV":{"LockIndex":0,"Key":"t","Flags":0,"Value":"aGk=","CreateIndex":11,"ModifyIndex":11}}],"Errors":null"#
                 + Self.mark)
-        _ = await self.desk.put("/v1/txn?stale", #"[{"KV":{"Verb":"get","Key":"t"}}]"#)
-        #expect(self.desk.cluster.views.last == .stale)
+        _ = await self.fixture.put("/v1/txn?stale", #"[{"KV":{"Verb":"get","Key":"t"}}]"#)
+        #expect(self.fixture.cluster.views.last == .stale)
     }
 
     @Test func aFailureIs409WithEveryError() async {
-        _ = await self.desk.put("/v1/kv/t", "hi")
+        _ = await self.fixture.put("/v1/kv/t", "hi")
         let reply = await self.txn(
             #"[{"KV":{"Verb":"cas","Key":"t","Index":3,"Value":"aGk="}},{"KV":{"Verb":"check-index","Key":"t","Index":1}}]"#
         )
@@ -51,7 +51,7 @@ import Testing
             reply.short
                 == #"409 {"Results":null,"Errors":[{"OpIndex":0,"What":"failed to set key \"t\", index is stale"},"#
                 + #"{"OpIndex":1,"What":"failed index check for key \"t\", current modify index 11 != 1"}]}"#)
-        #expect(await self.desk.get("/v1/kv/t?raw").body == "hi")
+        #expect(await self.fixture.get("/v1/kv/t?raw").body == "hi")
     }
 
     @Test(
@@ -96,7 +96,7 @@ import Testing
     func refusalsUseConsulsTexts(_ body: String, _ expected: String) async {
         #expect(await self.txn(body).short == expected)
         // A malformed operation must never reach the log: an operation without a kind would stop every server.
-        for command in self.desk.cluster.proposals {
+        for command in self.fixture.cluster.proposals {
             guard case .txn(let txn)? = command.kind else { continue }
             #expect(txn.ops.allSatisfy { $0.kind != nil })
         }
@@ -152,6 +152,6 @@ import Testing
     }
 
     @Test func anotherDatacenterHasNoPath() async {
-        #expect(await self.desk.put("/v1/txn?dc=x", "[]").short == "500 No path to datacenter")
+        #expect(await self.fixture.put("/v1/txn?dc=x", "[]").short == "500 No path to datacenter")
     }
 }

@@ -6,7 +6,7 @@ import TestSupport
 import Testing
 import Units
 
-extension Desk {
+extension APIFixture {
     /// What was used since the last call.
     func used() -> [AccessUse] { self.uses.flatMap { $0.collect(at: 1).uses.compactMap(\.use) } }
 }
@@ -22,9 +22,9 @@ extension Desk {
     func everyRoute() async {
         for row in Self.rows {
             let open = await AccessWorld(isOpen: true)
-            _ = open.access.desk.used()
+            _ = open.access.fixture.used()
             let before = await open.ask(row, as: "")
-            let plan = AccessPlan(open.access.desk.used())
+            let plan = AccessPlan(open.access.fixture.used())
             let closed = await AccessWorld()
             let after = await closed.ask(row, as: closed.token(plan.rules.text))
             #expect(!plan.rules.rules.isEmpty, "\(row.route) has used nothing: \(before.short)")
@@ -43,64 +43,64 @@ extension Desk {
             let lists = ["GET /v1/health/", "/gateway-services", "/service-topology/"]
             guard case .named = row.refusal, !lists.contains(where: { row.route.contains($0) }) else { continue }
             let open = await AccessWorld(isOpen: true)
-            _ = open.access.desk.used()
+            _ = open.access.fixture.used()
             _ = await open.ask(row, as: "")
-            let used = Set(open.access.desk.used().map(\.question))
+            let used = Set(open.access.fixture.used().map(\.question))
             #expect(used == Set(row.needs), "\(row.route) has used \(used.map(\.text).sorted())")
         }
     }
 
     @Test("Refused requests are not in the record")
     func refused() async {
-        let access = AccessDesk()
+        let access = AccessFixture()
         let management = await access.bootstrap()
         let token = await access.token(#"key "a" { policy = "read" }"#, by: management)
-        _ = access.desk.used()
+        _ = access.fixture.used()
         _ = await access.ask("GET", "kv/a", as: token)
         _ = await access.ask("GET", "kv/b", as: token)
         _ = await access.ask("PUT", "kv/a", "1", as: token)
-        #expect(access.desk.used().map(\.question) == [.read(.key, "a")])
+        #expect(access.fixture.used().map(\.question) == [.read(.key, "a")])
     }
 
     @Test("A dry run names what the default policy deny would refuse, and a token with the rights ends that")
     func dryRun() async throws {
         var settings = AccessSettings()
         settings.isEnabled = true
-        let desk = Desk(access: settings)
-        let management = await desk.put("/v1/acl/bootstrap").text("SecretID")
+        let fixture = APIFixture(access: settings)
+        let management = await fixture.put("/v1/acl/bootstrap").text("SecretID")
         let headers = [("X-Consul-Token", management)]
-        for _ in 0..<3 { _ = await desk.get("/v1/kv/app/a") }
-        _ = await desk.put("/v1/kv/app/b", "1")
-        _ = await desk.ask("GET", "/v1/kv/app/c", headers: headers)
-        self.deliver(desk)
-        let found = await desk.ask("GET", "/v1/internal/acl/dry-run", headers: headers)
+        for _ in 0..<3 { _ = await fixture.get("/v1/kv/app/a") }
+        _ = await fixture.put("/v1/kv/app/b", "1")
+        _ = await fixture.ask("GET", "/v1/kv/app/c", headers: headers)
+        self.deliver(fixture)
+        let found = await fixture.ask("GET", "/v1/internal/acl/dry-run", headers: headers)
         let refusals = try JSONValue.parse(found.bytes).fields["Refusals"]?.elements.map(\.fields) ?? []
         let seen = refusals.map { "\($0["Access"]?.text ?? "") \($0["Name"]?.text ?? "") \($0["Count"]?.integer ?? 0)" }
         #expect(seen == ["read app/a 3", "write app/b 1"])
         #expect(refusals.allSatisfy { $0["Node"]?.text == "s1" && $0["AccessorID"]?.text == "" })
-        #expect(await desk.get("/v1/internal/acl/dry-run").status == 403)
+        #expect(await fixture.get("/v1/internal/acl/dry-run").status == 403)
 
         let rules = #"{"Name":"app","Rules":"key_prefix \"app/\" { policy = \"write\" }"}"#
-        _ = await desk.ask("PUT", "/v1/acl/policy", rules, headers: headers)
+        _ = await fixture.ask("PUT", "/v1/acl/policy", rules, headers: headers)
         let anonymous = #"{"Policies":[{"Name":"app"}]}"#
-        let changed = await desk.ask(
+        let changed = await fixture.ask(
             "PUT", "/v1/acl/token/00000000-0000-0000-0000-000000000002", anonymous, headers: headers)
         #expect(changed.status == 200, "\(changed.short)")
-        let after = await desk.ask("GET", "/v1/internal/acl/dry-run", headers: headers)
+        let after = await fixture.ask("GET", "/v1/internal/acl/dry-run", headers: headers)
         #expect(after.body.contains(#""Refusals":[]"#), "\(after.short)")
     }
 
     /// What an agent does every few seconds.
-    private func deliver(_ desk: Desk) {
-        guard let store = desk.uses[0].store else { return }
-        for uses in desk.uses.dropFirst() { store.take(uses.collect(at: self.now), from: "s1", at: self.now) }
+    private func deliver(_ fixture: APIFixture) {
+        guard let store = fixture.uses[0].store else { return }
+        for uses in fixture.uses.dropFirst() { store.take(uses.collect(at: self.now), from: "s1", at: self.now) }
     }
 
     private var now: UInt64 { SystemClock.wallTime() / 1_000_000_000 }
 
     @Test("New tokens are not unused, and only who may read tokens may ask")
     func unused() async throws {
-        let access = AccessDesk()
+        let access = AccessFixture()
         let management = await access.bootstrap()
         let token = await access.token(#"key "a" { policy = "read" }"#, by: management)
         let answer = await access.ask("GET", "internal/acl/unused?days=1", as: management)

@@ -7,12 +7,12 @@ import Units
 
 /// Requests that an agent answers from its own views.
 @Suite(.inOneRole("each test asks a server and an agent")) struct ViewReadTests {
-    let server = Desk()
-    let agent: Desk
+    let server = APIFixture()
+    let agent: APIFixture
 
     init() {
         let server = self.server
-        self.agent = Desk(
+        self.agent = APIFixture(
             cluster: FakeCluster(isServer: false, source: server.cluster) { await server.api.respond(to: $0) })
     }
 

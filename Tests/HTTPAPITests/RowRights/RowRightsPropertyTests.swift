@@ -4,7 +4,7 @@ import TestSupport
 import Testing
 
 /// Random tokens send random writes. Each row that differs afterwards must be one that the token may write.
-@Suite(.inOneRole("servers check the writes to the cluster, and `AgentDesk` has both ways of an agent's own"))
+@Suite(.inOneRole("servers check the writes to the cluster, and `AgentFixture` has both ways of an agent's own"))
 struct RowRightsPropertyTests {
     private struct Writer {
         var secret: String
@@ -32,11 +32,11 @@ struct RowRightsPropertyTests {
         }
     }
 
-    private func writers(_ desk: AgentDesk, _ random: inout SeededGenerator) async -> [Writer] {
+    private func writers(_ fixture: AgentFixture, _ random: inout SeededGenerator) async -> [Writer] {
         var writers: [Writer] = []
         for _ in 0..<8 {
             let rules = PlainRules(&random)
-            writers.append(Writer(secret: await desk.token(rules.text), rules: rules))
+            writers.append(Writer(secret: await fixture.token(rules.text), rules: rules))
         }
         return writers
     }
@@ -45,18 +45,18 @@ struct RowRightsPropertyTests {
     func cluster() async throws {
         var tally = Tally()
         for seed in 1...4 as ClosedRange<UInt64> {
-            let desk = try await AgentDesk()
-            await desk.agent.stop()
+            let fixture = try await AgentFixture()
+            await fixture.agent.stop()
             var writes = RandomWrites(seed: seed)
-            let writers = await self.writers(desk, &writes.random)
-            var before = OwnedRows(desk.link.registry)
+            let writers = await self.writers(fixture, &writes.random)
+            var before = OwnedRows(fixture.link.registry)
             for step in 0..<400 {
                 let (write, writer) = (writes.ofCluster(), writes.random.pick(writers))
                 let isRoot = step < 20 || writes.random.chance(25)
-                let index = desk.link.registry.appliedIndex
-                let reply = await desk.ask(
-                    write.method, write.target, write.body, as: isRoot ? desk.root : writer.secret)
-                let after = desk.link.registry.appliedIndex == index ? before : OwnedRows(desk.link.registry)
+                let index = fixture.link.registry.appliedIndex
+                let reply = await fixture.ask(
+                    write.method, write.target, write.body, as: isRoot ? fixture.root : writer.secret)
+                let after = fixture.link.registry.appliedIndex == index ? before : OwnedRows(fixture.link.registry)
                 let trespasses = before.trespasses(to: after, by: writer.rules)
                 if isRoot {
                     #expect(!reply.body.contains("Permission denied"), "\(write)")
@@ -68,7 +68,7 @@ struct RowRightsPropertyTests {
                 if write.method == "POST", reply.status == 200 {
                     writes.ids[write.kind, default: []].append(reply.text("ID"))
                 }
-                writes.ids["session"] = desk.link.registry.allSessions().value
+                writes.ids["session"] = fixture.link.registry.allSessions().value
                     .sorted { $0.createIndex < $1.createIndex }.map(\.id)
                 before = after
             }
@@ -83,18 +83,18 @@ struct RowRightsPropertyTests {
     func races() async throws {
         var lateRefusals = 0
         for seed in 5...8 as ClosedRange<UInt64> {
-            let desk = try await AgentDesk()
-            await desk.agent.stop()
-            let cluster = desk.link.cluster
+            let fixture = try await AgentFixture()
+            await fixture.agent.stop()
+            let cluster = fixture.link.cluster
             var writes = RandomWrites(seed: seed)
-            let writers = await self.writers(desk, &writes.random)
+            let writers = await self.writers(fixture, &writes.random)
             var before = OwnedRows(cluster.committed)
             for step in 0..<300 {
                 if step % 25 == 0 { cluster.holdWrites() }
                 let (write, writer) = (writes.ofCluster(), writes.random.pick(writers))
                 let (isRoot, index) = (step < 20 || writes.random.chance(40), cluster.committed.appliedIndex)
-                let reply = await desk.ask(
-                    write.method, write.target, write.body, as: isRoot ? desk.root : writer.secret)
+                let reply = await fixture.ask(
+                    write.method, write.target, write.body, as: isRoot ? fixture.root : writer.secret)
                 let after = cluster.committed.appliedIndex == index ? before : OwnedRows(cluster.committed)
                 let trespasses = isRoot ? [] : before.trespasses(to: after, by: writer.rules)
                 try #require(trespasses == [], "seed \(seed), step \(step): \(write)\n\(writer.rules.text)")
@@ -122,19 +122,19 @@ struct RowRightsPropertyTests {
     func agent(isServer: Bool) async throws {
         var tally = Tally()
         for seed in 1...5 as ClosedRange<UInt64> {
-            let desk = try await AgentDesk(isServer: isServer)
+            let fixture = try await AgentFixture(isServer: isServer)
             var writes = RandomWrites(seed: seed)
-            let writers = await self.writers(desk, &writes.random)
-            #expect(await desk.put("catalog/register", Self.byHand, as: desk.root).status == 200)
-            var foreign = OwnedRows(desk.link.registry)
+            let writers = await self.writers(fixture, &writes.random)
+            #expect(await fixture.put("catalog/register", Self.byHand, as: fixture.root).status == 200)
+            var foreign = OwnedRows(fixture.link.registry)
             foreign.rows["node s1"] = nil
             for place in foreign.rows.keys { foreign.rows[place]?.removers.append(Right("node", "s1")) }
             for step in 0..<80 {
                 let (write, writer) = (writes.ofAgent(), writes.random.pick(writers))
                 let isRoot = writes.random.chance(step < 30 ? 10 : 40)
-                let before = await self.localRows(desk)
-                let reply = await desk.put(write.target, write.body, as: isRoot ? desk.root : writer.secret)
-                let after = await self.localRows(desk)
+                let before = await self.localRows(fixture)
+                let reply = await fixture.put(write.target, write.body, as: isRoot ? fixture.root : writer.secret)
+                let after = await self.localRows(fixture)
                 var trespasses = before.trespasses(to: after, by: writer.rules)
                 if isRoot {
                     if !trespasses.isEmpty { tally.caught += 1 }
@@ -143,9 +143,9 @@ struct RowRightsPropertyTests {
                     tally.add(write, reply, hasChanged: !before.differences(to: after).isEmpty)
                 }
                 // The catalog gets this after everything that the request has caused.
-                try await desk.agent.request(.maintainNode(enabled: step % 2 == 0, reason: ""))
+                try await fixture.agent.request(.maintainNode(enabled: step % 2 == 0, reason: ""))
                 // The agent repeats refused registrations later, each with its own token. Removals have none.
-                for sent in desk.link.takeWrites() {
+                for sent in fixture.link.takeWrites() {
                     var now = OwnedRows(sent.after)
                     // A check of the node in place of a service's check is a removal, and a row of the node's own.
                     now.rows = now.rows.filter { place, row in
@@ -161,13 +161,13 @@ struct RowRightsPropertyTests {
                 }
                 try #require(trespasses == [], "seed \(seed), step \(step): \(write)\n\(writer.rules.text)")
             }
-            await desk.agent.stop()
+            await fixture.agent.stop()
         }
         tally.expect(["register": 20, "deregister": 6, "check": 8])
     }
 
-    private func localRows(_ desk: AgentDesk) async -> OwnedRows {
-        let state = await desk.agent.state()
+    private func localRows(_ fixture: AgentFixture) async -> OwnedRows {
+        let state = await fixture.agent.state()
         var rows = OwnedRows()
         rows.add(state.services, state.checks, on: "s1", as: "local ")
         return rows

@@ -10,10 +10,10 @@ import Units
 @Suite(.inOneRole("only servers check writes")) struct WriteRaceTests {
     private typealias Write = (target: String, body: String)
 
-    private let access = AccessDesk()
+    private let access = AccessFixture()
     private let root: String
     private let web: String
-    private var cluster: FakeCluster { self.access.desk.cluster }
+    private var cluster: FakeCluster { self.access.fixture.cluster }
 
     init() async {
         self.root = await self.access.bootstrap()
@@ -90,7 +90,7 @@ import Units
         envelope.command.register.node.name = "n1"
         (envelope.command.register.service.id, envelope.command.register.service.name) = ("x", "web")
         let server = WriteAuthor(.server, token: "", caller: nil)
-        let agent = WriteAuthor(.agent, token: self.web, caller: self.access.desk.callers.known(self.web))
+        let agent = WriteAuthor(.agent, token: self.web, caller: self.access.fixture.callers.known(self.web))
         func refusals() -> [String] {
             [server, agent].map { $0.refusal(of: envelope, in: self.cluster.committed) ?? "" }
         }

@@ -10,8 +10,8 @@ import Testing
 import Units
 
 /// One of two APIs with the same state and the default policy `deny`. One takes the fast paths, and the other never does.
-struct TwinDesk {
-    let desk: Desk
+struct TwinFixture {
+    let fixture: APIFixture
     let counts = FastPathCounts()
     /// Counts the requests of a client agent that its server has answered on the event loop.
     let forwardedOnLoop = Counter()
@@ -45,10 +45,10 @@ struct TwinDesk {
         (access.isEnabled, access.defaultPolicy, access.tokenTTL) = (true, .deny, .seconds(3600))
         var tokens = AccessTokens()
         tokens.recovery = Self.recovery
-        self.desk = Desk(
+        self.fixture = APIFixture(
             settings: settings, access: access, slots: AccessTokenSlots(tokens), audit: audit,
             forward: { [counter = self.forwardedOnLoop] in await Self.forward($0, to: $1, counter) })
-        self.pipeline = HTTPPipeline(api: self.desk.api, tls: nil)
+        self.pipeline = HTTPPipeline(api: self.fixture.api, tls: nil)
         await self.fill()
     }
 
@@ -71,7 +71,8 @@ struct TwinDesk {
     }
 
     private func fill() async {
-        #expect(await self.desk.put("/v1/acl/bootstrap", #"{"BootstrapSecret":"\#(Self.management)"}"#).status == 200)
+        #expect(
+            await self.fixture.put("/v1/acl/bootstrap", #"{"BootstrapSecret":"\#(Self.management)"}"#).status == 200)
         // The accessor of the first token is random, and the answers of both APIs must be the same.
         await self.put(
             "acl/token",
@@ -88,7 +89,7 @@ struct TwinDesk {
         await self.register("db", on: 2, port: 81, status: "passing")
         var command = LogCommand()
         (command.sessionCreate.id, command.sessionCreate.node) = (Self.session, "n1")
-        self.desk.cluster.apply(command)
+        self.fixture.cluster.apply(command)
         for key in ["a", "a/b", "secret"] { await self.put("kv/\(key)", "first") }
     }
 
@@ -96,7 +97,7 @@ struct TwinDesk {
     static let everything = id(5)
 
     func put(_ target: String, _ body: String) async {
-        let reply = await self.desk.ask("PUT", "/v1/" + target, body, headers: [("X-Consul-Token", Self.management)])
+        let reply = await self.fixture.ask("PUT", "/v1/" + target, body, headers: [("X-Consul-Token", Self.management)])
         #expect(reply.status == 200, "\(target): \(reply.short)")
     }
 

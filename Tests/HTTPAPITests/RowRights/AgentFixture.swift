@@ -11,8 +11,8 @@ import Synchronization
 import Units
 
 /// The API of a node with access control and a real local agent. Its checks never run.
-struct AgentDesk {
-    let access = AccessDesk()
+struct AgentFixture {
+    let access = AccessFixture()
     let root: String
     let agent: LocalAgent
     let link: Link
@@ -31,8 +31,8 @@ struct AgentDesk {
         private let isServer: Bool
         private let writes = Mutex<[Write]>([])
 
-        init(_ desk: Desk, isServer: Bool) {
-            (self.cluster, self.callers, self.isServer) = (desk.cluster, desk.callers, isServer)
+        init(_ fixture: APIFixture, isServer: Bool) {
+            (self.cluster, self.callers, self.isServer) = (fixture.cluster, fixture.callers, isServer)
         }
 
         var identity: LocalIdentity { self.cluster.identity }
@@ -93,23 +93,25 @@ struct AgentDesk {
     }
 
     init(isServer: Bool = false) async throws {
-        let desk = self.access.desk
+        let fixture = self.access.fixture
         let logger = Logger(label: "test") { _ in SwiftLogNoOpLogHandler() }
         var settings = LocalAgentSettings(
-            nodeName: "s1", nodeUUID: desk.cluster.identity.nodeUUID, datacenter: "dc1", address: "10.0.0.1", seed: 1,
+            nodeName: "s1", nodeUUID: fixture.cluster.identity.nodeUUID, datacenter: "dc1", address: "10.0.0.1",
+            seed: 1,
             wallClock: { 0 })
         // Only requests make the agent write, and each waits for the catalog.
         (settings.syncInterval, settings.failedSyncInterval) = (.seconds(3600), .seconds(3600))
         (settings.catalogWait, settings.confirmationLimit, settings.lateWriteLimit) = (
             .seconds(60), .seconds(60), .zero
         )
-        self.link = Link(desk, isServer: isServer)
+        self.link = Link(fixture, isServer: isServer)
         self.agent = LocalAgent(
             settings: settings, cluster: self.link, catalog: self.link, store: Surroundings(),
             facilities: Surroundings(),
             logger: logger)
         self.api = HTTPAPI(
-            cluster: desk.cluster, routes: .complete(agent: self.agent, snapshot: desk.snapshot), callers: desk.callers,
+            cluster: fixture.cluster, routes: .complete(agent: self.agent, snapshot: fixture.snapshot),
+            callers: fixture.callers,
             logger: logger)
         self.root = await self.access.bootstrap()
         try await self.agent.start(holdsChecks: true)

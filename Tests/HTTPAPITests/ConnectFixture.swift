@@ -11,8 +11,8 @@ import Synchronization
 import Testing
 
 /// A server of a cluster with a mesh: its CA, and the manager of its own services' certificates.
-struct ConnectDesk {
-    let desk: Desk
+struct ConnectFixture {
+    let fixture: APIFixture
     let manager: MeshCertificateManager
     let authority: MeshAuthorityService
     /// How the server asks itself, and how a client agent with the same name and id asks it.
@@ -25,26 +25,26 @@ struct ConnectDesk {
         func save(_ bytes: [UInt8]) async throws { self.bytes.withLock { $0 = bytes } }
     }
 
-    init(_ desk: Desk = Desk()) {
-        self.desk = desk
+    init(_ fixture: APIFixture = APIFixture()) {
+        self.fixture = fixture
         let logger = Logger(label: "test", factory: { _ in SwiftLogNoOpLogHandler() })
         let secret = ClusterSecret.generate()
-        let (server, cluster) = (self.desk.server, self.desk.cluster)
+        let (server, cluster) = (self.fixture.server, self.fixture.cluster)
         self.authority = MeshAuthorityService(
             cluster: cluster, clusterID: secret.clusterID, sealer: Sealer(secret), leads: { true }, logger: logger)
-        let names = MeshNames(self.desk.agent)
+        let names = MeshNames(self.fixture.agent)
         self.local = LocalMeshQuestions(
-            server: cluster, authority: self.authority, callers: desk.callers, domain: server.settings.domain,
+            server: cluster, authority: self.authority, callers: fixture.callers, domain: server.settings.domain,
             readTimeout: server.settings.readTimeout)
         self.forwarded = ForwardedMeshQuestions { [weak server] request, _ throws(ClusterError) in
             guard let server else { throw .shuttingDown }
             return await server.respond(to: Self.signed(request, cluster.identity.nodeUUID), origin: "s1")
         }
-        let servers = desk.api === server ? self.local : self.forwarded
+        let servers = fixture.api === server ? self.local : self.forwarded
         self.manager = MeshCertificateManager(
             store: Memory(), isRegistered: { await names.contains($0) }, logger: logger, servers: servers)
-        self.desk.mesh.take(MeshAccess(credentials: self.manager))
-        self.desk.serverMesh.take(MeshAccess(authority: self.authority, credentials: self.manager))
+        self.fixture.mesh.take(MeshAccess(credentials: self.manager))
+        self.fixture.serverMesh.take(MeshAccess(authority: self.authority, credentials: self.manager))
     }
 
     /// Adds the header with which a server marks requests from an agent.
@@ -56,11 +56,11 @@ struct ConnectDesk {
 
     /// Registers a service on this node, in the agent and in the catalog.
     func register(_ service: String) async throws {
-        let reply = await self.desk.put("/v1/agent/service/register", #"{"Name":"\#(service)","Port":80}"#)
+        let reply = await self.fixture.put("/v1/agent/service/register", #"{"Name":"\#(service)","Port":80}"#)
         #expect(reply.status == 200)
-        let node = #""Node":"s1","ID":"\#(self.desk.cluster.identity.nodeUUID)","Address":"10.0.0.1""#
+        let node = #""Node":"s1","ID":"\#(self.fixture.cluster.identity.nodeUUID)","Address":"10.0.0.1""#
         #expect(
-            await self.desk.put("/v1/catalog/register", #"{\#(node),"Service":{"Service":"\#(service)"}}"#).short
+            await self.fixture.put("/v1/catalog/register", #"{\#(node),"Service":{"Service":"\#(service)"}}"#).short
                 == "200 true")
     }
 
@@ -75,7 +75,7 @@ struct ConnectDesk {
         asked.headers = token.map { [PeerHeader("X-Consul-Token", $0)] } ?? []
         let csr = try request ?? MeshKey().request()
         asked.body = .init(MeshWire.encode(MeshSignRequest(service: service, request: csr)))
-        let answer = await self.desk.server.respond(to: Self.signed(asked, id), origin: node)
+        let answer = await self.fixture.server.respond(to: Self.signed(asked, id), origin: node)
         return (Int(answer.status), String(decoding: answer.body, as: UTF8.self))
     }
 }

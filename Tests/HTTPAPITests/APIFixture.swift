@@ -17,7 +17,7 @@ import Units
 
 /// The API with a cluster, an agent and a snapshot store in memory. Requests don't need a socket. A test that runs in
 /// both roles first gets a server's API, and then that of a client agent with a server behind it.
-struct Desk {
+struct APIFixture {
     /// The servers' state, in both roles.
     let cluster: FakeCluster
     let agent = FakeAgent()

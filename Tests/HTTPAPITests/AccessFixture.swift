@@ -7,8 +7,8 @@ import Testing
 import Units
 
 /// The API of a cluster with access control and the default policy `deny`.
-struct AccessDesk {
-    let desk: Desk
+struct AccessFixture {
+    let fixture: APIFixture
     /// The number in the reset file.
     let reset: ResetFile
     /// Decides whether tokens have expired.
@@ -39,19 +39,19 @@ struct AccessDesk {
         var access = AccessSettings()
         (access.isEnabled, access.defaultPolicy) = (!isOpen, .deny)
         let clock = self.clock
-        self.desk = Desk(
+        self.fixture = APIFixture(
             settings: settings, access: access, identities: self.identities, audit: audit, serverAudit: serverAudit,
             wallTime: { clock.now })
     }
 
     /// Sends a request with a token; "" for none.
     func ask(_ method: String, _ target: String, _ body: String = "", as token: String) async -> Reply {
-        await self.desk.ask(
+        await self.fixture.ask(
             method, "/v1/" + target, body, headers: token.isEmpty ? [] : [("X-Consul-Token", token)])
     }
 
     /// The secret of the first management token.
-    func bootstrap() async -> String { await self.desk.put("/v1/acl/bootstrap").text("SecretID") }
+    func bootstrap() async -> String { await self.fixture.put("/v1/acl/bootstrap").text("SecretID") }
 
     /// The secret of a new token with these rules.
     func token(_ rules: String, by management: String) async -> String {
