@@ -15,7 +15,7 @@ AGENTS ?= 1
 ACL ?=
 PROXY ?= envoy
 
-.PHONY: debug up down mesh-demo test test-nomad test-providers verify chaos bench simulate acceptance lint format pictures package dist \
+.PHONY: debug up down mesh-demo test test-nomad test-providers test-platform verify chaos bench simulate acceptance lint format pictures package dist \
     build build-all needs-build needs-test needs-bench needs-chaos clean
 
 debug: needs-build
@@ -66,6 +66,11 @@ test-nomad: needs-test build
 # Logins with a real Kubernetes and a real Vault. PROVIDERS=folder has their programs; else micromamba installs them.
 test-providers: needs-test build
 	Tests/Integration/providers/run
+
+# A real Vault, OpenTofu and Traefik, and the whole platform. scripts/fetch-conda installs the programs.
+test-platform: needs-test build
+	@.ci/need containernetworking-plugins iptables
+	Tests/Integration/platform/run
 
 # `test`, and slower tests that rarely find anything.
 verify: test needs-chaos

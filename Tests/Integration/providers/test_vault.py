@@ -1,9 +1,7 @@
 # takes: 40 s
-# needs: envoy
+# needs: envoy, vault
 """A real Vault behind a proxy: identity tokens log in and pass sidecars, and people use its OIDC provider."""
 
-import os
-import pathlib
 import re
 import secrets
 import urllib.parse
@@ -11,10 +9,10 @@ import urllib.parse
 import pytest
 from company import Certificates, WebProxy
 from conftest import new_folder
-from harness import SERAI, Cluster, Token, eventually, free_port, request, tls_context
+from harness import SERAI, Cluster, Token, eventually, find_program, free_port, request, tls_context
 from logins import add_method, login, services
 
-PROGRAM = pathlib.Path(os.environ["PROVIDERS"]) / "vault"
+PROGRAM = find_program("vault")
 BACK = "http://localhost:8550/oidc/callback"
 CLAIMS = '{"name": {{identity.entity.name}}, "groups": {{identity.entity.groups.names}}}'
 MAPPINGS = {"ClaimMappings": {"name": "name"}, "ListClaimMappings": {"groups": "groups"}}

@@ -47,6 +47,11 @@ def run(
     return done
 
 
+def find_program(name: str) -> str:
+    """The path of a program of `scripts/fetch-conda`. A test names it in its `# needs:` line, too."""
+    return run(ROOT / "scripts/fetch-conda", name, timeout=900).stdout.strip()
+
+
 class Process:
     """A program in the background. Its output is appended to `log`.
 
