@@ -9,10 +9,10 @@ import urllib.parse
 import pytest
 from company import Certificates, WebProxy
 from conftest import new_folder
-from harness import SERAI, Cluster, Token, eventually, find_program, free_port, request, tls_context
+from harness import SERAI, Cluster, Token, eventually, request
+from harness.vaults import ServerCertificate, Vault
 from logins import add_method, login, services
 
-PROGRAM = find_program("vault")
 BACK = "http://localhost:8550/oidc/callback"
 CLAIMS = '{"name": {{identity.entity.name}}, "groups": {{identity.entity.groups.names}}}'
 MAPPINGS = {"ClaimMappings": {"name": "name"}, "ListClaimMappings": {"groups": "groups"}}
@@ -24,32 +24,16 @@ def cluster(setting):
         yield running
 
 
-class Vault:
+class Provider(Vault):
     """Only the proxy knows its name. Ada is in the group `ops`, and Bob in none."""
 
     def __init__(self, cluster):
-        folder, port = new_folder(), free_port()
-        self.url, self.local = f"https://vault.test:{port}", f"https://127.0.0.1:{port}"
+        folder = new_folder()
         certificates = Certificates(folder, "DNS:vault.test,IP:127.0.0.1")
-        self.authority, self.tls = certificates.issuing, tls_context(certificates.root)
-        (folder / "vault.hcl").write_text(f"""
-            api_addr      = "{self.url}"
-            disable_mlock = true
-            storage "inmem" {{}}
-            listener "tcp" {{
-              address       = "127.0.0.1:{port}"
-              tls_cert_file = "{certificates.chain}"
-              tls_key_file  = "{certificates.key}"
-            }}
-        """)
-        quiet = [f"HOME={folder}", "CHECKPOINT_DISABLE=1", "AWS_EC2_METADATA_DISABLED=true"]
-        cluster.spawn("vault", ["env", "-i", *quiet, PROGRAM, "server", "-config", folder / "vault.hcl"])
-        self.root = ""
-        eventually(lambda: self.ask("sys/seal-status"), what="Vault listens", seconds=120, pause=0.5)
-        keys = self.ask("sys/init", {"secret_shares": 1, "secret_threshold": 1})
-        self.ask("sys/unseal", {"key": keys["keys"][0]})
-        self.root = keys["root_token"]
-        eventually(lambda: self.ask("sys/health"), what="Vault is active")
+        self.authority = certificates.issuing
+        served = ServerCertificate(certificates.chain, certificates.key, certificates.root)
+        super().__init__(cluster, folder, public_host="vault.test", certificate=served)
+        self.open()
         self.ask("sys/auth/userpass", {"type": "userpass"})
         self.ask("sys/policy/people", {"policy": 'path "identity/oidc/token/*" { capabilities = ["read"] }'})
         self.ask("identity/oidc/key/serai", {"allowed_client_ids": ["*"]})
@@ -57,12 +41,6 @@ class Vault:
         people = {name: self.person(name) for name in ("ada", "bob")}
         self.ask("identity/group", {"name": "ops", "member_entity_ids": [people["ada"]["entity_id"]]})
         self.people = {name: person["client_token"] for name, person in people.items()}
-
-    def ask(self, path, body=None, token=None):
-        headers = {"X-Vault-Token": token or self.root}
-        answer = request(f"{self.local}/v1/{path}", "POST" if body else "GET", body, headers=headers, tls=self.tls)
-        assert answer.status in (200, 204), answer
-        return answer.json() if answer.body else None
 
     def person(self, name):
         password = secrets.token_hex()
@@ -77,7 +55,7 @@ class Vault:
 
 @pytest.fixture(scope="module")
 def vault(cluster):
-    return Vault(cluster)
+    return Provider(cluster)
 
 
 @pytest.mark.parametrize(("source", "path"), [("OIDCDiscovery", ""), ("JWKS", "/.well-known/keys")])
