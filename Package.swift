@@ -48,6 +48,7 @@ let modules: [Module] = [
     Module(name: "JSON", imports: ["Units"]),
     Module(name: "APIModel", imports: ["Units", "JSON"]),
     Module(name: "PersistentMap", imports: ["Units"], testsCompute: true),
+    Module(name: "TextFiles"),
     Module(name: "Pattern"),
     Module(name: "Filter", imports: ["Pattern"]),
     Module(name: "HCL", imports: ["JSON"], optimized: false),
@@ -83,7 +84,7 @@ let modules: [Module] = [
         testImports: ["FaultDisk"], testsCompute: true),
     Module(name: "FaultDisk", imports: ["Storage", "CFaultVFS"], tested: false),
     Module(
-        name: "Certificates", imports: ["Cryptography", "Units", "Protocol"], testImports: ["Processes"],
+        name: "Certificates", imports: ["Cryptography", "Units", "TextFiles", "Protocol"], testImports: ["Processes"],
         optimized: false),
     Module(
         name: "Transport", imports: ["Units", "Protocol", "Raft", "Threads", "Certificates"],
@@ -157,7 +158,7 @@ let modules: [Module] = [
     Module(
         name: "HTTPAPI",
         imports: [
-            "Units", "JSON", "APIModel", "Filter", "Protocol", "Registry", "CatalogFilters", "MeshPolicy",
+            "Units", "TextFiles", "JSON", "APIModel", "Filter", "Protocol", "Registry", "CatalogFilters", "MeshPolicy",
             "PreparedQueries", "AccessPolicy", "Threads", "CZlib", "Certificates", "ClusterAPI", "Audit",
             "Authentication", "LocalAgent",
         ],
@@ -234,14 +235,16 @@ let modules: [Module] = [
     Module(
         name: "AgentConfig",
         imports: [
-            "Units", "JSON", "APIModel", "Pattern", "HCL", "Registry", "MeshPolicy", "AccessPolicy", "Replica",
+            "Units", "TextFiles", "JSON", "APIModel", "Pattern", "HCL", "Registry", "MeshPolicy", "AccessPolicy",
+            "Replica",
             "Storage", "Certificates", "WebClient", "HealthChecks", "ClusterAPI", "Audit", "LocalAgent", "HTTPAPI",
             "DNSServer",
         ], products: [nioCore, nioSSL], tested: false, optimized: false),
     Module(
         name: "Agent",
         imports: [
-            "Units", "JSON", "Pattern", "HCL", "Protocol", "DNSCodec", "Raft", "Registry", "MeshPolicy", "AccessPolicy",
+            "Units", "TextFiles", "JSON", "Pattern", "HCL", "Protocol", "DNSCodec", "Raft", "Registry", "MeshPolicy",
+            "AccessPolicy",
             "Replica", "Processes", "Threads", "Storage", "Certificates", "Transport", "WebClient", "APIClient",
             "HealthChecks", "IdentityProviders", "ClusterAPI", "Audit", "Authentication", "MeshCA", "Cluster",
             "LocalAgent", "Xds", "SnapshotArchive", "HTTPAPI", "AgentRoutes", "MeshRoutes", "OperatorRoutes",
@@ -250,18 +253,21 @@ let modules: [Module] = [
         products: [nioCore, nioPosix, nioHTTP1, nioSSL, logging],
         testImports: ["APIModel", "Compatibility"], optimized: false),
     Module(
-        name: "Terminal", imports: ["Units", "JSON", "HCL", "Processes", "Storage", "WebClient", "APIClient"],
+        name: "Terminal",
+        imports: ["Units", "TextFiles", "JSON", "HCL", "Processes", "Storage", "WebClient", "APIClient"],
         products: [arguments, nioSSL], tested: false, optimized: false),
     Module(
         name: "MeshCommands",
         imports: [
-            "Units", "JSON", "APIModel", "HCL", "MeshPolicy", "Processes", "APIClient", "LocalAgent", "SidecarProxy",
+            "Units", "TextFiles", "JSON", "APIModel", "HCL", "MeshPolicy", "Processes", "APIClient", "LocalAgent",
+            "SidecarProxy",
             "AgentConfig", "Terminal",
         ], products: [arguments, nioCore, nioPosix, logging], optimized: false),
     Module(
         name: "serai",
         imports: [
-            "Units", "JSON", "Pattern", "HCL", "Protocol", "Raft", "Registry", "MeshPolicy", "AccessPolicy", "Replica",
+            "Units", "TextFiles", "JSON", "Pattern", "HCL", "Protocol", "Raft", "Registry", "MeshPolicy",
+            "AccessPolicy", "Replica",
             "Processes", "Allocator", "Gzip", "Storage", "Certificates", "WebClient", "APIClient", "ClusterAPI",
             "Audit", "Cluster", "LocalAgent", "SnapshotArchive", "SidecarProxy", "AgentConfig", "Agent", "Terminal",
             "MeshCommands",
@@ -385,7 +391,8 @@ if Context.environment["SERAI_FUZZ"] != nil {
         ("Pattern", nil, []),
         ("Filter", nil, ["Pattern"]),
         ("Cryptography", nil, ["COpenSSL", "Units"]),
-        ("Certificates", nil, ["Cryptography", "Units", "Protocol"]),
+        ("TextFiles", nil, []),
+        ("Certificates", nil, ["Cryptography", "Units", "TextFiles", "Protocol"]),
         ("AccessPolicy", ["Login/AuthMethodSettings.swift"], []),
         (
             "IdentityProviders",
@@ -423,7 +430,7 @@ if Context.environment["SERAI_FUZZ"] != nil {
         ("http", ["Units", "JSON", "HTTPAPI", nioCore]),
         ("definitions", ["Units", "JSON", "APIModel", "LocalAgent"]),
         ("dns", ["Units", "DNSCodec"]),
-        ("hcl", ["Units", "HCL"]),
+        ("hcl", ["Units", "TextFiles", "HCL"]),
         ("filter", ["Units", "Filter"]),
         ("der", ["Units", "Cryptography"]),
         ("x509", ["Units", "Cryptography", "Certificates"]),

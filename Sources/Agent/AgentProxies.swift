@@ -21,6 +21,8 @@ final class AgentProxies: Sendable {
     private let agent: LocalAgent
     private let logger: Logger
     private let connectionChecks = Mutex<Task<Void, Never>?>(nil)
+    /// The certificates of `ports.grpc_tls`.
+    private let tls = Mutex<ServerTLS?>(nil)
 
     /// - Parameter fallback: the action for connections between services that match no intention.
     init(
@@ -84,6 +86,7 @@ final class AgentProxies: Sendable {
             } catch {
                 throw AgentFailure("ports.grpc_tls: xDS can't be served over TLS: \(error)")
             }
+            self.tls.withLock { $0 = tls }
             listeners += self.configuration.grpcTLSAddresses.map {
                 ("ports.grpc_tls", XdsListener(address: $0, port: port) { try tls.addHandlers(to: $0) })
             }
@@ -109,6 +112,9 @@ final class AgentProxies: Sendable {
         }
         self.connectionChecks.withLock { $0 = task }
     }
+
+    /// New connections get these certificates. Open streams continue.
+    func take(_ tls: ServerTLS) { self.tls.withLock { $0 }?.take(tls) }
 
     /// Stops sending updates, so that Envoy proxies continue with their current configuration. Call this before the
     /// node leaves the cluster. Otherwise they would be told that its services are gone.

@@ -1,6 +1,7 @@
 import FoundationEssentials
 import HTTPAPI
 import NIOPosix
+import TextFiles
 
 extension BootstrapReset {
     /// The file `acl-bootstrap-reset` in a server's data directory, as in Consul. Reads and writes run on threads that may
@@ -10,7 +11,7 @@ extension BootstrapReset {
         return BootstrapReset(
             read: {
                 let text = try? await NIOThreadPool.singleton.runIfActive {
-                    try String(contentsOfFile: path, encoding: .utf8)
+                    try PlainText.string(Array(Data(contentsOf: URL(fileURLWithPath: path))))
                 }
                 let words = text?.split(whereSeparator: \.isWhitespace) ?? []
                 return words.count == 1 ? UInt64(words[0]) : nil

@@ -20,17 +20,7 @@ extension RunningAgent {
     /// The text of the join token, from the configuration or from its file. A missing file matters only if the node has
     /// not joined yet, and the modules below check that.
     static func joinToken(_ configuration: AgentConfiguration) throws(AgentFailure) -> String? {
-        if let token = configuration.joinToken { return token }
-        guard let path = configuration.joinTokenFile else { return nil }
-        let file = open(path, O_RDONLY | O_CLOEXEC)
-        if file < 0 && errno == ENOENT { return nil }
-        guard file >= 0 else { throw AgentFailure("join_token_file \(path): \(String(cString: strerror(errno)))") }
-        defer { close(file) }
-        var bytes = [UInt8](repeating: 0, count: 4096)
-        let count = bytes.withUnsafeMutableBytes { read(file, $0.baseAddress, $0.count) }
-        guard count >= 0 else { throw AgentFailure("join_token_file \(path): \(String(cString: strerror(errno)))") }
-        let text = String(decoding: bytes[..<count], as: UTF8.self).split(whereSeparator: \.isWhitespace)
-        return text.first.map(String.init) ?? ""
+        do { return try configuration.readJoinToken() } catch { throw AgentFailure("\(error)") }
     }
 
     static func addresses(_ configuration: AgentConfiguration) -> [String] {

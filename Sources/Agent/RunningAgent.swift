@@ -41,6 +41,9 @@ package final class RunningAgent: Sendable {
     /// Nil on a client agent.
     private let entries: BootstrapEntries?
     private let reloads: Reloads
+    private let automaticReloads: AutomaticReloads
+    /// Why the last reload failed. Nil after a good one.
+    private let reloadFailure = Mutex<String?>(nil)
     private let readAgain: @Sendable () throws -> AgentConfiguration
     private let logger: Logger
     /// True after a request to leave. It waits longer for a server than a signal does.
@@ -89,6 +92,7 @@ package final class RunningAgent: Sendable {
                 throw error
             }
             agent.sayWhoIsHere()
+            agent.automaticReloads.start { [weak agent] in await agent?.reload(isAutomatic: true) }
             ServiceManager.shared.follow(agent.questions(group))
             Task { await ProgramPages.releaseAfterStart() }
             return agent
@@ -172,6 +176,7 @@ package final class RunningAgent: Sendable {
         self.watches = Watches(http: http, logger: logger)
         self.entries = entries
         self.reloads = Reloads()
+        self.automaticReloads = AutomaticReloads(configuration.watchedFiles)
         self.readAgain = reload
         self.logger = logger
         facilities.set(
@@ -322,12 +327,18 @@ package final class RunningAgent: Sendable {
             services: configuration.serviceDefinitions, checks: configuration.checkDefinitions)
     }
 
-    /// Handles SIGHUP. If the new configuration has an error, that is logged and the old one stays.
-    func reload() async {
+    /// Handles SIGHUP and changed files. If the new configuration has an error, that is logged and the old one stays.
+    /// - Parameter isAutomatic: true to log no error that the last reload had too.
+    func reload(isAutomatic: Bool = false) async {
         do {
             try await self.readConfigurationAgain()
         } catch {
             let reason = if case .failed(let text) = error { text } else { "\(error)" }
+            let isKnown = self.reloadFailure.withLock { last in
+                defer { last = reason }
+                return last == reason
+            }
+            if isAutomatic, isKnown || Task.isCancelled { return }
             self.logger.error(
                 "the new configuration has an error: the old one stays in use", metadata: ["reason": "\(reason)"])
         }
@@ -341,14 +352,17 @@ package final class RunningAgent: Sendable {
         let new: AgentConfiguration
         let names: DNSSettings
         let tls: ServerTLS?
+        let xdsTLS: ServerTLS?
         let credentials: ProbeCredentials?
         do {
             let readAgain = self.readAgain
             // This reads configuration and TLS files, so it runs on threads that may block and not on those that serve
             // requests.
-            (new, tls, credentials) = try await NIOThreadPool.singleton.runIfActive {
+            (new, tls, xdsTLS, credentials) = try await NIOThreadPool.singleton.runIfActive {
                 let new = try readAgain()
-                return (new, try new.https.map { try ServerTLS($0) }, try Self.probeCredentials(new))
+                self.automaticReloads.take(new.watchedFiles)
+                let (https, xds) = (try new.https.map { try ServerTLS($0) }, try new.xdsTLS.map { try ServerTLS($0) })
+                return (new, https, xds, try Self.probeCredentials(new))
             }
             names = try Self.dnsSettings(new)
         } catch {
@@ -366,11 +380,13 @@ package final class RunningAgent: Sendable {
         AgentLog.level = new.logLevel.level
         for server in self.listeners.withLock({ $0.names }) { server.take(names) }
         if let tls { self.listeners.withLock({ $0.tls })?.take(tls) }
+        if let xdsTLS { self.proxies.take(xdsTLS) }
         await self.local.setProbeCredentials(credentials)
         await self.local.setDiscardsCheckOutput(new.local.discardsCheckOutput)
         await self.local.setNodeMeta(Self.nodeMeta(new))
         self.facilities.take(nodeMeta: new.nodeMeta)
         self.watches.set(new.watches)
+        self.reloadFailure.withLock { $0 = nil }
         for warning in new.warnings { self.logger.warning("\(warning)") }
         for key in self.configuration.keysThatNeedRestart(for: new) {
             self.logger.warning("\(key) was changed: restart the agent to apply this")
@@ -388,6 +404,7 @@ package final class RunningAgent: Sendable {
     /// Stops everything in order. First the node leaves the cluster, or a server hands over its leadership, while
     /// requests are still served. Then the listeners close, and then the modules behind them.
     package func stop(leaving: Bool) async {
+        await self.automaticReloads.stop()
         var outage: ClusterError?
         if case .agent(let link) = self.role {
             let isPatient: Bool = self.isAskedToLeave.load(ordering: .relaxed)

@@ -2,6 +2,7 @@ import IdentityProviders
 import MeshPolicy
 import NIOPosix
 import Storage
+import TextFiles
 
 /// Loads the keys with which proxies check tokens.
 struct TokenKeys: Sendable {
@@ -42,7 +43,11 @@ struct TokenKeys: Sendable {
                 throw AgentFailure("the agent can't \(failure)")
             }
             guard content.count <= Self.mostBytes else { throw AgentFailure("\(path) has more than a megabyte") }
-            return content
+            do throws(PlainTextError) {
+                return try PlainText.bytes(content)
+            } catch {
+                throw AgentFailure("\(path): \(error)")
+            }
         }
     }
 }

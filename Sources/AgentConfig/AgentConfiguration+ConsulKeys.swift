@@ -3,7 +3,6 @@ extension ConfigurationKeys {
     static let ownTLS = "RPC is always mutual TLS under the cluster's own CA"
     private static let grpcTLS = "xDS always accepts TLS 1.2 and 1.3, and one file with the CAs of client certificates"
     static let enterprise = "it is an Enterprise feature"
-    static let olderACL = "Consul replaced it in version 1.4: use the block acl"
     private static let asTokens = "policies and roles are kept as long as the tokens that have them"
     static let exposedPorts = "checks go straight to the service, not through its proxy"
     static let noFederation = "datacenters are not federated"
@@ -14,18 +13,14 @@ extension ConfigurationKeys {
 
     /// Keys that Consul has and we don't support.
     static let consulOnly: [ConfigurationKey] =
-        oldAccess + mesh + tlsElsewhere + gossip + federation + output + node + consensus
+        oldRows + oldAccess + mesh + tlsElsewhere + gossip + federation + output + node + consensus
 
     private static let oldAccess: [ConfigurationKey] = [
         .ignored("acl.policy_ttl", asTokens), .ignored("acl.role_ttl", asTokens),
         .ignored("acl.enable_token_replication", noFederation),
         .ignored("acl.msp_disable_bootstrap", notForUsers),
         .ignored("acl.tokens.managed_service_provider", notForUsers),
-        .refused("acl_datacenter", olderACL), .refused("acl_default_policy", olderACL),
-        .refused("acl_down_policy", olderACL), .refused("acl_master_token", olderACL),
-        .refused("acl_agent_master_token", olderACL), .ignored("acl_agent_token", olderACL),
-        .ignored("acl_token", olderACL), .ignored("acl_replication_token", olderACL), .ignored("acl_ttl", olderACL),
-        .ignored("acl_enable_key_list_policy", olderACL), .ignored("enable_acl_replication", olderACL),
+        .ignored("acl_enforce_version_8", "rules for nodes and agents always apply"),
     ]
 
     private static let mesh: [ConfigurationKey] = [
@@ -130,7 +125,6 @@ extension ConfigurationKeys {
         .ignored("discovery_max_stale", notYet), .ignored("use_streaming_backend", "agents always use streaming"),
         .ignored("rpc", "enable_streaming", "agents always use streaming"),
         .ignored("cache", "entry_fetch_max_burst entry_fetch_rate", "there is no cache to fill"),
-        .refused("auto_reload_config", "reload with SIGHUP or `serai reload`"),
         .ignored("snapshot_agent", enterprise), .ignored("experiments", notYet),
         .refused("cloud", "resource_id client_id client_secret hostname auth_url scada_address node_id", notYet),
         .refused("segment", enterprise), .refused("segments", enterprise), .refused("partition", enterprise),

@@ -6,57 +6,88 @@ import Units
 
 // Reads the services, checks and watches of configuration files. They use the same decoder as the API.
 extension AgentConfiguration {
-    mutating func takeDefinitions(_ reader: ConfigurationReader) throws(AgentConfigurationError) {
+    mutating func takeDefinitions(_ reader: ConfigurationReader) {
+        if ["enable_script_checks", "enable_local_script_checks"].contains(where: reader.mayHaveLost) {
+            self.local.allowsLocalScripts = true
+        }
         var places: [ByteKey: String] = [:]
         for definition in reader.services {
-            let service = try self.service(definition)
-            let id = ByteKey(service.effectiveID)
-            if case .text(let kind) = definition.value.value(at: "Kind"), kind != service.kind {
-                self.warnings.append(
-                    "\(definition.place): service \(service.effectiveID): the kind \(kind) is unknown; "
-                        + "it becomes an ordinary service")
-            }
-            if let first = places.updateValue(definition.place, forKey: id) {
-                self.warnings.append(
-                    "\(definition.place): service \(service.effectiveID) is also defined at \(first); the definition here is used"
-                )
-                self.serviceDefinitions.removeAll { ByteKey($0.effectiveID) == id }
-            }
-            self.serviceDefinitions.append(service)
+            let before = self.problems.count
+            if definition.isWhole { self.attempt { try $0.take(service: definition, &places) } }
+            if !definition.isWhole || self.problems.count > before { self.examineChecks(of: definition) }
         }
         places = [:]
-        for definition in reader.checks {
-            let check = try self.check(definition)
-            let id = ByteKey(check.effectiveID)
-            if let first = places.updateValue(definition.place, forKey: id) {
-                self.warnings.append(
-                    "\(definition.place): check \(check.effectiveID) is also defined at \(first); the definition here is used"
-                )
-                self.checkDefinitions.removeAll { ByteKey($0.effectiveID) == id }
-            }
-            self.checkDefinitions.append(check)
-            let service = ByteKey(check.serviceID)
-            let isKnown = self.serviceDefinitions.contains { ByteKey($0.effectiveID) == service }
-            if !check.serviceID.isEmpty, !isKnown {
-                self.warnings.append(
-                    "\(definition.place): check \(check.effectiveID): no file defines the service \(check.serviceID); "
-                        + "unless it was registered over the API, the agent won't start")
-            }
+        let knowsAllServices = reader.problems.isEmpty && self.problems.isEmpty
+        for definition in reader.checks where definition.isWhole {
+            self.attempt { try $0.take(check: definition, &places, knowsAllServices: knowsAllServices) }
         }
-        for definition in reader.watches {
-            if case .text(let datacenter) = definition.value.value(at: "datacenter"),
-                !["", self.datacenter].contains(datacenter.lowercased())
-            {
-                throw .lacking(key: "watches.datacenter", why: ConfigurationKeys.noFederation, place: definition.place)
-            }
-            self.watches.append(try WatchDefinition(definition.value, place: definition.place))
+        for definition in reader.watches where definition.isWhole { self.attempt { try $0.take(watch: definition) } }
+    }
+
+    /// - Parameter places: where the earlier services are, by id.
+    private mutating func take(
+        service definition: ConfigurationReader.Definition, _ places: inout [ByteKey: String]
+    ) throws(AgentConfigurationError) {
+        let service = try self.service(definition)
+        let id = ByteKey(service.effectiveID)
+        if case .text(let kind) = definition.value.value(at: "Kind"), kind != service.kind {
+            self.warnings.append(
+                "\(definition.place): service \(service.effectiveID): the kind \(kind) is unknown; "
+                    + "it becomes an ordinary service")
         }
+        if let first = places.updateValue(definition.place, forKey: id) {
+            self.warnings.append(
+                "\(definition.place): service \(service.effectiveID) is also defined at \(first); the definition here is used"
+            )
+            self.serviceDefinitions.removeAll { ByteKey($0.effectiveID) == id }
+        }
+        self.serviceDefinitions.append(service)
+    }
+
+    /// The rules of a service stop at its first problem. So this tries the service without its checks, and each check alone.
+    private mutating func examineChecks(of service: ConfigurationReader.Definition) {
+        guard case .object(var fields) = service.value, case .list(let checks) = fields.removeValue(forKey: "Checks")
+        else { return }
+        let name = fields["Name"].flatMap { $0 == .text("") ? nil : $0 } ?? .text("without a name")
+        let parts = (service.isWhole ? [fields] : []) + checks.map { ["Name": name, "Checks": .list([$0])] }
+        for part in parts { self.attempt { _ = try $0.service(.init(value: .object(part), place: service.place)) } }
+    }
+
+    private mutating func take(
+        check definition: ConfigurationReader.Definition, _ places: inout [ByteKey: String], knowsAllServices: Bool
+    ) throws(AgentConfigurationError) {
+        let check = try self.check(definition)
+        let id = ByteKey(check.effectiveID)
+        if let first = places.updateValue(definition.place, forKey: id) {
+            self.warnings.append(
+                "\(definition.place): check \(check.effectiveID) is also defined at \(first); the definition here is used"
+            )
+            self.checkDefinitions.removeAll { ByteKey($0.effectiveID) == id }
+        }
+        self.checkDefinitions.append(check)
+        let service = ByteKey(check.serviceID)
+        let isKnown = self.serviceDefinitions.contains { ByteKey($0.effectiveID) == service }
+        if !check.serviceID.isEmpty, !isKnown, knowsAllServices {
+            self.warnings.append(
+                "\(definition.place): check \(check.effectiveID): no file defines the service \(check.serviceID); "
+                    + "unless it was registered over the API, the agent won't start")
+        }
+    }
+
+    private mutating func take(watch definition: ConfigurationReader.Definition) throws(AgentConfigurationError) {
+        if case .text(let datacenter) = definition.value.value(at: "datacenter"),
+            !["", self.datacenter].contains(datacenter.lowercased())
+        {
+            throw .lacking(key: "watches.datacenter", why: ConfigurationKeys.noFederation, place: definition.place)
+        }
+        self.watches.append(try WatchDefinition(definition.value, place: definition.place))
     }
 
     /// Returns the services that a file defines, in the API's form. All keys of the file are checked as at an agent's start.
     public static func services(in document: HCLValue, file: String) throws(AgentConfigurationError) -> [HCLValue] {
         var cleaner = ConfigurationCleaner(source: .file(file))
-        _ = try cleaner.clean(document)
+        _ = cleaner.clean(document)
+        if let problem = cleaner.problems.first { throw problem }
         return cleaner.services.map { $0.value.placed }
     }
 

@@ -45,6 +45,10 @@ enum ConfigurationKeys {
         .used(
             "skip_leave_on_interrupt", .flag, default: "client agents: false; servers: true",
             "do not leave the cluster on SIGINT"),
+        .used(
+            "auto_reload_config", .flag, default: "false",
+            "[reload](#reload) when a configuration file, a certificate or its key changes",
+            flags: ["auto-reload-config": "reload when a configuration file, a certificate or its key changes"]),
     ]
 
     private static let addresses: [ConfigurationKey] = [

@@ -12,27 +12,42 @@ extension AgentConfiguration {
     ) throws(AgentConfigurationError) -> AgentConfiguration {
         let parsed = try AgentFlags.parse(arguments)
         var reader = ConfigurationReader()
+        var watched = WatchedFiles()
         if parsed.development { reader.lay(self.developmentLayer) }
         for source in parsed.sources {
             switch source {
-            case .file(let path): try reader.read(path: path, format: parsed.format)
-            case .directory(let path): try reader.read(directory: path, format: parsed.format)
-            case .fragment(let text): try reader.read(Array(text.utf8), syntax: .hcl, name: "-hcl")
+            case .file(let path):
+                watched.add(path, goesByName: parsed.format == nil)
+                reader.attempt { try $0.read(path: path, format: parsed.format) }
+            case .directory(let path):
+                watched.add(path, goesByName: parsed.format == nil)
+                reader.attempt { try $0.read(directory: path, format: parsed.format) }
+            case .fragment(let text):
+                reader.attempt { try $0.read(Array(text.utf8), syntax: .hcl, name: "-hcl") }
             }
         }
-        try reader.lay(parsed.values.placed, .flags)
-        return try self.make(from: reader, development: parsed.development, machine: machine)
+        reader.lay(parsed.values.placed, .flags)
+        if let problem = reader.problems.first { throw problem }
+        var made = self.made(from: reader, development: parsed.development, machine: machine)
+        if let problem = made.problems.first ?? made.joinLack { throw problem }
+        if reader.flag("auto_reload_config") == true {
+            for path in made.tlsFiles { watched.add(path) }
+            made.watchedFiles = watched
+        }
+        return made
     }
 
-    /// Reads files and folders as `load` does, for the command `validate`. It reports everything that a start would
-    /// report, without starting. A missing server to join is only a warning here, because flags may name it.
+    /// Reads files and folders as `load` does, for the command `validate`. The result has all `problems`. What flags or
+    /// another machine may supply, such as a server to join or a join token, is one of its `warnings`.
     /// - Parameter format: nil to determine the format by each file's extension.
-    public static func validate(
-        paths: [String], format: Format? = nil, machine: Machine = .current
-    ) throws(AgentConfigurationError) -> AgentConfiguration {
+    public static func examine(paths: [String], format: Format? = nil, machine: Machine = .current)
+        -> AgentConfiguration
+    {
         var reader = ConfigurationReader()
-        for path in paths { try reader.read(path: path, format: format?.syntax) }
-        return try self.make(from: reader, development: false, awaitsFlags: true, machine: machine)
+        for path in paths { reader.attempt { try $0.read(path: path, format: format?.syntax) } }
+        var made = self.made(from: reader, development: false, machine: machine)
+        made.warnings += made.obstacles(reader)
+        return made
     }
 
     /// The values of `-config-format`.
@@ -47,55 +62,40 @@ extension AgentConfiguration {
         "log_level": .text("DEBUG"), "ports": .object(["grpc": .integer(8502)]),
     ])
 
-    private static func make(
-        from reader: ConfigurationReader, development: Bool, awaitsFlags: Bool = false, machine: Machine
-    ) throws(AgentConfigurationError) -> AgentConfiguration {
-        do throws(AgentConfigurationError) {
-            return try self.made(from: reader, development: development, awaitsFlags: awaitsFlags, machine: machine)
-        } catch .invalid(let key, let why, nil) {
-            // The position where the key was last set. Nil for defaults and flags.
-            throw .invalid(key: key, why: why, place: reader.origins[key])
-        }
-    }
-
-    private static func made(
-        from reader: ConfigurationReader, development: Bool, awaitsFlags: Bool, machine: Machine
-    ) throws(AgentConfigurationError) -> AgentConfiguration {
+    private static func made(from reader: ConfigurationReader, development: Bool, machine: Machine)
+        -> AgentConfiguration
+    {
         var made = AgentConfiguration()
         made.development = development
         made.warnings = reader.warnings
         made.written = reader.tree
         // These two set defaults, so they come before the keys.
         made.nodeName = machine.hostName
-        try made.takeRaftMultiplier(reader)
-        try made.takeDeclaredKeys(reader, machine)
-        try made.takeDependentKeys(reader)
-        try made.complete(from: machine)
-        try made.takeWebUI(reader)
+        made.attempt { try $0.takeRaftMultiplier(reader) }
+        made.takeDeclaredKeys(reader, machine)
+        made.attempt { try $0.takeDependentKeys(reader) }
+        made.attempt { try $0.complete(from: machine) }
+        made.attempt { try $0.takeWebUI(reader) }
         made.takeCheckTLS(reader)
-        try made.takeHTTPS(reader)
-        try made.takeXdsTLS(reader)
-        try made.validateUnixSockets()
-        try made.takePolicy(reader)
-        try made.takeAudit(reader)
-        if let complaint = made.complaint { throw complaint }
-        if let lack = made.joinLack {
-            guard awaitsFlags else { throw lack }
-            made.warnings.append("\(lack) (here or by the agent's flags)")
-        }
-        try made.takeDefinitions(reader)
+        made.attempt { try $0.takeHTTPS(reader) }
+        made.attempt { try $0.takeXdsTLS(reader) }
+        made.attempt { try $0.validateUnixSockets() }
+        made.takePolicy(reader)
+        made.attempt { try $0.takeAudit(reader) }
+        made.problems += made.complaints
+        made.takeDefinitions(reader)
         made.warnings += made.remarks
+        made.settleProblems(reader)
         return made
     }
 
     /// Stores the value of each key whose row names a property.
-    private mutating func takeDeclaredKeys(
-        _ reader: ConfigurationReader, _ machine: Machine
-    ) throws(AgentConfigurationError) {
+    private mutating func takeDeclaredKeys(_ reader: ConfigurationReader, _ machine: Machine) {
         for key in ConfigurationKeys.all {
             guard let setting = key.setting else { continue }
-            if let alias = key.alias { try setting.store(.init(reader: reader, key: alias, machine: machine), &self) }
-            try setting.store(.init(reader: reader, key: key.path, machine: machine), &self)
+            for path in [key.alias, key.path].compactMap({ $0 }) {
+                self.attempt { try setting.store(.init(reader: reader, key: path, machine: machine), &$0) }
+            }
         }
     }
 
@@ -116,7 +116,8 @@ extension AgentConfiguration {
     private mutating func takeDependentKeys(_ reader: ConfigurationReader) throws(AgentConfigurationError) {
         if reader.flag("bootstrap") == true {
             if self.bootstrapExpect > 1 {
-                throw .invalid(key: "bootstrap", why: "can't be used together with bootstrap_expect", place: nil)
+                let why = "can't be used together with bootstrap_expect"
+                self.problems.append(.invalid(key: "bootstrap", why: why, place: nil))
             }
             self.bootstrapExpect = 1
         }

@@ -2,8 +2,13 @@ import HCL
 import MeshPolicy
 
 extension AgentConfiguration {
-    mutating func takePolicy(_ reader: ConfigurationReader) throws(AgentConfigurationError) {
-        try self.validateAuthority(reader)
+    mutating func takePolicy(_ reader: ConfigurationReader) {
+        self.attempt { try $0.validateAuthority(reader) }
+        self.attempt { try $0.takeSidecarPorts(reader) }
+        self.takeEntries(reader)
+    }
+
+    private mutating func takeSidecarPorts(_ reader: ConfigurationReader) throws(AgentConfigurationError) {
         let ports = try [("ports.sidecar_min_port", 21_000), ("ports.sidecar_max_port", 21_255)].map {
             key, standard throws(AgentConfigurationError) in
             let port = try reader.count(key) ?? standard
@@ -20,6 +25,9 @@ extension AgentConfiguration {
         } else {
             self.local.sidecarPorts = ports[0]...ports[1]
         }
+    }
+
+    private mutating func takeEntries(_ reader: ConfigurationReader) {
         let key = "config_entries.bootstrap"
         let written: [ConfigurationValue] =
             switch reader.tree.value(at: key) {
@@ -33,7 +41,8 @@ extension AgentConfiguration {
                 self.configEntries.append(entry)
                 self.warnings += entry.settingsWithoutEffect.map { "\(key): entry \(place + 1): \($0)" }
             } catch {
-                throw .invalid(key: key, why: "entry \(place + 1): \(error.text)", place: reader.origins[key])
+                let why = "entry \(place + 1): \(error.text)"
+                self.problems.append(.invalid(key: key, why: why, place: reader.origins[key]))
             }
         }
     }

@@ -25,9 +25,9 @@ extension AgentConfiguration {
         settings.authorityFolder = text("ca_path")
         settings.verifiesClients = verifies
         if verifies, settings.authorityFile == nil, settings.authorityFolder == nil {
-            throw .invalid(
-                key: "verify_incoming", why: "needs ca_file or ca_path with the CAs of the clients' certificates",
-                place: nil)
+            let why = "needs ca_file or ca_path with the CAs of the clients' certificates"
+            self.problems.append(.invalid(key: "verify_incoming", why: why, place: nil))
+            settings.verifiesClients = false
         }
         if let version = text("tls_min_version") { settings.minimumVersion = try Self.version(version) }
         self.https = settings
@@ -111,12 +111,12 @@ extension ConfigurationKeys {
         }
 
     private static let otherTLS: [ConfigurationKey] = [
-        .used(
+        .live(
             "tls.grpc.cert_file", .text,
             "for `ports.grpc_tls`: PEM file with the certificate and its intermediates"),
-        .used("tls.grpc.key_file", .text, "PEM file with the private key"),
-        .used("tls.grpc.ca_file", .text, "PEM file with the CAs of client certificates"),
-        .used("tls.grpc.verify_incoming", .flag, default: "false", "clients must present a certificate"),
+        .live("tls.grpc.key_file", .text, "PEM file with the private key"),
+        .live("tls.grpc.ca_file", .text, "PEM file with the CAs of client certificates"),
+        .live("tls.grpc.verify_incoming", .flag, default: "false", "clients must present a certificate"),
         .live(
             "tls.internal_rpc.ca_file", .text, default: "`tls.defaults`", "only for `enable_agent_tls_for_checks`"),
         .live(

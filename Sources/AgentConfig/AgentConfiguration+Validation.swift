@@ -7,47 +7,50 @@ import Darwin
 #endif
 
 extension AgentConfiguration {
-    /// The first invalid setting, with its key. Nil when all settings are valid.
-    public var complaint: AgentConfigurationError? {
+    /// All invalid settings, each with its key.
+    var complaints: [AgentConfigurationError] {
+        var found: [AgentConfigurationError] = []
+        func no(_ key: String, _ why: String) { found.append(self.no(key, why)) }
         if self.dataDirectory.isEmpty, !self.development {
-            return self.no("data_dir", "must be set (-data-dir DIR); only serai agent -dev, for tests, needs none")
+            no("data_dir", "must be set (-data-dir DIR); only serai agent -dev, for tests, needs none")
         }
         for key in ConfigurationKeys.all {
-            if let why = key.setting?.complaint(self) { return self.no(key.path, why) }
+            if let why = key.setting?.complaint(self) { no(key.path, why) }
         }
         // The rest checks keys against each other.
-        return self.identityComplaint ?? self.addressComplaint ?? self.secretComplaint ?? self.timingComplaint
+        self.checkIdentity(no)
+        self.checkAddresses(no)
+        self.checkPorts(no)
+        self.checkSecrets(no)
+        self.checkTiming(no)
+        return found
     }
+
+    /// Takes a key, and what is wrong with it.
+    private typealias Complain = (String, String) -> Void
 
     private func no(_ key: String, _ why: String) -> AgentConfigurationError {
         .invalid(key: key, why: why, place: nil)
     }
 
-    private var identityComplaint: AgentConfigurationError? {
-        if self.locality?.region.isEmpty == true {
-            return self.no("locality.zone", "needs a region: set locality.region")
-        }
-        if self.bootstrapExpect > 0, !self.server {
-            return self.no("bootstrap_expect", "is only for servers: set server")
-        }
+    private func checkIdentity(_ no: Complain) {
+        if self.locality?.region.isEmpty == true { no("locality.zone", "needs a region: set locality.region") }
+        if self.bootstrapExpect > 0, !self.server { no("bootstrap_expect", "is only for servers: set server") }
         if self.bootstrapExpect > 15 {
-            return self.no("bootstrap_expect", "must be at most 15: more servers only make writes slower")
+            no("bootstrap_expect", "must be at most 15: more servers only make writes slower")
         }
-        return nil
     }
 
-    private var addressComplaint: AgentConfigurationError? {
+    private func checkAddresses(_ no: Complain) {
         if self.development, !Self.isLoopback(self.bindAddress) {
-            return self.no(
-                "bind_addr", "-dev has no protection, so it accepts only loopback addresses, not \(self.bindAddress)")
+            no("bind_addr", "-dev has no protection, so it accepts only loopback addresses, not \(self.bindAddress)")
         }
-        if let complaint = Self.complaint(about: [self.bindAddress], "bind_addr") { return complaint }
-        if let complaint = Self.complaint(about: [self.advertiseAddress], "advertise_addr") { return complaint }
+        Self.check([self.bindAddress], "bind_addr", no)
+        Self.check([self.advertiseAddress], "advertise_addr", no)
         if Self.isUnspecified(self.advertiseAddress) {
-            return self.no(
-                "advertise_addr", "can't be \(self.advertiseAddress): other nodes must be able to connect to it")
+            no("advertise_addr", "can't be \(self.advertiseAddress): other nodes must be able to connect to it")
         }
-        if self.clientAddresses.isEmpty { return self.no("client_addr", "must not be empty") }
+        if self.clientAddresses.isEmpty { no("client_addr", "must not be empty") }
         for (key, all) in [
             ("client_addr", self.clientAddresses), ("addresses.http", self.addresses.http),
             ("addresses.https", self.addresses.https), ("addresses.dns", self.addresses.dns),
@@ -55,15 +58,14 @@ extension AgentConfiguration {
         ] {
             // Unix sockets are always local, so they pass the loopback check of `-dev`. Only HTTP and gRPC support them.
             let list = key != "client_addr" && key != "addresses.dns" ? all.filter { !$0.hasPrefix("unix://") } : all
-            if let complaint = Self.complaint(about: list, key) { return complaint }
+            Self.check(list, key, no)
             if self.development, let outside = list.first(where: { !Self.isLoopback($0) }) {
-                return self.no(key, "-dev has no protection, so it accepts only loopback addresses, not \(outside)")
+                no(key, "-dev has no protection, so it accepts only loopback addresses, not \(outside)")
             }
         }
-        return self.portComplaint
     }
 
-    private var portComplaint: AgentConfigurationError? {
+    private func checkPorts(_ no: Complain) {
         let named: [(String, Int?)] = [
             ("ports.http", self.ports.http), ("ports.https", self.ports.https), ("ports.dns", self.ports.dns),
             ("ports.grpc", self.ports.grpc), ("ports.grpc_tls", self.ports.grpcTLS),
@@ -71,22 +73,19 @@ extension AgentConfiguration {
         ]
         for (position, (key, port)) in named.enumerated() {
             for (other, taken) in named[..<position] where port != nil && port == taken {
-                return self.no(key, "is \(port ?? 0), the same port as \(other)")
+                no(key, "is \(port ?? 0), the same port as \(other)")
             }
         }
-        return nil
     }
 
-    private var secretComplaint: AgentConfigurationError? {
+    private func checkSecrets(_ no: Complain) {
         let slots = self.accessTokens
         if !slots.recovery.isEmpty, [slots.standard, slots.agent, slots.dns].contains(slots.recovery) {
-            return self.no(
-                "acl.tokens.agent_recovery", "must differ from the other tokens, because its rights would hide theirs")
+            no("acl.tokens.agent_recovery", "must differ from the other tokens, because its rights would hide theirs")
         }
         if self.joinToken != nil, self.joinTokenFile != nil {
-            return self.no("join_token", "and join_token_file are both set; remove one")
+            no("join_token", "and join_token_file are both set; remove one")
         }
-        return nil
     }
 
     /// The servers to join are often specified by flags, so this is checked separately: files without them are valid.
@@ -106,16 +105,15 @@ extension AgentConfiguration {
         return nil
     }
 
-    private var timingComplaint: AgentConfigurationError? {
+    private func checkTiming(_ no: Complain) {
         let raft = self.replica.raft
         // One lost heartbeat must not make a follower start an election.
-        if raft.electionTimeoutMin.rawValue < 2 * raft.heartbeatInterval.rawValue {
-            return self.no("raft.election_timeout_min", "must be at least twice raft.heartbeat_interval")
+        if raft.electionTimeoutMin.rawValue / 2 < raft.heartbeatInterval.rawValue {
+            no("raft.election_timeout_min", "must be at least twice raft.heartbeat_interval")
         }
         if raft.electionTimeoutMax <= raft.electionTimeoutMin {
-            return self.no("raft.election_timeout_max", "must exceed raft.election_timeout_min")
+            no("raft.election_timeout_max", "must exceed raft.election_timeout_min")
         }
-        return nil
     }
 
     /// Warnings about settings that work but may have surprising effects.
@@ -135,14 +133,14 @@ extension AgentConfiguration {
         return remarks
     }
 
-    private static func complaint(about addresses: [String], _ key: String) -> AgentConfigurationError? {
+    private static func check(_ addresses: [String], _ key: String, _ no: Complain) {
         for address in addresses where !isAddress(address) {
             if address.hasPrefix("unix://") {
-                return .invalid(key: key, why: "\(address): only HTTP and gRPC are served on unix sockets", place: nil)
+                no(key, "\(address): only HTTP and gRPC are served on unix sockets")
+            } else {
+                no(key, "\"\(address)\" is not an IP address")
             }
-            return .invalid(key: key, why: "\"\(address)\" is not an IP address", place: nil)
         }
-        return nil
     }
 
     /// True for an IPv4 or IPv6 address in text form.

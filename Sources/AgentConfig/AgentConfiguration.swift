@@ -12,7 +12,7 @@ import Replica
 import Units
 
 /// All settings of an agent, from flags, files and defaults. `AgentConfiguration.load` creates and validates them, so
-/// `complaint` is nil for every loaded value.
+/// `problems` is empty for every loaded value.
 ///
 /// Keys and flags have Consul's names if they have the same meaning. Our own include `join_token`, `join_token_file`
 /// and `raft`.
@@ -126,6 +126,10 @@ public struct AgentConfiguration: Sendable {
 
     /// Settings that were accepted but have no effect, to be logged at the start: `FILE:3:1: gossip_lan has no effect: …`.
     public var warnings: [String] = []
+    /// All that is wrong, in the order in which it was found. Only `examine` returns a configuration with problems.
+    public internal(set) var problems: [AgentConfigurationError] = []
+    /// The files as they were before they were read. Nil without `auto_reload_config`.
+    package var watchedFiles: WatchedFiles?
     /// The keys as the user wrote them, merged from files and flags.
     var written: ConfigurationValue = .object([:])
 

@@ -1,4 +1,5 @@
 import HCL
+import TextFiles
 import WebClient
 
 /// An error in a configuration. `description` is the complete message for the user.
@@ -16,7 +17,7 @@ public enum AgentConfigurationError: Error, Sendable, Equatable, CustomStringCon
     case unknownFlag(flag: String, nearest: String?)
     case badFlag(flag: String, why: String)
 
-    public var description: String { Redaction.of(self.text) }
+    public var description: String { PlainText.showingSpaces(in: Redaction.of(self.text)) }
 
     /// It may repeat a value with a secret.
     private var text: String {

@@ -1,43 +1,63 @@
 import HCL
+import TextFiles
 import Units
 
-/// Checks one configuration layer for unknown keys, wrong types, and Consul's keys that we don't support.
+/// Checks one configuration layer for unknown keys, wrong types, and Consul's keys that we don't support. It leaves
+/// out each field with a problem, and continues with the next.
 struct ConfigurationCleaner {
     let source: ConfigurationReader.Source
     private(set) var warnings: [String] = []
+    private(set) var problems: [AgentConfigurationError] = []
+    /// The paths of the fields that were left out. For a misspelt key, it is the path that was probably meant.
+    private(set) var lost: [String] = []
     private(set) var origins: [String: String] = [:]
     private(set) var services: [ConfigurationReader.Definition] = []
     private(set) var checks: [ConfigurationReader.Definition] = []
     private(set) var watches: [ConfigurationReader.Definition] = []
+    /// The values of old keys, which go to their new keys at the end.
+    private var renamed: [(key: OldConfigurationKey, value: ConfigurationValue, place: String)] = []
 
     init(source: ConfigurationReader.Source) { self.source = source }
 
-    mutating func clean(_ layer: HCLValue) throws(AgentConfigurationError) -> ConfigurationValue {
-        try self.block(layer, "", path: "")
+    mutating func clean(_ layer: HCLValue) -> ConfigurationValue {
+        var clean = self.block(layer.fields ?? [], "", path: "")
+        for (key, value, place) in self.renamed {
+            if clean.value(at: key.newer) == nil { self.origins[key.newer] = place }
+            clean = key.put(value, into: clean)
+        }
+        return clean
     }
 
-    private mutating func block(
-        _ value: HCLValue, _ vocabulary: String, path: String
-    ) throws(AgentConfigurationError) -> ConfigurationValue {
-        guard let fields = try self.object(value, path: path).fields,
-            let keys = ConfigurationKeys.vocabularies[vocabulary]
-        else { return .object([:]) }
+    private mutating func lose(_ path: String, _ problem: AgentConfigurationError) {
+        self.problems.append(problem)
+        self.lost.append(path)
+    }
+
+    private mutating func block(_ fields: [HCLField], _ vocabulary: String, path: String) -> ConfigurationValue {
+        guard let keys = ConfigurationKeys.vocabularies[vocabulary] else { return .object([:]) }
         var clean: [String: ConfigurationValue] = [:]
         for field in fields {
             // JSON has no comments, so Consul's users write them under these keys.
             if field.name == "_comment" || field.name == "//" { continue }
-            guard let key = keys[field.name] else { throw self.unknown(field, among: keys, path: path) }
+            guard let key = keys[field.name] else {
+                self.refuse(unknown: field, among: keys, path: path)
+                continue
+            }
             // The API's decoder needs its own spelling. All other keys are read by the names in the vocabulary.
             let name = vocabulary.hasPrefix("<") && keys.takesCamelCase ? Self.camelCase(key.name) : key.name
             let whole = path.isEmpty ? key.name : path + "." + key.name
             if field.value.content == .null { continue }
-            if vocabulary.isEmpty, let kind = Definitions(rawValue: key.name) {
-                try self.keep(field.value, kind, path: whole)
-                continue
+            do throws(AgentConfigurationError) {
+                if vocabulary.isEmpty, let kind = Definitions(rawValue: key.name) {
+                    try self.keep(field.value, kind, path: whole)
+                    continue
+                }
+                guard try self.isTaken(key, field, path: whole), !self.isRenamed(field, path: whole) else { continue }
+                clean[name] = try self.value(field.value, key.shape, path: whole)
+                if case .file = self.source { self.origins[whole] = self.source.place(field.position) }
+            } catch {
+                self.lose(whole, error)
             }
-            guard try self.isTaken(key, field, path: whole) else { continue }
-            clean[name] = try self.value(field.value, key.shape, path: whole)
-            if case .file = self.source { self.origins[whole] = self.source.place(field.position) }
         }
         // In the API, `check` is one object. In files it may occur several times, and Consul puts these checks after
         // those in `checks`.
@@ -66,19 +86,39 @@ struct ConfigurationCleaner {
         }
     }
 
-    private func unknown(_ field: HCLField, among keys: ConfigurationVocabulary, path: String)
-        -> AgentConfigurationError
-    {
+    /// Warns about an old key. Returns true if its value goes to the new key.
+    private mutating func isRenamed(_ field: HCLField, path: String) -> Bool {
+        guard let old = ConfigurationKeys.old.first(where: { $0.path == path }) else { return false }
+        let place = self.source.place(field.position)
+        self.warnings.append("\(place): \(old.advice)")
+        guard let shape = old.shape else { return false }
+        // Templates write an empty value for a key that is not wanted.
+        if shape != .flag, Self.isOff(field.value) { return true }
+        do throws(AgentConfigurationError) {
+            let value = try self.value(field.value, shape, path: path)
+            self.renamed.append((old, value, place))
+        } catch {
+            if old.wasIgnored {
+                self.warnings.append("\(error); it has no effect")
+            } else {
+                self.lose(old.newer, error)
+            }
+        }
+        return true
+    }
+
+    private mutating func refuse(unknown field: HCLField, among keys: ConfigurationVocabulary, path: String) {
         let place = self.source.place(field.position)
         let isDefinition = ["service", "services", "check", "checks", "watches"].contains(path)
         if isDefinition, field.value.fields != nil, ConfigurationKeys.nearest(to: field.name, among: keys.names) == nil
         {
-            return .invalid(
-                key: path, why: "can't have a label; write name = \"\(field.name)\" within the block", place: place)
+            let why = "can't have a label; write name = \"\(field.name)\" within the block"
+            return self.lose(path, .invalid(key: path, why: why, place: place))
         }
-        let near = ConfigurationKeys.nearest(to: field.name.lowercased(), among: keys.names)
-        let whole = path.isEmpty ? field.name : path + "." + field.name
-        return .unknownKey(key: whole, nearest: near.map { path.isEmpty ? $0 : path + "." + $0 }, place: place)
+        let prefix = path.isEmpty ? "" : path + "."
+        let near = ConfigurationKeys.nearest(to: field.name.lowercased(), among: keys.names).map { prefix + $0 }
+        self.problems.append(.unknownKey(key: prefix + field.name, nearest: near, place: place))
+        if let near { self.lost.append(near) }
     }
 
     // MARK: definitions
@@ -99,8 +139,10 @@ struct ConfigurationCleaner {
         _ value: HCLValue, _ kind: Definitions, path: String
     ) throws(AgentConfigurationError) {
         for item in try self.items(value, path: path) {
+            let before = self.lost.count
+            let clean = self.block(item.fields ?? [], kind.vocabulary, path: path)
             let definition = ConfigurationReader.Definition(
-                value: try self.block(item, kind.vocabulary, path: path), place: self.source.place(item.position))
+                value: clean, place: self.source.place(item.position), isWhole: self.lost.count == before)
             switch kind {
             case .service, .services: self.services.append(definition)
             case .check, .checks: self.checks.append(definition)
@@ -119,6 +161,7 @@ struct ConfigurationCleaner {
     private mutating func value(
         _ value: HCLValue, _ shape: ConfigurationShape, path: String
     ) throws(AgentConfigurationError) -> ConfigurationValue {
+        self.warnOfOddSpaces(value, path: path)
         switch (shape, value.content) {
         case (.any, _), (.flag, .bool), (.count, .integer), (.text, .text):
             return Self.plain(value)
@@ -135,21 +178,25 @@ struct ConfigurationCleaner {
             try self.demandTexts(items, path: path, shape)
             return Self.plain(value)
         case (.textMap, _):
-            for field in try self.object(value, path: path).fields ?? [] {
-                guard case .text = field.value.content else {
-                    throw self.wrong(field.value, "text", path: path + "." + field.name)
-                }
-            }
-            return Self.plain(try self.object(value, path: path))
+            return try self.mapped(value, .text, path: path)
         case (.textsMap, _):
             return try self.mapped(value, .texts, path: path)
         case (.map(let vocabulary), _):
             return try self.mapped(value, .block(vocabulary), path: path)
         case (.block(let vocabulary), _):
-            return try self.block(value, vocabulary, path: path)
+            return self.block(try self.object(value, path: path).fields ?? [], vocabulary, path: path)
         case (.blocks(let vocabulary), _):
             var list: [ConfigurationValue] = []
-            for item in try self.items(value, path: path) { list.append(try self.block(item, vocabulary, path: path)) }
+            for item in try self.items(value, path: path) {
+                let before = self.lost.count
+                let clean = self.block(item.fields ?? [], vocabulary, path: path)
+                // An item that has lost a field is left out. The block around it can then be checked without it.
+                if self.lost.count == before {
+                    list.append(clean)
+                } else {
+                    self.lost.removeLast(self.lost.count - before)
+                }
+            }
             return .list(list)
         case (.flag, _), (.count, _), (.text, _), (.duration, _), (.texts, _):
             throw self.wrong(value, shape.words, path: path)
@@ -161,9 +208,22 @@ struct ConfigurationCleaner {
     ) throws(AgentConfigurationError) -> ConfigurationValue {
         var found: [String: ConfigurationValue] = [:]
         for field in try self.object(value, path: path).fields ?? [] {
-            found[field.name] = try self.value(field.value, shape, path: path + "." + field.name)
+            do throws(AgentConfigurationError) {
+                found[field.name] = try self.value(field.value, shape, path: path + "." + field.name)
+            } catch {
+                self.lose(path + "." + field.name, error)
+            }
         }
         return .object(found)
+    }
+
+    /// Such a character makes another token, name or path than the one that the user sees.
+    private mutating func warnOfOddSpaces(_ value: HCLValue, path: String) {
+        let items = if case .list(let items) = value.content { items } else { [value] }
+        for item in items {
+            guard case .text(let text) = item.content, let space = PlainText.oddSpace(around: text) else { continue }
+            self.warnings.append("\(self.source.place(item.position)): \(path) begins or ends with a \(space)")
+        }
     }
 
     /// Returns a single object. HCL may also represent it as a list with one item.

@@ -2,6 +2,7 @@ import FoundationEssentials
 import Glibc
 import HCL
 import Storage
+import TextFiles
 import Units
 
 /// Merges configuration layers after checking each of them, and reads values from the result.
@@ -9,6 +10,10 @@ struct ConfigurationReader {
     /// All layers merged, without the definitions of services, checks and watches.
     private(set) var tree: ConfigurationValue = .object([:])
     private(set) var warnings: [String] = []
+    /// What is wrong with the layers. The rest of them is merged all the same, so that later checks can find more.
+    private(set) var problems: [AgentConfigurationError] = []
+    /// The paths of keys and blocks that were left out because of a problem; "" for a whole file.
+    private var lost: Set<String> = []
     /// The position where each key was last set, `file:line:column` by path. Flags are not recorded.
     private(set) var origins: [String: String] = [:]
     /// The definitions in the order read.
@@ -19,6 +24,8 @@ struct ConfigurationReader {
     struct Definition: Sendable {
         var value: ConfigurationValue
         var place: String
+        /// False if a field was left out because of a problem.
+        var isWhole = true
     }
 
     /// The source of a layer.
@@ -35,6 +42,16 @@ struct ConfigurationReader {
     }
 
     // MARK: files
+
+    /// Reads one source. An error of the step becomes one of `problems`.
+    mutating func attempt(_ step: (inout ConfigurationReader) throws -> Void) {
+        do {
+            try step(&self)
+        } catch {
+            self.problems.append(error as? AgentConfigurationError ?? .invalid(key: "", why: "\(error)", place: nil))
+            self.lost.insert("")
+        }
+    }
 
     /// - Parameter format: nil to determine the format by the file's extension. Files with other extensions are skipped
     ///   with a warning.
@@ -60,7 +77,7 @@ struct ConfigurationReader {
         let names = try Self.looking(at: path) { files throws(StorageError) in try files.list(path) }
         for name in names.sorted(by: { $0.utf8.lexicographicallyPrecedes($1.utf8) }) {
             let file = path + (path.hasSuffix("/") ? "" : "/") + name
-            if !Self.isFolder(file) { try self.read(file: file, format: format) }
+            if !Self.isFolder(file) { self.attempt { try $0.read(file: file, format: format) } }
         }
     }
 
@@ -82,15 +99,20 @@ struct ConfigurationReader {
     }
 
     mutating func read(_ bytes: [UInt8], syntax: HCLDocument.Syntax, name: String) throws(AgentConfigurationError) {
+        let text: [UInt8]
+        do throws(PlainTextError) {
+            text = try PlainText.bytes(bytes)
+        } catch {
+            throw .malformed(HCLError(file: name, position: .start, problem: error.problem, expected: error.expected))
+        }
         let value: HCLValue
         do throws(HCLError) {
-            let text = try HCLDocument.text(bytes, file: name)
             if syntax == .json, HCLDocument.isNothing(text) { return }
             value = try HCLDocument.parse(text, syntax: syntax, file: name)
         } catch {
             throw .malformed(error)
         }
-        try self.lay(value, .file(name))
+        self.lay(value, .file(name))
     }
 
     static func syntax(of path: String) -> HCLDocument.Syntax? {
@@ -126,11 +148,13 @@ struct ConfigurationReader {
 
     /// Checks a layer, normalises it (a single text becomes a list where a list is expected) and merges it into the
     /// tree: objects are merged, lists are appended, and all other values are replaced.
-    mutating func lay(_ layer: HCLValue, _ source: Source) throws(AgentConfigurationError) {
+    mutating func lay(_ layer: HCLValue, _ source: Source) {
         var cleaner = ConfigurationCleaner(source: source)
-        let clean = try cleaner.clean(layer)
+        let clean = cleaner.clean(layer)
         self.tree = self.tree.merged(with: clean)
         self.warnings += cleaner.warnings
+        self.problems += cleaner.problems
+        self.lost.formUnion(cleaner.lost)
         self.origins.merge(cleaner.origins) { $1 }
         self.services += cleaner.services
         self.checks += cleaner.checks
@@ -141,6 +165,11 @@ struct ConfigurationReader {
     mutating func lay(_ layer: ConfigurationValue) { self.tree = self.tree.merged(with: layer) }
 
     // MARK: reading what was checked
+
+    /// True if the key has no value, and one of `problems` may be the reason.
+    func mayHaveLost(_ key: String) -> Bool {
+        self.tree.value(at: key) == nil && self.lost.contains { $0.isEmpty || $0 == key || key.hasPrefix($0 + ".") }
+    }
 
     func flag(_ key: String) -> Bool? {
         guard case .bool(let value) = self.tree.value(at: key) else { return nil }

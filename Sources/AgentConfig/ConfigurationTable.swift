@@ -7,7 +7,7 @@ package enum ConfigurationTable {
             ("service", self.used(ConfigurationKeys.service, showsReload: false)),
             ("check", self.used(ConfigurationKeys.check, showsReload: false)),
             ("watch", self.used(ConfigurationKeys.watch, showsReload: false)),
-            ("ignored", self.reasons(.ignored)), ("refused", self.reasons(.refused)),
+            ("old", self.old), ("ignored", self.reasons(.ignored)), ("refused", self.reasons(.refused)),
             ("flags", self.flags),
         ]
     }
@@ -53,6 +53,12 @@ package enum ConfigurationTable {
         var rows = [["keys", "reason"], ["---", "---"]]
         for why in order { rows.append([keys[why, default: []].joined(separator: ", "), why]) }
         return self.table(rows)
+    }
+
+    private static var old: String {
+        self.table(
+            [["old key", "use instead"], ["---", "---"]]
+                + ConfigurationKeys.old.map { ["`\($0.path)`", "`\($0.newer)`\($0.note)"] })
     }
 
     private static var flags: String {

@@ -116,7 +116,7 @@ extension ClusterSecret {
     /// Rejects a file that group or others may read or write (`.filePermissions`), and a file that was changed
     /// (`.fileDamaged`).
     public static func load(from path: String) throws(CertificatesError) -> ClusterSecret {
-        let text = String(decoding: try SecretFile.read(path, secret: true), as: UTF8.self)
+        let text = try SecretFile.text(path, secret: true)
         let lines = text.split(separator: "\n", omittingEmptySubsequences: false).map(String.init)
         guard lines.first == Self.firstLine else {
             throw .fileDamaged(path: path, reason: "its first line is not \(Self.firstLine)")

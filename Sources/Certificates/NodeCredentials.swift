@@ -29,7 +29,7 @@ public struct NodeKey: Sendable {
     public static func loadOrCreate(in directory: String) throws(CertificatesError) -> NodeKey {
         let path = "\(directory)/\(Self.fileName)"
         do {
-            return try NodeKey(pem: String(decoding: try SecretFile.read(path, secret: true), as: UTF8.self))
+            return try NodeKey(pem: try SecretFile.text(path, secret: true))
         } catch .fileMissing {
             let key = NodeKey.generate()
             try SecretFile.makeDirectory(directory)
@@ -114,9 +114,9 @@ public struct NodeCredentials: Sendable {
         } catch .fileMissing {
             return nil
         }
-        let keyText = try SecretFile.read("\(directory)/\(NodeKey.fileName)", secret: true)
+        let keyText = try SecretFile.text("\(directory)/\(NodeKey.fileName)", secret: true)
         return try NodeCredentials(
-            certificateDER: certificate, key: try NodeKey(pem: String(decoding: keyText, as: UTF8.self)),
+            certificateDER: certificate, key: try NodeKey(pem: keyText),
             caDER: try Self.readPEM("\(directory)/\(Self.authorityFileName)"))
     }
 
@@ -128,7 +128,7 @@ public struct NodeCredentials: Sendable {
     }
 
     private static func readPEM(_ path: String) throws(CertificatesError) -> [UInt8] {
-        let text = String(decoding: try SecretFile.read(path, secret: false), as: UTF8.self)
+        let text = try SecretFile.text(path, secret: false)
         do {
             return try PEM(text).bytes
         } catch {

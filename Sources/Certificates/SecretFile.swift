@@ -1,3 +1,5 @@
+import TextFiles
+
 #if canImport(Glibc)
 import Glibc
 #elseif canImport(Musl)
@@ -147,5 +149,17 @@ private enum SystemCalls {
         #elseif canImport(Darwin)
         Darwin.write(file, buffer, count)
         #endif
+    }
+}
+
+extension SecretFile {
+    /// Reads a file that people may copy from one machine to another.
+    static func text(_ path: String, secret: Bool) throws(CertificatesError) -> String {
+        let bytes: [UInt8] = try self.read(path, secret: secret)
+        do throws(PlainTextError) {
+            return String(decoding: try PlainText.bytes(bytes), as: UTF8.self)
+        } catch {
+            throw .fileDamaged(path: path, reason: "\(error)")
+        }
     }
 }

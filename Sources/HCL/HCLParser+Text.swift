@@ -93,8 +93,8 @@ extension HCLParser {
 
     // MARK: - heredocs
 
-    /// Parses a heredoc: `<<WORD`, then lines, then `WORD` on its own line. With `<<-WORD`, the final word may be
-    /// indented. If all lines have at least this indentation, it is removed from them.
+    /// Parses a heredoc: `<<WORD`, then lines, then `WORD` on its own line. The final word may be indented. With
+    /// `<<-WORD`, this indentation is removed from the lines, if all have it. Otherwise the text ends with it, as in Consul.
     mutating func heredoc() throws(HCLError) -> String {
         let start = self.cursor.position
         self.cursor.advance()
@@ -110,13 +110,18 @@ extension HCLParser {
         guard self.cursor.take(UInt8(ascii: "\n")) else {
             throw self.cursor.error("\(self.cursor.here) after the heredoc's word", expected: "the end of the line")
         }
+        let mayIndent = isIndented || self.takesIndentedEnds
         var lines: [ArraySlice<UInt8>] = []
         while self.cursor.current != nil {
             let line = self.line()
-            let indent = line.prefix { isIndented && ($0 == UInt8(ascii: " ") || $0 == UInt8(ascii: "\t")) }
+            let indent = line.prefix { mayIndent && ($0 == UInt8(ascii: " ") || $0 == UInt8(ascii: "\t")) }
             var rest = line[indent.endIndex...]
             if rest.last == UInt8(ascii: "\r") { rest = rest.dropLast() }
-            if rest.elementsEqual(marker) { return Self.joined(lines, without: indent) }
+            if rest.elementsEqual(marker) {
+                if isIndented { return Self.joined(lines, without: indent) }
+                self.hasMetIndentedEnd = self.hasMetIndentedEnd || !indent.isEmpty
+                return Self.joined(lines, without: []) + String(decoding: indent, as: UTF8.self)
+            }
             lines.append(line)
             if !self.cursor.take(UInt8(ascii: "\n")) { break }
         }

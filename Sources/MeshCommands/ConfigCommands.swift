@@ -41,13 +41,13 @@ enum EntryFile {
     static func read(_ path: String) throws -> HCLValue {
         let bytes: [UInt8]
         do throws(FileFailure) {
-            bytes = path == "-" ? try Files.standardInput() : try Files.read(path)
+            bytes = try Files.document(path)
         } catch {
             throw CommandFailure("Failed to load data: Failed to read file: \(error.text)")
         }
         let file = path == "-" ? "standard input" : path
         do throws(HCLError) {
-            return try HCLDocument.parse(try HCLDocument.text(bytes, file: file), syntax: .hcl, file: file)
+            return try HCLDocument.parse(bytes, syntax: .hcl, file: file)
         } catch {
             throw CommandFailure("Failed to decode config entry input: \(error)")
         }

@@ -40,7 +40,7 @@ struct ConnectCASet: AsyncParsableCommand {
         guard let file, !file.isEmpty else { throw CommandFailure("The -config-file flag is required") }
         let bytes: [UInt8]
         do throws(FileFailure) {
-            bytes = file == "-" ? try Files.standardInput() : try Files.read(file)
+            bytes = Array(try Files.text(file).utf8)
         } catch {
             throw CommandFailure("Error reading config file: \(error.text)")
         }

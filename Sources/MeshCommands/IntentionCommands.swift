@@ -145,7 +145,7 @@ struct IntentionCreate: AsyncParsableCommand {
 
     private func read(_ path: String) throws -> Data {
         do throws(FileFailure) {
-            return Data(path == "-" ? try Files.standardInput() : try Files.read(path))
+            return Data(try Files.text(path).utf8)
         } catch {
             throw CommandFailure("Error: \(error.text)")
         }

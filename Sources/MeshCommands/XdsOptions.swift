@@ -2,6 +2,7 @@ import ArgumentParser
 import FoundationEssentials
 import Glibc
 import Terminal
+import TextFiles
 
 /// The flags of `connect envoy` that say how Envoy reaches the agent.
 package struct XdsOptions: ParsableArguments {
@@ -119,12 +120,16 @@ enum AuthorityFiles {
         let texts: [String]
         let path: String
         do throws(FileFailure) {
-            let files: [String]
+            let files: [[UInt8]]
             switch self {
-            case .file(let file): (path, files) = (file, [file])
-            case .folder(let folder): (path, files) = (folder, try Files.list(folder))
+            case .file(let file):
+                (path, files) = (file, [try Files.pem(file)])
+            case .folder(let folder):
+                // A folder may contain other files, too.
+                let all = try Files.list(folder).map(Files.read)
+                (path, files) = (folder, all.compactMap { try? PlainText.pem($0) })
             }
-            texts = try files.map { file throws(FileFailure) in String(decoding: try Files.read(file), as: UTF8.self) }
+            texts = files.map { String(decoding: $0, as: UTF8.self) }
         } catch {
             throw CommandFailure("Error loading CA file: \(error.text)")
         }

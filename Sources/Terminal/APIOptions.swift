@@ -1,7 +1,6 @@
 import APIClient
 import ArgumentParser
 import Glibc
-import HCL
 
 package enum OutputFormat: String, ExpressibleByArgument, Sendable {
     case pretty
@@ -115,13 +114,11 @@ package struct APIOptions: ParsableArguments, Sendable {
         guard let path = environment.value(self.tokenFile, or: "HTTP_TOKEN_FILE") else {
             return environment["HTTP_TOKEN"]
         }
-        let bytes: [UInt8]
         do throws(FileFailure) {
-            bytes = try Files.read(path)
+            return try Files.text(path).trimmed
         } catch {
             throw CommandFailure("Error connecting to agent: Error loading token file: \(error.text)")
         }
-        return String(decoding: (try? HCLDocument.text(bytes, file: path)) ?? bytes, as: UTF8.self).trimmed
     }
 
     private static func demandDefault(_ name: String?, _ kind: String) throws {

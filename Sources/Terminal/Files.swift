@@ -1,10 +1,31 @@
 import FoundationEssentials
 import Glibc
 import Storage
+import TextFiles
 
 /// Reads files from the command line. Errors contain the system's reason.
 package enum Files {
-    /// Reads until the end of the file instead of using its size, so that pipes work too: `<(…)`, `/dev/stdin`.
+    /// Reads a text file in any of the forms that `PlainText` knows. `-` is standard input.
+    package static func text(_ path: String) throws(FileFailure) -> String { try self.read(path, PlainText.string) }
+
+    /// The same for a parser that finds invalid UTF-8 itself, and names its position.
+    package static func document(_ path: String) throws(FileFailure) -> [UInt8] { try self.read(path, PlainText.bytes) }
+
+    /// The same for certificates and keys.
+    package static func pem(_ path: String) throws(FileFailure) -> [UInt8] { try self.read(path, PlainText.pem) }
+
+    private static func read<Text>(
+        _ path: String, _ convert: ([UInt8]) throws(PlainTextError) -> Text
+    ) throws(FileFailure) -> Text {
+        let bytes = path == "-" ? try self.standardInput() : try self.read(path)
+        do throws(PlainTextError) {
+            return try convert(bytes)
+        } catch {
+            throw FileFailure(path == "-" ? "standard input" : path, error)
+        }
+    }
+
+    /// For raw values and backups. Reads until the end of the file instead of using its size, so that pipes work too: `<(…)`, `/dev/stdin`.
     package static func read(_ path: String) throws(FileFailure) -> [UInt8] {
         try OpenFile(reading: path).readToEnd()
     }
@@ -79,5 +100,10 @@ package struct FileFailure: Error, CustomStringConvertible {
     package init(_ call: String, _ path: String, _ error: Int32) {
         self.reason = String(cString: strerror(error))
         self.text = "\(call) \(path): \(self.reason.lowercased())"
+    }
+
+    fileprivate init(_ path: String, _ error: PlainTextError) {
+        self.reason = "\(error)"
+        self.text = "\(path): \(error)"
     }
 }

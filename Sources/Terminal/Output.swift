@@ -1,6 +1,7 @@
 import FoundationEssentials
 import Glibc
 import Synchronization
+import TextFiles
 
 /// Writes results to standard output and errors to standard error.
 package enum Output {
@@ -8,7 +9,7 @@ package enum Output {
 
     package static func bytes(_ bytes: [UInt8]) { write(bytes) }
 
-    package static func error(_ text: String) { self.errorBytes(text + "\n") }
+    package static func error(_ text: String) { self.errorBytes(PlainText.showingSpaces(in: text) + "\n") }
 
     static func errorBytes(_ text: String) { _ = self.write(Array(text.utf8), to: 2) }
 

@@ -19,8 +19,10 @@ package struct TLSFiles: Sendable {
         }
         if let certificate, let key {
             do {
-                tls.certificateChain = try NIOSSLCertificate.fromPEMFile(certificate).map { .certificate($0) }
-                tls.privateKey = .privateKey(try NIOSSLPrivateKey(file: key, format: .pem))
+                tls.certificateChain = try NIOSSLCertificate.fromPEMBytes(Files.pem(certificate)).map {
+                    .certificate($0)
+                }
+                tls.privateKey = .privateKey(try NIOSSLPrivateKey(bytes: Files.pem(key), format: .pem))
             } catch {
                 throw CommandFailure(
                     "Error connecting to agent: -client-cert \(certificate) and -client-key \(key) can't be used: \(error)"
@@ -61,7 +63,7 @@ package struct TLSFiles: Sendable {
     private static func certificates(_ path: String, _ what: String) throws -> [NIOSSLCertificate] {
         let bytes: [UInt8]
         do throws(FileFailure) {
-            bytes = try Files.read(path)
+            bytes = try Files.pem(path)
         } catch {
             throw CommandFailure("Error connecting to agent: Error loading \(what): \(error.text)")
         }

@@ -13,11 +13,7 @@ struct ConfigurationErrorTests {
             ),
             (#"{"ports": {"htp": 3}}"#, "FOLDER/a.json:1:12: invalid config key ports.htp (did you mean ports.http?)"),
             (#"{"zzzzzzzzzzzz": 3}"#, "FOLDER/a.json:1:2: invalid config key zzzzzzzzzzzz"),
-            (
-                #"{"acl_datacenter": "dc1"}"#,
-                "FOLDER/a.json:1:2: acl_datacenter is Consul's, but not in Serai: "
-                    + "Consul replaced it in version 1.4: use the block acl"
-            ),
+            (#"{"acl_datacenter": "dc1"}"#, "accepted"),
             (
                 #"{"segment": "x"}"#,
                 "FOLDER/a.json:1:2: segment is Consul's, but not in Serai: it is an Enterprise feature"
@@ -79,10 +75,8 @@ struct ConfigurationErrorTests {
         for name in ["/nowhere/nosuch", "/nowhere/nosuch.hcl"] {
             let expected = "\(name): can't be read: no such file or folder"
             #expect(complaint("-config-file", name) == expected)
-            let error = #expect(throws: AgentConfigurationError.self) {
-                try AgentConfiguration.validate(paths: [name], machine: machine)
-            }
-            #expect(error?.description == expected)
+            let found = AgentConfiguration.examine(paths: [name], machine: machine)
+            #expect(found.problems.map(\.description) == [expected])
         }
     }
 

@@ -218,7 +218,8 @@ struct FileTests {
         files.certificate = "cert"
         files.key = "inner-key"
         #expect(made.checkTLS == files)
-        #expect(made.warnings.isEmpty, "\(made.warnings)")
+        #expect(
+            made.warnings.count == 1 && made.warnings[0].hasSuffix("ca_file is an old name: use tls.defaults.ca_file"))
         let off = try read(#"tls { internal_rpc { ca_file = "ca" } }"#)
         #expect(off.checkTLS == nil)
         #expect(
@@ -226,7 +227,7 @@ struct FileTests {
                 && off.warnings[0].contains(
                     "/a.hcl:1:22: tls.internal_rpc.ca_file has no effect without enable_agent_tls_for_checks: "),
             "\(off.warnings)")
-        let half = try read("enable_agent_tls_for_checks = true\ncert_file = \"cert\"")
+        let half = try read("enable_agent_tls_for_checks = true\ntls { defaults { cert_file = \"cert\" } }")
         #expect(half.warnings.count == 1 && half.warnings[0].contains("checks present no certificate"))
     }
 
@@ -316,12 +317,14 @@ struct ValidationTests {
     /// Users often specify these addresses on the command line.
     @Test func missingAddressesToJoinAreAWarningOfFilesAlone() throws {
         let made = try withFiles(["a.json": #"{"data_dir": "/d", "server": true}"#]) {
-            try AgentConfiguration.validate(paths: [$0], machine: machine)
+            AgentConfiguration.examine(paths: [$0], machine: machine)
         }
+        #expect(made.problems.isEmpty && made.warnings.count == 2)
         #expect(
-            made.warnings == [
-                "retry_join: a server without bootstrap_expect joins other servers: set the address of at least one (here or by the agent's flags)"
-            ])
+            made.warnings.first
+                == "retry_join: a server without bootstrap_expect joins other servers: set the address of at least one (here or by the agent's flags)"
+        )
+        #expect(made.warnings.last?.hasPrefix("join_token_file: this node has nothing to join with") == true)
     }
 
     @Test(

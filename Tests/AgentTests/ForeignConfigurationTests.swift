@@ -42,7 +42,7 @@ struct ForeignConfigurationTests {
         "Windows' editors write line ends and encodings of their own",
         arguments: [
             ("\u{FEFF}", String.Encoding.utf8), ("\u{FEFF}", .utf16LittleEndian), ("\u{FEFF}", .utf16BigEndian),
-            ("", .utf8),
+            ("", .utf8), ("", .utf16LittleEndian), ("", .utf16BigEndian),
         ])
     func windowsFilesAreRead(mark: String, encoding: String.Encoding) throws {
         let files = [
@@ -57,7 +57,7 @@ struct ForeignConfigurationTests {
             }
             return try load("-server", "-bootstrap", "-data-dir", "/d", "-config-dir", folder)
         }
-        #expect(made.nodeMeta == ["a": "é𝄞", "b": "ü", "c": "line\r\n"])
+        #expect(made.nodeMeta == ["a": "é𝄞", "b": "ü", "c": "line\n"])
     }
 
     @Test func halfACharacterOfUTF16IsTold() throws {

@@ -38,6 +38,7 @@ private func json(_ text: String, _ syntax: HCLDocument.Syntax = .hcl) -> String
             ("a = <<EOF\none\n  two\nEOF\nb = 1", #"{"a":"one\u000a  two\u000a","b":1}"#),
             ("a = <<EOF\nEOF\n", #"{"a":""}"#),
             ("a = <<EOF\n EOF\nEOF", #"{"a":" EOF\u000a"}"#),
+            ("a {\n  b = <<E\n  one\n  E\n}\nc = <<E\nE", #"{"a":{"b":"  one\u000a  "},"c":""}"#),
             ("a = <<-EOF\n    one\n      two\n    EOF\n", #"{"a":"one\u000a  two\u000a"}"#),
             ("a = <<-EOF\n  one\n    two\n    EOF\n", #"{"a":"  one\u000a    two\u000a"}"#),
             ("a = <<EOF\r\none\r\nEOF\r\n", #"{"a":"one\u000d\u000a"}"#),
@@ -148,7 +149,7 @@ private func json(_ text: String, _ syntax: HCLDocument.Syntax = .hcl) -> String
             ("a = <EOF", "f:1:5: '<', expected a value"),
             ("a = << EOF", "f:1:7: character U+0020 after <<, expected a word such as EOF"),
             ("a = <<EOF x\nEOF", "f:1:10: character U+0020 after the heredoc's word, expected the end of the line"),
-            ("a = <<EOF\nx\n EOF", "f:3:5: the heredoc that begins at 1:5 does not end, expected a line EOF"),
+            ("a = <<EOF\nx\n EOF.", "f:3:6: the heredoc that begins at 1:5 does not end, expected a line EOF"),
             ("/* x", "f:1:5: the comment that begins at 1:1 does not end, expected '*/'"),
             ("a = / 1", "f:1:5: '/', expected a value"),
         ])

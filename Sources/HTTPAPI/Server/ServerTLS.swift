@@ -4,6 +4,7 @@ import NIOCore
 import NIOSSL
 import NIOTLS
 import Synchronization
+import TextFiles
 
 /// The certificate of a listener and the clients that it accepts. The values come from `tls.https` or `tls.grpc`, or else
 /// from `tls.defaults`.
@@ -157,13 +158,13 @@ public final class ServerTLS: Sendable {
         var found: [NIOSSLCertificate] = []
         if let file { found += try self.certificates(in: file) }
         if let folder {
-            for file in try TextFile.names(in: folder) { found += try self.certificates(in: "\(folder)/\(file)") }
+            for file in try PEMFile.names(in: folder) { found += try self.certificates(in: "\(folder)/\(file)") }
         }
         return found
     }
 
     package static func certificates(in file: String) throws(ServerTLSError) -> [NIOSSLCertificate] {
-        let bytes = try TextFile.read(file)
+        let bytes = try PEMFile.read(file)
         do {
             let found = try NIOSSLCertificate.fromPEMBytes(bytes)
             if found.isEmpty {
@@ -176,7 +177,7 @@ public final class ServerTLS: Sendable {
     }
 
     package static func key(in file: String) throws(ServerTLSError) -> NIOSSLPrivateKey {
-        let bytes = try TextFile.read(file)
+        let bytes = try PEMFile.read(file)
         do {
             return try NIOSSLPrivateKey(bytes: bytes, format: .pem)
         } catch {
@@ -186,7 +187,7 @@ public final class ServerTLS: Sendable {
 }
 
 /// Reads small files completely.
-private enum TextFile {
+private enum PEMFile {
     private static let limit = 1 << 20
     private static let filesMax = 1000
 
@@ -205,9 +206,14 @@ private enum TextFile {
             let count = piece.withUnsafeMutableBytes { Glibc.read(file, $0.baseAddress, $0.count) }
             if count < 0, errno == EINTR { continue }
             guard count >= 0 else { throw .unreadable(file: path, reason: Self.reason) }
-            if count == 0 { return bytes }
+            if count == 0 { break }
             bytes += piece[..<count]
             if bytes.count > Self.limit { throw .malformed(file: path, reason: "is larger than 1 MiB") }
+        }
+        do throws(PlainTextError) {
+            return try PlainText.pem(bytes)
+        } catch {
+            throw .malformed(file: path, reason: "\(error)")
         }
     }
 

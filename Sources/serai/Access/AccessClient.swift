@@ -144,9 +144,9 @@ enum AccessInput {
     /// The argument is `@file`, `-` for standard input, or the text itself, which others can see in the process list.
     static func text(_ argument: String, failing: String) throws -> String {
         do throws(FileFailure) {
-            if argument == "-" { return String(decoding: try Files.standardInput(), as: UTF8.self) }
+            if argument == "-" { return try Files.text(argument) }
             guard argument.hasPrefix("@") else { return argument }
-            return String(decoding: try Files.read(String(argument.dropFirst())), as: UTF8.self)
+            return try Files.text(String(argument.dropFirst()))
         } catch {
             throw CommandFailure("\(failing): Failed to read file: \(error.text)")
         }

@@ -137,7 +137,7 @@ package enum TemplateFile {
     static func read(_ path: String) throws -> [AccessObject] {
         let bytes: [UInt8]
         do throws(FileFailure) {
-            bytes = path == "-" ? try Files.standardInput() : try Files.read(path)
+            bytes = try Files.document(path)
         } catch {
             throw CommandFailure("Error reading the templated policies: \(error.text)")
         }

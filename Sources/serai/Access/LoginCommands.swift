@@ -50,7 +50,7 @@ struct LoginCommand: AsyncParsableCommand {
         }
         var form = form
         do throws(FileFailure) {
-            form["BearerToken"] = String(decoding: try Files.read(path), as: UTF8.self).trimmed
+            form["BearerToken"] = try Files.text(path).trimmed
         } catch {
             throw CommandFailure(error.text)
         }

@@ -30,33 +30,6 @@ struct AgentCommand: AsyncParsableCommand {
     }
 }
 
-struct ValidateCommand: AsyncParsableCommand {
-    static let configuration = CommandConfiguration(
-        commandName: "validate", abstract: "Checks configuration files without starting")
-
-    @Flag(name: .customLong("quiet"), help: "Print nothing if the configuration is valid.") var quiet = false
-    @Option(
-        name: .customLong("config-format"),
-        help: .init("hcl or json: the format of all files, whatever their names.", valueName: "format"))
-    var format: String?
-    @Argument(help: "Files and folders.") var paths: [String] = []
-
-    func run() async throws {
-        if self.paths.isEmpty { throw CommandFailure("Must specify at least one config file or directory") }
-        let format = self.format.map(AgentConfiguration.Format.init(rawValue:))
-        if case .some(nil) = format {
-            throw CommandFailure("-config-format must be either \"hcl\" or \"json\"")
-        }
-        do {
-            let settings = try AgentConfiguration.validate(paths: self.paths, format: format ?? nil)
-            for warning in settings.warnings where !self.quiet { Output.error("Warning: \(warning)") }
-        } catch {
-            throw CommandFailure("Config validation failed: \(error)")
-        }
-        if !self.quiet { Output.line("Configuration is valid!") }
-    }
-}
-
 struct VersionCommand: AsyncParsableCommand {
     static let configuration = CommandConfiguration(commandName: "version", abstract: "Shows the version")
 

@@ -44,7 +44,7 @@ package enum ServiceFile {
 
     private static func read(_ path: String) throws -> [UInt8] {
         do throws(FileFailure) {
-            return path == "-" ? try Files.standardInput() : try Files.read(path)
+            return try Files.document(path)
         } catch {
             throw CommandFailure("Error: config: Open failed on \(path). \(error.text)")
         }
@@ -54,8 +54,7 @@ package enum ServiceFile {
     private static func services(_ bytes: [UInt8], file: String) throws -> [HCLValue] {
         let document: HCLValue
         do throws(HCLError) {
-            let text = try HCLDocument.text(bytes, file: file)
-            document = try HCLDocument.parse(text, syntax: file.hasSuffix(".json") ? .json : .hcl, file: file)
+            document = try HCLDocument.parse(bytes, syntax: file.hasSuffix(".json") ? .json : .hcl, file: file)
         } catch {
             throw CommandFailure("Error reading \(error)")
         }

@@ -51,11 +51,13 @@ enum KVPath {
     }
 
     /// The argument is `@file`, `-` for standard input, or the text itself.
-    static func data(_ argument: String) throws -> [UInt8] {
-        if argument == "-" { return try Files.standardInput() }
-        guard argument.hasPrefix("@") else { return Array(argument.utf8) }
+    /// - Parameter isText: false for a raw value, which keeps every byte.
+    static func data(_ argument: String, isText: Bool) throws -> [UInt8] {
+        guard argument == "-" || argument.hasPrefix("@") else { return Array(argument.utf8) }
+        let path = argument == "-" ? argument : String(argument.dropFirst())
         do throws(FileFailure) {
-            return try Files.read(String(argument.dropFirst()))
+            if isText { return Array(try Files.text(path).utf8) }
+            return argument == "-" ? try Files.standardInput() : try Files.read(path)
         } catch {
             throw CommandFailure("Error! Failed to read file: \(error.text)")
         }
@@ -176,7 +178,7 @@ struct KVPut: AsyncParsableCommand {
     }
 
     private func body() throws -> [UInt8] {
-        let data = self.arguments.count == 2 ? try KVPath.data(self.arguments[1]) : []
+        let data = self.arguments.count == 2 ? try KVPath.data(self.arguments[1], isText: self.base64) : []
         guard self.base64 else { return data }
         guard let decoded = try? Base64.decodeLeniently(String(decoding: data, as: UTF8.self)) else {
             throw CommandFailure("Error! Cannot base 64 decode data")
@@ -279,7 +281,7 @@ struct KVImport: AsyncParsableCommand {
         let argument = try KVPath.one(self.arguments, what: "DATA", emptyAllowed: false)
         let items: [Item]
         do {
-            items = try Self.decoder.decode([Item].self, from: Data(try KVPath.data(argument)))
+            items = try Self.decoder.decode([Item].self, from: Data(try KVPath.data(argument, isText: true)))
         } catch is DecodingError {
             throw CommandFailure(
                 "Cannot unmarshal data: it must be the output of kv export, a JSON list of {\"key\", \"flags\", \"value\"}"

@@ -1,6 +1,7 @@
 import Glibc
 import Gzip
 import Terminal
+import TextFiles
 
 /// The lines of one file or of standard input, which may be compressed with gzip.
 struct AuditInput {
@@ -21,7 +22,12 @@ struct AuditInput {
     func eachLine(_ body: (ArraySlice<UInt8>, Bool) -> Bool) throws(CommandFailure) {
         var line: [UInt8] = []
         var goesOn = true
+        var isFirst = true
+        var form: String?
         try self.eachPiece { piece in
+            if isFirst { form = PlainText.foreignForm(of: piece) }
+            isFirst = false
+            if form != nil { return false }
             var rest = piece[...]
             while goesOn, let end = rest.firstIndex(of: UInt8(ascii: "\n")) {
                 line += rest[..<end].prefix(Self.lineMax - min(Self.lineMax, line.count))
@@ -31,6 +37,10 @@ struct AuditInput {
             }
             line += rest.prefix(Self.lineMax - min(Self.lineMax, line.count))
             return goesOn
+        }
+        if let form {
+            throw CommandFailure(
+                "Error! \(self.name) was saved with \(form). The hashes cover every byte: use a binary copy", code: 2)
         }
         if goesOn, !line.isEmpty { _ = body(line[...], false) }
     }

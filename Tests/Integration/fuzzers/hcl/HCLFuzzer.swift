@@ -1,12 +1,15 @@
 import FuzzDriver
 import HCL
+import TextFiles
 import Units
 
 /// Input: a configuration document. The parser must refuse it with a position inside it, or the value, encoded as JSON,
 /// must be the same when it is parsed again. The first byte determines the syntax.
 private func check(_ input: [UInt8]) {
     guard let first = input.first else { return }
-    let bytes = Array(input.dropFirst())
+    // Files pass `PlainText`, and rules from the API don't.
+    let raw = Array(input.dropFirst())
+    let bytes = first & 2 == 0 ? raw : (try? PlainText.bytes(raw)) ?? raw
     let syntax: HCLDocument.Syntax = first & 1 == 0 ? .hcl : .json
     do throws(HCLError) {
         let value = try HCLDocument.parse(bytes, syntax: syntax, file: "f")
