@@ -97,6 +97,7 @@ extension ConfigurationKeys {
     ]
 
     private static let ownPages = "the pages are part of the program"
+    private static let ownMetrics = "metrics are available at `/v1/agent/metrics`"
 
     private static let output: [ConfigurationKey] = [
         .ignored("ui_dir", ownPages), .ignored("ui_config.dir", ownPages),
@@ -111,13 +112,17 @@ extension ConfigurationKeys {
             circonus_submission_url disable_hostname disable_per_tenancy_usage_metrics dogstatsd_addr dogstatsd_tags \
             enable_host_metrics filter_default metrics_prefix prefix_filter prometheus_retention_time \
             retry_failed_connection statsd_address statsite_address certificate_expiry
-            """, "metrics are available at `/v1/agent/metrics`"),
+            """, ownMetrics),
+        .ignored("statsd_addr", ownMetrics), .ignored("statsite_addr", ownMetrics),
+        .ignored("statsite_prefix", ownMetrics), .ignored("dogstatsd_addr", ownMetrics),
+        .ignored("dogstatsd_tags", ownMetrics),
         .ignored("enable_syslog", noSyslog), .ignored("syslog_facility", noSyslog),
         .ignored("enable_debug", notYet),
     ]
 
     private static let node: [ConfigurationKey] = [
         .ignored("node_id", "the id of a node is created with its data directory and never changes"),
+        .ignored("ports.rpc", "commands use the HTTP API"), .ignored("addresses.rpc", "commands use the HTTP API"),
         .ignored("disable_host_node_id", "ids are random"),
         .ignored("disable_update_check", "Serai never contacts an update service"),
         .ignored("disable_anonymous_signature", "Serai never contacts an update service"),

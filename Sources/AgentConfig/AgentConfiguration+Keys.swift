@@ -231,7 +231,8 @@ enum ConfigurationKeys {
             "limits.txn_max_req_len", .bytes(\.http.txnMaximumBody, .upTo(mebibytes: 14)), default: "524288",
             "bytes of one transaction; up to 14 MiB"),
         .used(
-            "limits.http_max_conns_per_client", .count(\.http.maximumConnectionsPerClient, .notNegative), default: "0",
+            "limits.http_max_conns_per_client", .count(\.http.maximumConnectionsPerClient, as: { max($0, 0) }),
+            default: "0",
             "HTTP connections from one address; more are answered with 429. 0: only the total is limited, to 16384. "
                 + "Consul's default is 200"),
         .ignored("limits.rpc_max_conns_per_client", "a node has one connection to each server"),

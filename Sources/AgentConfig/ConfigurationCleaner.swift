@@ -198,6 +198,9 @@ struct ConfigurationCleaner {
                 }
             }
             return .list(list)
+        case (_, .list(let items)) where items.count == 1 && items[0].fields == nil:
+            // Consul takes a list with one item for this item.
+            return try self.value(items[0], shape, path: path)
         case (.flag, _), (.count, _), (.text, _), (.duration, _), (.texts, _):
             throw self.wrong(value, shape.words, path: path)
         }

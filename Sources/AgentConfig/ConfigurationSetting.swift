@@ -225,15 +225,17 @@ extension ConfigurationSetting {
         }
     }
 
-    /// Hosts or templates. They are appended to the property.
+    /// Hosts or templates, also several in one text. They are appended to the property.
     static func servers(_ property: Property<[String]>, _ rule: ConfigurationRule<[String]>? = nil) -> Self {
         Self(
             shape: .texts,
             store: { input, configuration throws(AgentConfigurationError) in
                 for text in input.reader.texts(input.key) {
                     let isTemplate = SocketTemplates.isTemplate(text) && !text.prefix { $0 != "{" }.contains("=")
+                    let hosts = isTemplate ? try input.expanded(text) : text
                     configuration[keyPath: property] +=
-                        isTemplate ? try input.expanded(text).split(separator: " ").map(String.init) : [text]
+                        !isTemplate && text.contains("=")
+                        ? [text] : hosts.split(whereSeparator: \.isWhitespace).map(String.init)
                 }
             },
             complaint: { rule?.complaint($0[keyPath: property]) })
@@ -269,7 +271,9 @@ extension ConfigurationSetting.Input {
     /// Nil when the key is missing.
     fileprivate func addresses() throws(AgentConfigurationError) -> [String]? {
         guard let text = self.reader.text(self.key) else { return nil }
-        let all = try self.expanded(text).split(whereSeparator: \.isWhitespace).map(String.init)
+        let all = try self.expanded(text).split(whereSeparator: \.isWhitespace).map {
+            String($0.hasPrefix("[") && $0.hasSuffix("]") ? $0.dropFirst().dropLast() : $0)
+        }
         if all.isEmpty { throw self.invalid("\(text) matches no address of this machine") }
         return all
     }
@@ -284,7 +288,7 @@ extension ConfigurationSetting.Input {
     }
 
     fileprivate func recursor(_ written: String) throws(AgentConfigurationError) -> DNSRecursor {
-        var text = written
+        var text = try self.expanded(written)
         if DNSRecursor(text) == nil, let (host, port) = HostAndPort.parse(text, defaultPort: 53),
             let address = (try? SocketAddress.makeAddressResolvingHost(host, port: port))?.ipAddress
         {

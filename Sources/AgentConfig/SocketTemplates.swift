@@ -23,8 +23,16 @@ package struct SocketTemplates {
             guard let close = rest[open.upperBound...].firstRange(of: "}}") else {
                 throw Failure(text: "{{ without }} in \(text)")
             }
-            result += try self.evaluated(rest[open.upperBound..<close.lowerBound])
-            rest = rest[close.upperBound...]
+            // `{{- ` and ` -}}` remove the spaces around a template.
+            var pipeline = rest[open.upperBound..<close.lowerBound]
+            let trimsAfter = pipeline.hasSuffix(" -")
+            if trimsAfter { pipeline.removeLast() }
+            if pipeline.hasPrefix("- ") {
+                pipeline.removeFirst()
+                while result.last?.isWhitespace == true { result.removeLast() }
+            }
+            result += try self.evaluated(pipeline)
+            rest = rest[close.upperBound...].drop { trimsAfter && $0.isWhitespace }
         }
         return result + rest
     }
@@ -102,7 +110,10 @@ package struct SocketTemplates {
         case "GetPublicIPs": return .text(Self.joined(inOrder.filter { !$0.isPrivate }))
         case "GetInterfaceIP", "GetInterfaceIPs":
             guard let wanted = arguments.first else { throw Failure(text: "\(name) needs the name of an interface") }
-            let found = Self.sorted(self.interfaces.filter { $0.name == wanted && $0.isForwardable }, by: "type,size")
+            // The name is a regular expression, unless an interface has exactly this name.
+            var named = self.interfaces.filter { $0.name == wanted }
+            if named.isEmpty, let matches = try? Self.test("name", wanted) { named = self.interfaces.filter(matches) }
+            let found = Self.sorted(named.filter(\.isForwardable), by: "type,size")
             return .text(name == "GetInterfaceIP" ? found.first?.address ?? "" : Self.joined(found))
         default:
             throw Failure(text: "\(name) is not a known function for addresses")

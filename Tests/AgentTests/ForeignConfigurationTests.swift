@@ -38,6 +38,19 @@ struct ForeignConfigurationTests {
         #expect(try load("-syslog", "-node-id", "x", "-data-dir", "/d", "-join", "10.0.0.1").warnings.count == 2)
     }
 
+    @Test func looseFormsThatConsulTakesAreTaken() throws {
+        let text = """
+            data_dir = ["/d"]
+            retry_join = ["a b", ""]
+            limits { http_max_conns_per_client = -1 }
+            ports { rpc = 8400 }
+            acl_enforce_version_8 = false
+            """
+        let made = try load("-hcl", text)
+        #expect(made.dataDirectory == "/d" && made.retryJoin == ["a", "b"] && made.warnings.count == 2)
+        #expect(made.http.maximumConnectionsPerClient == 0)
+    }
+
     @Test(
         "Windows' editors write line ends and encodings of their own",
         arguments: [

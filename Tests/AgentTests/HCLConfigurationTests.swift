@@ -197,6 +197,8 @@ struct TemplateTests {
             ("{{GetPrivateIPs}}", "10.1.2.3 192.168.7.9 fd00::9"),
             ("{{ GetPublicIP }}", "203.0.113.5"),
             ("{{ GetInterfaceIP \"eth1\" }}", "192.168.7.9"),
+            ("{{ GetInterfaceIP \"^e.*1$\" }}", "192.168.7.9"),
+            ("[ {{- GetInterfaceIP \"eth1\" -}} ] [::]", "192.168.7.9 ::"),
             ("{{ GetInterfaceIPs `eth1` }}", "192.168.7.9 fd00::9"),
             ("127.0.0.1 {{ GetInterfaceIP \"eth0\" }}", "127.0.0.1 10.1.2.3"),
             ("{{ GetPrivateInterfaces | include \"type\" \"IPv6\" | attr \"address\" }}", "fd00::9"),
