@@ -8,11 +8,13 @@ import Units
 /// exists. Several servers may have the same setting; the first one creates the entries.
 final class BootstrapEntries: Sendable {
     private let documents: DocumentStore
+    private let secrets: TokenSecrets
     private let logger: Logger
     private let task = Mutex<Task<Void, Never>?>(nil)
 
     init(server: any ServerAccess, logger: Logger) {
         self.documents = DocumentStore(server)
+        self.secrets = server.tokenSecrets
         self.logger = logger
     }
 
@@ -49,13 +51,19 @@ final class BootstrapEntries: Sendable {
 
     /// - Returns: false if there is one already.
     private func make(_ entry: ConfigEntry) async throws(ClusterError) -> Bool {
+        var stored = entry
+        if entry.kind == .inlineCertificate, !entry.privateKey.isEmpty {
+            let sealed = try self.secrets.sealKey(entry.privateKey, ofCertificate: entry.documentName)
+            stored = entry.with(privateKey: sealed)
+        }
+        let document = stored.document
         var isThere = false
         let outcome = try await self.documents.change(entry.kind.rawValue, entry.documentName) {
             existing, registry throws(ClusterError) in
             isThere = existing != nil
             if isThere { return .keep }
             if let conflict = registry.conflict(writing: entry) { throw .refused(status: 500, text: conflict) }
-            return .put(entry.document)
+            return .put(document)
         }
         switch outcome {
         case .done: return !isThere
