@@ -230,16 +230,18 @@ private struct ExplainingAgent {
     {
         struct Defaults: Decodable {
             struct Destination: Decodable {
-                var Addresses: [String]
-                var Port: Int
+                var Addresses: [String]?
+                var Port: Int?
             }
             var Destination: Destination?
         }
         let path = "/v1/config/service-defaults/\(PercentEncoding.of(target.Service))"
         // Most services have no entry. Without the right to read it, the instances are hidden, too.
         let entry = try await self.client.send(.GET, path)
-        if entry.status == 200, let destination = try entry.decoded(Defaults.self).Destination {
-            let addresses = destination.Addresses.map { "\(ProxyDefinition.Address.port(host: $0, destination.Port))" }
+        if entry.status == 200, let destination = try entry.decoded(Defaults.self).Destination,
+            let port = destination.Port, port > 0
+        {
+            let addresses = (destination.Addresses ?? []).map { "\(ProxyDefinition.Address.port(host: $0, port))" }
             return (addresses.count, addresses.map { .init(Node: "", Address: $0) })
         }
         let rows = try await self.rows(of: target.Service, target.Subset?.Filter ?? "", in: "service")

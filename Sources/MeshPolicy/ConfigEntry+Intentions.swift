@@ -34,12 +34,15 @@ extension ConfigEntry {
                 HCLField("Name", HCLValue(.text(destination))), HCLField("Sources", sources),
             ]
         for place in fields.indices where fields[place].name == "Sources" { fields[place].value = sources }
-        return try ConfigEntry(reading: HCLValue(.object(fields)))
+        var changed = try ConfigEntry(reading: HCLValue(.object(fields)))
+        // No user has written these fields.
+        changed.patch = nil
+        return changed
     }
 }
 
 extension ConfigEntry.Kind {
-    /// Adds precedence and type to each source, and puts the sources in order of evaluation.
+    /// Adds precedence and type to each source.
     static func completedIntentions(_ fields: [HCLField]) -> [HCLField] {
         fields.map { field in
             guard field.name == "Sources", case .list(let sources) = field.value.content else { return field }
@@ -48,9 +51,16 @@ extension ConfigEntry.Kind {
                 HCLValue(
                     .object((source.fields ?? []).map { Self.completed($0, of: EntryFields(source), destination) }))
             }
-            let names = completed.enumerated().map { ($0.offset, EntryFields($0.element).text("Name") == "*") }
-            let sorted = names.sorted { ($0.1 ? 1 : 0, $0.0) < ($1.1 ? 1 : 0, $1.0) }
-            return HCLField(field.name, HCLValue(.list(sorted.map { completed[$0.0] })))
+            return HCLField(field.name, HCLValue(.list(completed)))
+        }
+    }
+
+    /// Moves the source `*` to the end.
+    static func inOrderOfEvaluation(_ fields: [HCLField]) -> [HCLField] {
+        fields.map { field in
+            guard field.name == "Sources", case .list(let sources) = field.value.content else { return field }
+            let isAnyone = { (source: HCLValue) in EntryFields(source).text("Name") == Intention.anyone }
+            return HCLField(field.name, HCLValue(.list(sources.filter { !isAnyone($0) } + sources.filter(isAnyone))))
         }
     }
 

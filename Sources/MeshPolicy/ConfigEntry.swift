@@ -6,7 +6,7 @@ import Units
 /// "Configuration entries").
 ///
 /// It is stored as a document. The document's kind is the entry's kind, its name is the entry's name in lower case, and
-/// its body is the API's JSON without the indexes.
+/// its body is JSON: `EntryForms.swift` describes it.
 public struct ConfigEntry: Sendable, Equatable {
     public enum Kind: String, Sendable, CaseIterable {
         case apiGateway = "api-gateway"
@@ -43,8 +43,10 @@ public struct ConfigEntry: Sendable, Equatable {
     public let kind: Kind
     /// In the original spelling. Lookups ignore ASCII case.
     public let name: String
-    /// All fields that are set, with the API's names and in the API's order.
-    let content: HCLValue
+    /// The normal form: all fields that are set, with the API's names and in the API's order.
+    var content: HCLValue
+    /// Turns `content` into what the user has written. Nil if that is the same. Only the API's answers depend on it.
+    var patch: HCLValue?
     public var createIndex: UInt64 = 0
     public var modifyIndex: UInt64 = 0
 
@@ -65,7 +67,7 @@ public struct ConfigEntry: Sendable, Equatable {
         var reader = EntryReader()
         let fields = try reader.object(written, kind.shape, at: "")
         try reader.refuseUnknown()
-        self.init(kind, fields)
+        self.init(kind, written: fields)
         // Servers and agents of earlier versions can't read a deeper one.
         let deepest = HCLDocument.Limits().depth
         if self.content.depth > deepest {
@@ -73,12 +75,21 @@ public struct ConfigEntry: Sendable, Equatable {
         }
     }
 
-    /// The fields must already have the structure of the kind.
-    init(_ kind: Kind, _ fields: [HCLField]) {
+    private init(_ kind: Kind, written: [HCLField]) {
+        let shape = EntryShape.object(kind.shape)
+        let completed = kind.completed(written.normalized(kind.shape))
         self.kind = kind
-        self.name = kind.onlyName ?? EntryFields(HCLValue(.object(fields))).text("Name")
-        self.content = HCLValue(.object(kind.completed(fields)))
+        self.name = kind.onlyName ?? EntryFields(HCLValue(.object(written))).text("Name")
+        self.content = HCLValue(.object(kind == .serviceIntentions ? Kind.inOrderOfEvaluation(completed) : completed))
+        // The server computes the status, and the name of a kind with only one entry.
+        let own = written.filter { $0.name != "Status" && $0.name != "Name" }
+        let shown = HCLValue(.object(completed)).patched(by: HCLValue(.object(own)), as: shape)
+        self.patch = self.content.patch(toward: shown, as: shape)
     }
+
+    /// The field of a document's body that has the patch. Earlier versions ignore a field of this name, also when they change
+    /// an intention of the entry. They would refuse any other.
+    private static let patchField = "Hash"
 
     /// Nil for a body that this version can't read.
     public init?(_ document: Document) {
@@ -91,25 +102,38 @@ public struct ConfigEntry: Sendable, Equatable {
         self.kind = kind
         self.name = kind.onlyName ?? EntryFields(content).text("Name")
         self.content = content
+        if let patch = content[Self.patchField], patch.fields != nil {
+            self.patch = patch
+            self.content = HCLValue(.object(content.fields?.filter { $0.name != Self.patchField } ?? []))
+        }
         self.createIndex = document.createIndex
         self.modifyIndex = document.modifyIndex
     }
 
-    /// The API's JSON without the indexes. The object has at least one field.
+    /// The normal form as JSON.
     public var body: [UInt8] { Array(self.content.json.utf8) }
 
-    /// The API's JSON, including the indexes, but no private key.
-    public var bodyWithIndexes: [UInt8] {
+    /// The API's JSON, including the indexes.
+    /// - Parameter openedKey: the private key of an `inline-certificate`. Nil hides it.
+    public func shown(openedKey: String? = nil) -> [UInt8] {
         let hasKey = self.kind == .inlineCertificate && !self.privateKey.isEmpty
-        let shown = hasKey ? self.with(privateKey: Self.hiddenKey) : self
-        return shown.body.dropLast()
+        let content = hasKey ? self.with(privateKey: openedKey ?? Self.hiddenKey).content : self.content
+        let shape = EntryShape.object(self.kind.shape)
+        let written = self.patch.map { content.patched(by: $0, as: shape) } ?? content
+        // The object has at least one field.
+        return Array(written.withDurationsAsNumbers(shape).json.utf8.dropLast())
             + Array(#","CreateIndex":\#(self.createIndex),"ModifyIndex":\#(self.modifyIndex)}"#.utf8)
     }
 
     public var meta: [String: String] { self.fields.textMap("Meta") }
 
     /// The document that stores this entry.
-    public var document: Document { Document(kind: self.kind.rawValue, name: self.documentName, body: self.body) }
+    public var document: Document {
+        let fields = (self.content.fields ?? []) + (self.patch.map { [HCLField(Self.patchField, $0)] } ?? [])
+        let body = Array(HCLValue(.object(fields)).json.utf8)
+        return Document(kind: self.kind.rawValue, name: self.documentName, body: body)
+    }
+
     /// The name of the document that stores this entry.
     public var documentName: String { Self.documentName(self.name) }
     public static func documentName(_ name: String) -> String { name.asciiLowercased }
@@ -118,7 +142,7 @@ public struct ConfigEntry: Sendable, Equatable {
 
     public static func == (left: ConfigEntry, right: ConfigEntry) -> Bool {
         left.kind == right.kind && left.createIndex == right.createIndex && left.modifyIndex == right.modifyIndex
-            && left.content.says(right.content)
+            && left.content.says(right.content) && left.patch?.json == right.patch?.json
     }
 }
 

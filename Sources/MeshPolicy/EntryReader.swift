@@ -1,9 +1,9 @@
 import HCL
 import Units
 
-/// Converts an entry from user input to its stored form: with the API's field names and order, and without empty
-/// fields. It accepts the same variants as Consul: text for numbers, a single value for a list, and a list with one
-/// element for a single value, because HCL writes blocks that way.
+/// Converts an entry from user input to its written form (see `EntryForms.swift`). It accepts the same variants as Consul:
+/// text for numbers, a single value for a list, and a list with one element for a single value, because HCL writes blocks
+/// that way.
 struct EntryReader {
     /// The paths of the first fields that the kind does not have, and the number of all.
     private(set) var unknown: [String] = []
@@ -19,47 +19,45 @@ struct EntryReader {
     private static let mostShown = 32
     private static let longestName = 512
 
+    /// The result has no field whose value is null.
     mutating func object(
         _ written: [HCLField], _ shape: [EntryField], at path: String
     ) throws(ConfigEntryError) -> [HCLField] {
         var found: [Int: HCLField] = [:]
+        var scopes: [String: HCLValue] = [:]
         for field in written {
             // If a field occurs twice, the later one counts.
             if let place = shape.firstIndex(where: { Self.isSame(field.name, $0.name) }) {
                 found[place] = field
-            } else if !(try self.isIgnored(field, at: path)) {
+            } else if let name = Self.scopeNames.first(where: { $0.asciiLowercased == field.name.asciiLowercased }) {
+                scopes[name] = try Self.scope(field, at: path)
+            } else if !path.isEmpty || !Self.ignoredNames.contains(field.name.asciiLowercased) {
                 self.unknownCount += 1
                 if self.unknownCount <= Self.mostShown { self.unknown.append(path + field.name) }
             }
         }
         var fields: [HCLField] = []
         for (place, wanted) in shape.enumerated() {
-            var value = HCLValue(.null)
-            if let field = found[place], field.value.content != .null {
-                value = try self.value(field.value, wanted.shape, at: path + wanted.name)
-            }
-            if value.isZero {
-                let isKept = wanted.isKeptEmpty && value.fields != nil || wanted.isKeptZero && value.content != .null
-                guard wanted.isAlwaysShown || isKept else { continue }
-                if value.content == .null { value = wanted.shape.nothing }
-            }
-            fields.append(HCLField(wanted.name, value))
+            guard let field = found[place], field.value.content != .null else { continue }
+            let value = try self.value(field.value, wanted.shape, at: path + wanted.name)
+            if value.content != .null { fields.append(HCLField(wanted.name, value)) }
         }
-        return fields
+        return fields + Self.scopeNames.compactMap { name in scopes[name].map { HCLField(name, $0) } }
     }
 
-    /// Ignores fields that the API adds to its output, and accepts only the default namespace and partition.
-    private func isIgnored(_ field: HCLField, at path: String) throws(ConfigEntryError) -> Bool {
-        switch field.name.asciiLowercased {
-        // Kinds with a single entry have no `Name` field.
-        case "createindex", "modifyindex", "hash", "name": return path.isEmpty
-        case "namespace", "partition", "samenessgroup":
-            if field.value.isZero || field.value.content == .text("default") { return true }
-            throw .malformed(
-                "invalid config key \(quote(path + field.name)): namespaces, partitions and sameness groups are Consul Enterprise features"
-            )
-        default: return false
-        }
+    /// Fields that the API adds to its output. Kinds with a single entry have no `Name` field.
+    private static let ignoredNames = ["createindex", "modifyindex", "hash", "name"]
+
+    /// Every object may have these fields. They change nothing.
+    private static let scopeNames = ["Namespace", "Partition", "SamenessGroup"]
+
+    /// Accepts only the default namespace and partition. Nil for an empty value that is no text.
+    private static func scope(_ field: HCLField, at path: String) throws(ConfigEntryError) -> HCLValue? {
+        if [.text("default"), .text("")].contains(field.value.content) { return HCLValue(field.value.content) }
+        if field.value.isZero { return nil }
+        throw .malformed(
+            "invalid config key \(quote(path + field.name)): namespaces, partitions and sameness groups are Consul Enterprise features"
+        )
     }
 
     /// Ignores case and underscores.
@@ -195,17 +193,19 @@ extension EntryReader {
         }
     }
 
+    /// Null for an empty text.
     private static func duration(_ value: HCLValue, at path: String) throws(ConfigEntryError) -> HCLValue {
         let duration: Nanoseconds?
         switch value.content {
         case .integer(let number): duration = number < 0 ? nil : Nanoseconds(UInt64(number))
-        case .text(let text): duration = text.isEmpty ? .zero : GoDuration.parse(text)
+        case .text(""): return HCLValue(.null)
+        case .text(let text): duration = GoDuration.parse(text)
         case .bool, .number, .null, .list, .object: throw self.mismatch(value, .duration, at: path)
         }
         guard let duration else {
             throw .malformed("error decoding '\(path)': \(value.json) is no duration, such as \"5s\" or \"1m30s\"")
         }
-        return HCLValue(.text(duration == .zero ? "" : GoDuration.format(duration)))
+        return HCLValue(.text(GoDuration.format(duration)))
     }
 
     private static func signedDuration(_ value: HCLValue, at path: String) throws(ConfigEntryError) -> HCLValue {
@@ -215,9 +215,8 @@ extension EntryReader {
         case .text(let text) where text.hasPrefix("-"): positive = HCLValue(.text(String(text.dropFirst())))
         default: return try self.duration(value, at: path)
         }
-        guard case .text(let text) = try self.duration(positive, at: path).content, !text.isEmpty else {
-            return HCLValue(.text(""))
-        }
+        let magnitude = try self.duration(positive, at: path)
+        guard case .text(let text) = magnitude.content, text != "0s" else { return magnitude }
         return HCLValue(.text("-" + text))
     }
 
@@ -227,18 +226,6 @@ extension EntryReader {
 }
 
 extension EntryShape {
-    /// The value that Consul shows for an empty field.
-    fileprivate var nothing: HCLValue {
-        switch self {
-        case .text, .duration, .signedDuration: HCLValue(.text(""))
-        case .flag: HCLValue(.bool(false))
-        case .integer, .decimal: HCLValue(.integer(0))
-        case .object(let fields):
-            HCLValue(.object(fields.filter(\.isAlwaysShown).map { HCLField($0.name, $0.shape.nothing) }))
-        case .texts, .integers, .textMap, .anything, .settings, .list, .map: HCLValue(.null)
-        }
-    }
-
     fileprivate var goName: String {
         switch self {
         case .text: "type 'string'"

@@ -1,5 +1,5 @@
 /// The type of a field in a config entry.
-indirect enum EntryShape: Sendable {
+package indirect enum EntryShape: Sendable {
     case text
     case flag
     case integer
@@ -33,16 +33,18 @@ indirect enum EntryShape: Sendable {
 }
 
 /// A field of a config entry. The folder `Fields` lists those of each kind.
-struct EntryField: Sendable {
+package struct EntryField: Sendable {
     /// The name in the API.
-    var name: String
-    var shape: EntryShape
+    package var name: String
+    package var shape: EntryShape
     /// True when Consul shows the field even if it is empty.
     var isAlwaysShown: Bool
-    /// True when an empty object differs from a missing one.
+    /// True when an empty object has another effect than a missing one.
     var isKeptEmpty = false
-    /// True when `false` or 0 differs from a missing value.
+    /// True when `false` or 0 has another effect than a missing value.
     var isKeptZero = false
+    /// True for a duration that Consul's Go client reads as text.
+    var isShownAsText = false
     var rules: [FieldRule] = []
     var ignoredBy: IgnoringGateways?
 
@@ -84,6 +86,9 @@ extension [EntryField] {
 
     /// The same fields, but `false` and 0 are kept.
     var keptZero: [EntryField] { self.each { $0.isKeptZero = true } }
+
+    /// The same durations, but the API shows them as text instead of nanoseconds.
+    var shownAsText: [EntryField] { self.each { $0.isShownAsText = true } }
 
     /// The same fields, but an entry is refused if one of them breaks a rule.
     func checked(_ rules: FieldRule...) -> [EntryField] { self.each { $0.rules += rules } }

@@ -4,7 +4,7 @@ import Units
 // The files in `Fields` list the fields of each kind in the API's order (see Consul's reference pages for configuration entries).
 
 extension ConfigEntry.Kind {
-    var shape: [EntryField] { Self.shapes[self] ?? [] }
+    package var shape: [EntryField] { Self.shapes[self] ?? [] }
 
     /// The paths of all fields that an entry of this kind can have, such as `Routes.Match.HTTP.PathExact`.
     package var fieldPaths: [String] { self.shape.paths }
@@ -37,7 +37,7 @@ extension ConfigEntry.Kind {
         }
     }
 
-    /// Adds the same fields and values as Consul.
+    /// Adds the same fields and values as Consul. Each element of a list keeps its place.
     func completed(_ fields: [HCLField]) -> [HCLField] {
         var fields = fields
         for place in fields.indices {

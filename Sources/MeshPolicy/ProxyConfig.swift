@@ -51,7 +51,9 @@ public struct ProxyConfig: Sendable, Equatable {
         let value: HCLValue
         do throws(ConfigEntryError) {
             let field = HCLField(key.name, written.withBlocksJoined)
-            guard let read = try reader.object([field], [key.field], at: path).first else { return }
+            guard let read = try reader.object([field], [key.field], at: path).normalized([key.field]).first else {
+                return
+            }
             value = read.value
         } catch {
             return self.ignore(path + key.name, error.text)
@@ -216,10 +218,11 @@ extension ProxyConfig {
         Self.group(
             [.upstream],
             EntryField.object(
-                "limits", EntryField.integers("max_connections", "max_pending_requests", "max_concurrent_requests")),
+                "limits",
+                EntryField.integers("max_connections", "max_pending_requests", "max_concurrent_requests").keptZero),
             EntryField.object(
-                "passive_health_check", EntryField.durations("interval", "base_ejection_time"),
-                EntryField.integers("max_failures"),
+                "passive_health_check", EntryField.durations("interval"),
+                EntryField.durations("base_ejection_time").keptZero, EntryField.integers("max_failures"),
                 EntryField.integers("enforcing_consecutive_5xx", "max_ejection_percent").keptZero)),
         Self.group([.defaults, .sidecar, .gateway], Self.bootstrapKeys.map { EntryField($0, .anything) }),
     ].flatMap { $0 }

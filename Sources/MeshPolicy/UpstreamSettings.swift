@@ -34,9 +34,9 @@ public struct ConnectionLimits: Sendable, Equatable {
     public init() {}
 
     mutating func take(_ fields: EntryFields) {
-        if let limit = fields.integer("MaxConnections") { self.maxConnections = limit }
-        if let limit = fields.integer("MaxPendingRequests") { self.maxPendingRequests = limit }
-        if let limit = fields.integer("MaxConcurrentRequests") { self.maxConcurrentRequests = limit }
+        if let limit = fields.integerOrZero("MaxConnections") { self.maxConnections = limit }
+        if let limit = fields.integerOrZero("MaxPendingRequests") { self.maxPendingRequests = limit }
+        if let limit = fields.integerOrZero("MaxConcurrentRequests") { self.maxConcurrentRequests = limit }
     }
 }
 

@@ -68,7 +68,7 @@ enum ConfigHandlers {
         }
         return try await api.read(request, query) { entries, mark in
             .json(request, mark: mark) { writer in
-                writer.array(entries.filtered(by: filter)) { $0.raw(json: $1.bodyWithIndexes) }
+                writer.array(entries.filtered(by: filter)) { $0.raw(json: self.shown($1, api, request)) }
             }
         }
     }
@@ -86,8 +86,12 @@ enum ConfigHandlers {
                 missing.mark = mark
                 return missing
             }
-            return .json(request, mark: mark) { $0.raw(json: entry.bodyWithIndexes) }
+            return .json(request, mark: mark) { $0.raw(json: self.shown(entry, api, request)) }
         }
+    }
+
+    private static func shown(_ entry: ConfigEntry, _ api: HTTPAPI, _ request: APIRequest) -> [UInt8] {
+        entry.shown(openedKey: GatewayCertificates.key(of: entry, for: request.caller, api))
     }
 
     static func delete(_ api: HTTPAPI, _ request: APIRequest) async throws(APIError) -> APIResponse {
@@ -156,6 +160,10 @@ extension ViewTopic {
     /// `/v1/config/<kind>` and `/v1/config/<kind>/<name>`.
     static func configEntries(_ request: APIRequest) -> ViewTopic? {
         let kind = String(request.restText.prefix { $0 != "/" })
+        // Only servers can open the keys that this caller may see.
+        if kind == ConfigEntry.Kind.inlineCertificate.rawValue, GatewayCertificates.showsKeys(to: request.caller) {
+            return nil
+        }
         // Envoy's bootstrap reads these. An agent with proxies has that view, also when no server can be asked.
         let ofBootstrap: [ConfigEntry.Kind] = [.proxyDefaults, .ingressGateway, .apiGateway]
         return ConfigEntry.Kind(rawValue: kind).map { ofBootstrap.contains($0) ? .meshPolicy : .documents($0.rawValue) }

@@ -15,7 +15,7 @@ enum GatewayCertificates {
     static func sealed(_ entry: ConfigEntry, _ api: HTTPAPI) throws(APIError) -> ConfigEntry {
         guard entry.kind == .inlineCertificate, !entry.privateKey.isEmpty else { return entry }
         if entry.privateKey == ConfigEntry.hiddenKey {
-            throw APIError(500, "PrivateKey: write the key itself; the API never shows it")
+            throw APIError(500, "PrivateKey: write the key itself; only a token with mesh:write can read it")
         }
         try self.check(entry)
         let secrets = try api.server.tokenSecrets
@@ -25,6 +25,17 @@ enum GatewayCertificates {
         } catch {
             throw APIError(error)
         }
+    }
+
+    /// Whoever may write a certificate may read its key. So Terraform finds what it has written.
+    static func showsKeys(to caller: Caller) -> Bool {
+        caller.permits(ConfigEntry.Kind.inlineCertificate.needToWrite(""))
+    }
+
+    /// Nil if the caller may not see the key, or if it was sealed by another cluster, whose backup was restored.
+    static func key(of entry: ConfigEntry, for caller: Caller, _ api: HTTPAPI) -> String? {
+        guard entry.kind == .inlineCertificate, self.showsKeys(to: caller) else { return nil }
+        return try? api.server.tokenSecrets.openKey(entry.privateKey, ofCertificate: entry.documentName)
     }
 
     /// Envoy would refuse a certificate whose key does not fit.

@@ -49,6 +49,17 @@ import Testing
         #expect(targets["web.default.default.dc2"]?["Datacenter"] as? String == "dc2")
     }
 
+    /// Consul's Go client reads the first only as a number, and the second only as text.
+    @Test func theLifetimeOfACookieIsANumberAndATimeoutIsText() async {
+        await self.write(
+            #"{"Kind":"service-defaults","Name":"web","Protocol":"http"}"#,
+            #"{"Kind":"service-resolver","Name":"web","LoadBalancer":{"Policy":"maglev","HashPolicies":[{"Field":"cookie","FieldValue":"id","CookieConfig":{"TTL":"1s"}}]}}"#,
+            #"{"Kind":"service-router","Name":"web","Routes":[{"Destination":{"RequestTimeout":2000000000}}]}"#
+        )
+        let text = await self.fixture.get("/v1/discovery-chain/web").body
+        #expect(text.contains(#""CookieConfig":{"TTL":1000000000}"#) && text.contains(#"{"RequestTimeout":"2s"}"#))
+    }
+
     @Test func aChainIsSeenFromAnotherDatacenter() async throws {
         await self.writeEverything()
         let chain = try self.chain(await self.fixture.get("/v1/discovery-chain/api?compile-dc=dc9"))

@@ -135,6 +135,6 @@ struct APIGatewayTests {
         try shelf.write(#"{"Kind":"inline-certificate","Name":"c","Certificate":"public","PrivateKey":"secret"}"#)
         let entry = try #require(shelf.registry.configEntry(.inlineCertificate, "c").value)
         #expect(entry.privateKey == "secret")
-        #expect(!String(decoding: entry.bodyWithIndexes, as: UTF8.self).contains("secret"))
+        #expect(!String(decoding: entry.shown(), as: UTF8.self).contains("secret"))
     }
 }

@@ -68,12 +68,13 @@ extension ConfigEntry.Kind {
         EntryField.text("EnvoyListenerJSON", "EnvoyClusterJSON").checked(.noReplacementByText),
         EntryField.text("Protocol"),
         EntryField.integers("ConnectTimeoutMs").checked(.notNegative),
-        EntryField.object("Limits", limits).ignored(by: .ingressGateways),
+        EntryField.object("Limits", limits.keptZero).ignored(by: .ingressGateways),
         passiveHealthCheck.ignored(by: .ingressGateways),
         EntryField.object("MeshGateway", EntryField.text("Mode")),
         EntryField.text("BalanceOutboundConnections").checked(.oneOf(["exact_balance"])),
     ].flatMap { $0 }
 
+    /// As in Consul, 0 is a limit for an upstream, and means the default at an ingress gateway.
     static let limits = EntryField.integers("MaxConnections", "MaxPendingRequests", "MaxConcurrentRequests")
         .checked(.notNegative)
 
@@ -81,7 +82,7 @@ extension ConfigEntry.Kind {
         "PassiveHealthCheck", EntryField.durations("Interval"),
         EntryField.integers("MaxFailures").checked(.notNegative),
         EntryField.integers("EnforcingConsecutive5xx", "MaxEjectionPercent").keptZero.checked(.percentage),
-        EntryField.durations("BaseEjectionTime"))
+        EntryField.durations("BaseEjectionTime").keptZero)
 
     private static let rateLimits = EntryField.object(
         "RateLimits",

@@ -16,17 +16,20 @@ extension ConfigEntry.Kind {
             "Failover", EntryField.text("Service", "ServiceSubset"), EntryField.texts("Datacenters"),
             EntryField.list("Targets", EntryField.text("Service", "ServiceSubset", "Datacenter", "Peer")),
             EntryField.object("Policy", EntryField.text("Mode"), EntryField.texts("Regions"))),
-        EntryField.signedDurations("ConnectTimeout", "RequestTimeout"),
+        EntryField.signedDurations("ConnectTimeout", "RequestTimeout").shownAsText,
         EntryField.object("PrioritizeByLocality", EntryField.text("Mode")).checked(.noLocality),
-        EntryField.object(
-            "LoadBalancer", EntryField.text("Policy"),
-            EntryField.object("RingHashConfig", EntryField.integers("MinimumRingSize", "MaximumRingSize")),
-            EntryField.object("LeastRequestConfig", EntryField.integers("ChoiceCount")),
-            EntryField.list(
-                "HashPolicies", EntryField.text("Field", "FieldValue"),
-                EntryField.object(
-                    "CookieConfig", EntryField.flags("Session"), EntryField.durations("TTL"), EntryField.text("Path")),
-                EntryField.flags("SourceIP", "Terminal"))),
+        EntryField.object("LoadBalancer", loadBalancerFields),
+    ].flatMap { $0 }
+
+    static let loadBalancerFields: [EntryField] = [
+        EntryField.text("Policy"),
+        EntryField.object("RingHashConfig", EntryField.integers("MinimumRingSize", "MaximumRingSize")),
+        EntryField.object("LeastRequestConfig", EntryField.integers("ChoiceCount")),
+        EntryField.list(
+            "HashPolicies", EntryField.text("Field", "FieldValue"),
+            EntryField.object(
+                "CookieConfig", EntryField.flags("Session"), EntryField.durations("TTL"), EntryField.text("Path")),
+            EntryField.flags("SourceIP", "Terminal")),
     ].flatMap { $0 }
 }
 

@@ -23,7 +23,7 @@ extension ConfigEntry.Kind {
 
     private static let routeDestination = EntryField.object(
         "Destination", EntryField.text("Service", "ServiceSubset", "PrefixRewrite"),
-        EntryField.signedDurations("RequestTimeout", "IdleTimeout"), EntryField.integers("NumRetries"),
+        EntryField.signedDurations("RequestTimeout", "IdleTimeout").shownAsText, EntryField.integers("NumRetries"),
         EntryField.flags("RetryOnConnectFailure"), EntryField.texts("RetryOn"),
         EntryField.integerList("RetryOnStatusCodes"), headerChanges("RequestHeaders"), headerChanges("ResponseHeaders")
     ).keptEmpty

@@ -171,8 +171,8 @@ extension ConfigEntry {
     /// The same entry with another value of one field, which may be missing before.
     fileprivate func replacing(_ name: String, by value: HCLValue) -> ConfigEntry {
         let kept = (self.content.fields ?? []).filter { $0.name != name }
-        var entry = ConfigEntry(self.kind, kept + [HCLField(name, value)])
-        (entry.createIndex, entry.modifyIndex) = (self.createIndex, self.modifyIndex)
+        var entry = self
+        entry.content = HCLValue(.object(kept + [HCLField(name, value)]))
         return entry
     }
 }

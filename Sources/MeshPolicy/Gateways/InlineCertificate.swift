@@ -1,7 +1,7 @@
 import HCL
 
-/// The fields of an `inline-certificate`. Only servers can read the stored key, because it is sealed. Nobody else needs it,
-/// except for the gateways that show the certificate.
+/// The fields of an `inline-certificate`. Only servers can read the stored key, because it is sealed. They give it to the
+/// gateways that show the certificate, and to callers that may write the entry.
 extension ConfigEntry {
     /// In PEM.
     public var certificateChain: String { self.fields.text("Certificate") }
@@ -11,12 +11,12 @@ extension ConfigEntry {
         let fields = (self.content.fields ?? []).map { field in
             field.name == "PrivateKey" ? HCLField(field.name, HCLValue(.text(privateKey))) : field
         }
-        var entry = ConfigEntry(self.kind, fields)
-        (entry.createIndex, entry.modifyIndex) = (self.createIndex, self.modifyIndex)
+        var entry = self
+        entry.content = HCLValue(.object(fields))
         return entry
     }
 
-    /// The API shows this text instead of a key.
+    /// Callers that may not write the entry get this text instead of its key.
     public static let hiddenKey = "(hidden)"
 
     /// The stored names of the certificates that the servers keep for an API gateway, in lower case.

@@ -103,7 +103,10 @@ extension EnvoyOutlierDetection {
         self.init()
         guard let check else { return }
         if let time = check.interval, time > .zero { self.interval = Google_Protobuf_Duration(time) }
-        if let time = check.baseEjectionTime, time > .zero { self.baseEjectionTime = Google_Protobuf_Duration(time) }
+        if let time = check.baseEjectionTime {
+            // Envoy refuses zero.
+            self.baseEjectionTime = Google_Protobuf_Duration(max(time, .milliseconds(1)))
+        }
         if let count = check.maxFailures { self.consecutive5Xx = .init(clamping: count) }
         if let percent = check.maxEjectionPercent { self.maxEjectionPercent = .init(clamping: min(percent, 100)) }
         if let percent = check.enforcingConsecutive5xx {

@@ -117,7 +117,8 @@ def front(mesh, folder):
 
 
 def test_an_api_gateway_routes_by_host_and_path_once_an_intention_allows_it(cluster, mesh, front):
-    assert "PRIVATE KEY" not in json.dumps(cluster.agent().get("/v1/config/inline-certificate/www"))
+    reader = cluster.token('mesh = "read"')
+    assert "PRIVATE KEY" not in json.dumps(cluster.agent().get("/v1/config/inline-certificate/www", token=reader))
     eventually(lambda: front.visit(WWW), lambda answer: answer.status == 403)
     mesh.allow("front", "web")
     mesh.allow("front", "shop")

@@ -168,6 +168,7 @@ extension SettingsTable {
         \#(Self.limits("Defaults"))
         \#(Self.health("Defaults"))
         refused Defaults.MaxConnections -7
+        always Defaults.MaxConnections 0
         obeyed Listeners.Port 7
         obeyed Listeners.Protocol "tcp"
         obeyed Listeners.TLS.Enabled true

@@ -24,6 +24,7 @@ enum SettingsTable {
         obeyed \#(path).PassiveHealthCheck.EnforcingConsecutive5xx 0
         obeyed \#(path).PassiveHealthCheck.MaxEjectionPercent 0
         obeyed \#(path).PassiveHealthCheck.BaseEjectionTime "7s"
+        obeyed \#(path).PassiveHealthCheck.BaseEjectionTime 0
         """#
     }
 
@@ -38,6 +39,9 @@ enum SettingsTable {
         warned \#(path).MeshGateway.Mode "local"
         obeyed \#(path).BalanceOutboundConnections "exact_balance"
         \#(Self.limits(path + ".Limits"))
+        obeyed \#(path).Limits.MaxConnections 0
+        obeyed \#(path).Limits.MaxPendingRequests 0
+        obeyed \#(path).Limits.MaxConcurrentRequests 0
         \#(Self.health(path))
         """#
     }
@@ -276,9 +280,11 @@ enum SettingsTable {
         obeyed Upstreams.Config.limits.max_connections 7
         obeyed Upstreams.Config.limits.max_pending_requests 7
         obeyed Upstreams.Config.limits.max_concurrent_requests 7
+        obeyed Upstreams.Config.limits.max_concurrent_requests 0
         warned Upstreams.Config.limits.max_retries 7
         obeyed Upstreams.Config.passive_health_check.interval "7s"
         obeyed Upstreams.Config.passive_health_check.base_ejection_time 7000000000
+        obeyed Upstreams.Config.passive_health_check.base_ejection_time 0
         obeyed Upstreams.Config.passive_health_check.max_failures 7
         obeyed Upstreams.Config.passive_health_check.enforcing_consecutive_5xx 0
         obeyed Upstreams.Config.passive_health_check.max_ejection_percent 0

@@ -38,7 +38,8 @@ struct ResolverEntry: Sendable {
         self.connectTimeout = fields.duration("ConnectTimeout")
         self.requestTimeout = fields.duration("RequestTimeout")
         if let definition = fields.value["LoadBalancer"] {
-            self.loadBalancer = (LoadBalancer(EntryFields(definition)), Definition(definition))
+            let shown = definition.withDurationsAsNumbers(.object(ConfigEntry.Kind.loadBalancerFields))
+            self.loadBalancer = (LoadBalancer(EntryFields(definition)), Definition(shown))
         }
     }
 

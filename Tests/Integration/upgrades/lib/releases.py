@@ -6,6 +6,7 @@ years later, when every certificate and token in it has expired, but for the clu
 
 import json
 import pathlib
+import re
 import sys
 import time
 from collections.abc import Callable, Iterable, Iterator
@@ -19,12 +20,20 @@ from stored import RELEASED, StoredCluster
 Settle = Callable[[Iterable[Kept]], Iterator[Kept]]
 # Root certificates of the mesh live for ten years.
 LATER = 11 * 365 * 86400
-# Results that were wrong in a release. The index of a gateway's services did not count terminating gateways.
-CORRECTED = {"/v1/catalog/gateway-services/": ".index was ", "/v1/health/connect/": ".index was "}
+# Results that were wrong in a release: the beginning of a path, and a pattern for the beginning of a difference.
+CORRECTED = {
+    # The index of a gateway's services did not count terminating gateways.
+    "/v1/catalog/gateway-services/": r"\.index was ",
+    "/v1/health/connect/": r"\.index was ",
+    # Consul's Go client can't read this duration as text.
+    "/v1/config/service-defaults": r'\S+\.PassiveHealthCheck\.Interval was "5s", is 5000000000$',
+    # The key was hidden from those who may write it, too.
+    "/v1/config/inline-certificate": r'\S+\.PrivateKey was "\(hidden\)", is "-----BEGIN ',
+}
 
 
 def is_corrected(path: str, difference: str) -> bool:
-    return any(path.startswith(start) and difference.startswith(what) for start, what in CORRECTED.items())
+    return any(path.startswith(start) and re.match(what, difference) for start, what in CORRECTED.items())
 
 
 def program_at(moment: int, folder: pathlib.Path) -> list[object]:
