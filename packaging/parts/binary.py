@@ -2,6 +2,7 @@
 
 import os
 import pathlib
+import shlex
 import subprocess
 import sys
 import tempfile
@@ -82,6 +83,21 @@ def archives() -> list[pathlib.Path]:
     return found
 
 
+def without_unwinding(objects: pathlib.Path, folder: pathlib.Path) -> pathlib.Path:
+    """Copies Swift's objects without their tables for unwinding, which take 7 MB. Returns the new list of objects.
+
+    Swift throws without unwinding, and debuggers follow its frame pointers. Objects of C and C++ keep their tables.
+    """
+    paths = shlex.split(objects.read_text())
+    for number, path in enumerate(paths):
+        if path.endswith(".swift.o"):
+            paths[number] = str(folder / f"{number}.o")
+            run("objcopy", "--strip-debug", "--remove-section=.eh_frame", path, paths[number])
+    listed = folder / "objects"
+    listed.write_text("\n".join(map(shlex.quote, paths)))
+    return listed
+
+
 def link(build: pathlib.Path, out: pathlib.Path) -> Binary:
     """Links the objects of the release build again, in seconds. A separate static build would take half an hour."""
     objects = build / "serai.product/Objects.LinkFileList"
@@ -105,7 +121,7 @@ def link(build: pathlib.Path, out: pathlib.Path) -> Binary:
         # SwiftPM gives the main function this name, because tests have their own.
         options.append("--defsym=main=serai_main")
         linker = [word for option in options for word in ("-Xlinker", option)]
-        inputs = [f"@{objects}", str(switch), str(allocator)]
+        inputs = [f"@{without_unwinding(objects, folder)}", str(switch), str(allocator)]
         command = ["swiftc", "-static-stdlib", "-use-ld=lld", f"-L{folder}", *inputs, *linker]
         binary = out / "serai"
         run(*command, "-o", binary)
