@@ -123,9 +123,17 @@ let modules: [Module] = [
     Module(
         name: "MeshCA",
         imports: [
-            "Units", "Protocol", "Registry", "MeshPolicy", "AccessPolicy", "Threads", "Certificates", "ClusterAPI",
+            "Units", "JSON", "Protocol", "Registry", "MeshPolicy", "AccessPolicy", "Threads", "Certificates",
+            "ClusterAPI",
         ],
         products: [logging]),
+    Module(
+        name: "VaultCA",
+        imports: [
+            "Units", "JSON", "TextFiles", "Registry", "Cryptography", "Certificates", "Transport", "WebClient",
+            "ClusterAPI", "MeshCA",
+        ],
+        products: [nioCore, nioPosix, nioSSL, logging], optimized: false),
     Module(
         name: "Cluster",
         imports: [
@@ -187,7 +195,7 @@ let modules: [Module] = [
         name: "MeshRoutes",
         imports: [
             "Units", "JSON", "Filter", "HCL", "Protocol", "Registry", "MeshPolicy", "AccessPolicy", "Cryptography",
-            "Certificates", "ClusterAPI", "MeshCA", "LocalAgent", "HTTPAPI",
+            "Certificates", "ClusterAPI", "MeshCA", "VaultCA", "LocalAgent", "HTTPAPI",
         ],
         products: [nioCore, nioSSL], tested: false, optimized: false),
     Module(
@@ -238,7 +246,7 @@ let modules: [Module] = [
             "Units", "TextFiles", "JSON", "APIModel", "Pattern", "HCL", "Registry", "MeshPolicy", "AccessPolicy",
             "Replica",
             "Storage", "Certificates", "WebClient", "HealthChecks", "ClusterAPI", "Audit", "LocalAgent", "HTTPAPI",
-            "DNSServer",
+            "DNSServer", "VaultCA",
         ], products: [nioCore, nioSSL], tested: false, optimized: false),
     Module(
         name: "Agent",
@@ -248,7 +256,7 @@ let modules: [Module] = [
             "Replica", "Processes", "Threads", "Storage", "Certificates", "Transport", "WebClient", "APIClient",
             "HealthChecks", "IdentityProviders", "ClusterAPI", "Audit", "Authentication", "MeshCA", "Cluster",
             "LocalAgent", "Xds", "SnapshotArchive", "HTTPAPI", "AgentRoutes", "MeshRoutes", "OperatorRoutes",
-            "AllRoutes", "DNSServer", "AgentConfig",
+            "AllRoutes", "DNSServer", "AgentConfig", "VaultCA",
         ],
         products: [nioCore, nioPosix, nioHTTP1, nioSSL, logging],
         testImports: ["APIModel", "Compatibility"], optimized: false),

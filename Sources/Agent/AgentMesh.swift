@@ -9,12 +9,14 @@ import NIOPosix
 import Protocol
 import Synchronization
 import Units
+import VaultCA
 
 /// Manages the mesh's certificates in this process: on a server the CA, and on every node the certificates of its own services.
 final class AgentMesh: Sendable {
     /// xDS also uses this.
     let manager: MeshCertificateManager
     private let authority: MeshAuthorityService?
+    private let vault: VaultAuthority?
     private let role: Facilities.Role
     private let run = Mutex<Task<Void, Never>?>(nil)
 
@@ -30,7 +32,7 @@ final class AgentMesh: Sendable {
             let own = MeshAuthorityService(
                 cluster: server, clusterID: configuration.meshClusterID ?? server.clusterID, sealer: server.sealer,
                 settings: configuration.meshAuthority, material: configuration.meshMaterial,
-                leads: { server.isLeader }, logger: logger)
+                awaitsVault: configuration.meshVault != nil, leads: { server.isLeader }, logger: logger)
             authority = own
             questions = LocalMeshQuestions(
                 server: server, authority: own, callers: callers, domain: configuration.domain, readTimeout: readTimeout
@@ -48,18 +50,27 @@ final class AgentMesh: Sendable {
         self.manager = manager
         self.authority = authority
         self.role = role
-        parts.take(
-            MeshAccess(
-                authority: authority, credentials: manager,
-                otherCertificates: { Self.ownCertificate(role).map { [$0] } ?? [] }))
+        self.vault = authority.map { VaultAuthority($0, own: configuration.meshVault) }
+        var access = MeshAccess(
+            authority: authority, credentials: manager,
+            otherCertificates: { Self.ownCertificate(role).map { [$0] } ?? [] })
+        access.vault = self.vault
+        parts.take(access)
     }
 
     /// Call this after the node's services are registered.
     func start() async {
         await self.manager.start()
-        guard let authority else { return }
-        self.run.withLock { $0 = Task { await authority.run() } }
+        guard let authority, let vault else { return }
+        let run = Task {
+            async let renewing: Void = vault.run()
+            await authority.run()
+            await renewing
+        }
+        self.run.withLock { $0 = run }
     }
+
+    func take(reloaded configuration: AgentConfiguration) { self.vault?.takeLogin(of: configuration.meshVault) }
 
     func stop() async {
         let run = self.run.withLock { run in
@@ -99,6 +110,7 @@ final class AgentMesh: Sendable {
         } else if let root = cached.first(where: { $0.kind == .root }) {
             gauge("consul.mesh.active-root-ca.expiry", root.notAfter.rawValue - now)
         }
+        if let isUp = self.vault?.isUp { gauge("serai.mesh.vault.up", isUp ? 1 : 0) }
         return metrics
     }
 }

@@ -386,6 +386,7 @@ package final class RunningAgent: Sendable {
         await self.local.setNodeMeta(Self.nodeMeta(new))
         self.facilities.take(nodeMeta: new.nodeMeta)
         self.watches.set(new.watches)
+        self.mesh.take(reloaded: new)
         self.reloadFailure.withLock { $0 = nil }
         for warning in new.warnings { self.logger.warning("\(warning)") }
         for key in self.configuration.keysThatNeedRestart(for: new) {

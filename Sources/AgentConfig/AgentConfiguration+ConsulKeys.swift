@@ -29,24 +29,14 @@ extension ConfigurationKeys {
         .ignored("connect.enable_serverless_plugin", notYet),
         .ignored("connect.test_ca_leaf_root_change_spread", notForUsers),
         .ignored("connect.ca_config.csr_max_concurrent", "a signature takes less than a millisecond"),
-        .ignored("connect.ca_config.private_key_type", "keys are P-256"),
-        .ignored("connect.ca_config.private_key_bits", "keys are P-256"),
         .ignored("connect.ca_config.rotation_period", "it has no effect in Consul either"),
-        .ignored("connect.ca_config.address", otherCA), .ignored("connect.ca_config.token", otherCA),
-        .ignored("connect.ca_config.auth_method", otherCA), .ignored("connect.ca_config.namespace", otherCA),
-        .ignored("connect.ca_config.root_pki_path", otherCA), .ignored("connect.ca_config.root_pki_namespace", otherCA),
-        .ignored("connect.ca_config.intermediate_pki_path", otherCA),
-        .ignored("connect.ca_config.intermediate_pki_namespace", otherCA),
-        .ignored("connect.ca_config.ca_file", otherCA), .ignored("connect.ca_config.ca_path", otherCA),
-        .ignored("connect.ca_config.cert_file", otherCA), .ignored("connect.ca_config.key_file", otherCA),
-        .ignored("connect.ca_config.tls_server_name", otherCA), .ignored("connect.ca_config.tls_skip_verify", otherCA),
         .ignored("connect.ca_config.existing_arn", otherCA), .ignored("connect.ca_config.delete_on_exit", otherCA),
         .ignored("xds", "update_max_per_second", "changes are sent at once"),
         .ignored("peering", "enabled test_allow_peer_registrations", noFederation),
         .ignored("enable_central_service_config", "configuration entries always apply"),
     ]
 
-    private static let otherCA = "it is for the CA providers `vault` and `aws-pca`, which are not offered"
+    private static let otherCA = "it is for the CA provider `aws-pca`, which is not offered"
 
     private static let tlsElsewhere: [ConfigurationKey] = [
         .ignored("tls.internal_rpc.verify_incoming", ownTLS), .ignored("tls.internal_rpc.verify_outgoing", ownTLS),

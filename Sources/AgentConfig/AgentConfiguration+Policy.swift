@@ -47,12 +47,8 @@ extension AgentConfiguration {
         }
     }
 
-    private func validateAuthority(_ reader: ConfigurationReader) throws(AgentConfigurationError) {
-        if let provider = reader.text("connect.ca_provider"), provider != "consul" {
-            let way = "for your own CA, set root_cert, intermediate_cert and private_key in ca_config"
-            throw .invalid(
-                key: "connect.ca_provider", why: "\"\(provider)\" is not offered, only \"consul\"; \(way)", place: nil)
-        }
+    private mutating func validateAuthority(_ reader: ConfigurationReader) throws(AgentConfigurationError) {
+        try self.takeProvider(reader)
         if let complaint = self.meshAuthority.complaint {
             throw .invalid(key: "connect.ca_config", why: complaint, place: nil)
         }
@@ -60,37 +56,40 @@ extension AgentConfiguration {
 }
 
 extension ConfigurationKeys {
-    static let policy: [ConfigurationKey] = [
-        .used(
-            "default_intention_policy", .choice(\.http.intentionFallback, "allow or deny"), default: "`deny`",
-            "`allow` or `deny` for calls that no intention matches; must be the same on every node"),
-        .used("connect.ca_provider", .text, default: "`consul`", "only `consul` exists"),
-        .used(
-            "connect.ca_config.leaf_cert_ttl", .seconds(\.meshAuthority.leafLife), default: "72h",
-            "lifetime of service certificates. The `ca_config` keys count only when the mesh's CA is created; later use "
-                + "`serai connect ca set-config`"),
-        .used(
-            "connect.ca_config.cluster_id", .label(\.meshClusterID), default: "the cluster's id",
-            "the trust domain is this id and `.consul`, and never changes; set it to continue the CA of another cluster"
-        ),
-        .used(
-            "connect.ca_config.intermediate_cert_ttl", .seconds(\.meshAuthority.intermediateLife), default: "8760h",
-            "lifetime of the intermediate"),
-        .used(
-            "connect.ca_config.root_cert_ttl", .seconds(\.meshAuthority.rootLife), default: "87600h",
-            "lifetime of the root"),
-        .used(
-            "connect.ca_config.csr_max_per_second", .count(\.meshAuthority.requestsPerSecond, as: { Double($0) }),
-            default: "50", "certificates that one server signs in a second; 0: no limit"),
-        .used(
-            "connect.ca_config.private_key", .text(\.meshMaterial.privateKey),
-            "key in PEM for [your own CA](../guides/mesh/certificates.md#use-your-own-ca)"),
-        .used("connect.ca_config.root_cert", .text(\.meshMaterial.rootCertificate), "its root certificate in PEM"),
-        .used(
-            "connect.ca_config.intermediate_cert", .text(\.meshMaterial.intermediateCertificate),
-            "its intermediate certificate in PEM"),
-        .used(
-            "config_entries.bootstrap", .any,
-            "configuration entries that a server creates at its start if they do not exist"),
-    ]
+    static let policy: [ConfigurationKey] =
+        [
+            .used(
+                "default_intention_policy", .choice(\.http.intentionFallback, "allow or deny"), default: "`deny`",
+                "`allow` or `deny` for calls that no intention matches; must be the same on every node"),
+            .used(
+                "connect.ca_provider", .text, default: "`consul`",
+                "`consul`, or `vault` for [a root in Vault](../guides/mesh/vault.md)"),
+            .used(
+                "connect.ca_config.leaf_cert_ttl", .seconds(\.meshAuthority.leafLife), default: "72h",
+                "lifetime of service certificates. The `ca_config` keys count only when the mesh's CA is created; later use "
+                    + "`serai connect ca set-config`"),
+            .used(
+                "connect.ca_config.cluster_id", .label(\.meshClusterID), default: "the cluster's id",
+                "the trust domain is this id and `.consul`, and never changes; set it to continue the CA of another cluster"
+            ),
+            .used(
+                "connect.ca_config.intermediate_cert_ttl", .seconds(\.meshAuthority.intermediateLife), default: "8760h",
+                "lifetime of the intermediate"),
+            .used(
+                "connect.ca_config.root_cert_ttl", .seconds(\.meshAuthority.rootLife), default: "87600h",
+                "lifetime of the root"),
+            .used(
+                "connect.ca_config.csr_max_per_second", .count(\.meshAuthority.requestsPerSecond, as: { Double($0) }),
+                default: "50", "certificates that one server signs in a second; 0: no limit"),
+            .used(
+                "connect.ca_config.private_key", .text(\.meshMaterial.privateKey),
+                "key in PEM for [your own CA](../guides/mesh/certificates.md#use-your-own-ca)"),
+            .used("connect.ca_config.root_cert", .text(\.meshMaterial.rootCertificate), "its root certificate in PEM"),
+            .used(
+                "connect.ca_config.intermediate_cert", .text(\.meshMaterial.intermediateCertificate),
+                "its intermediate certificate in PEM"),
+            .used(
+                "config_entries.bootstrap", .any,
+                "configuration entries that a server creates at its start if they do not exist"),
+        ] + vault
 }

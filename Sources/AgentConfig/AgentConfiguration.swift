@@ -10,6 +10,7 @@ import NIOCore
 import Registry
 import Replica
 import Units
+import VaultCA
 
 /// All settings of an agent, from flags, files and defaults. `AgentConfiguration.load` creates and validates them, so
 /// `problems` is empty for every loaded value.
@@ -110,6 +111,8 @@ public struct AgentConfiguration: Sendable {
     /// The initial settings of the mesh's CA. Later changes go through the API.
     public var meshAuthority = MeshAuthoritySettings()
     public var meshMaterial = MeshAuthorityMaterial()
+    /// Only set on a server whose `ca_provider` is `vault`.
+    package var meshVault: VaultAuthority.Wish?
     /// The first part of the trust domain. Nil to use the cluster's id.
     public var meshClusterID: String?
     /// The config entries that a server creates at its start, unless an entry with the same kind and name exists.

@@ -13,6 +13,8 @@ struct GivenAuthority {
     var kind: Kind
     /// Identifies the material later, to detect changes.
     var mark: MeshAuthorityState.Given
+    /// Only set for an intermediate that Vault has signed.
+    var renewAt: UnixSeconds?
 
     init(kind: Kind, mark: MeshAuthorityState.Given) {
         self.kind = kind
@@ -61,8 +63,7 @@ struct GivenAuthority {
     private static func key(_ pem: String) throws(CertificatesError) -> PrivateKey? {
         if pem.isEmpty { return nil }
         if pem == MeshAuthorityMaterial.hiddenKey {
-            throw .invalidSetting(
-                "PrivateKey: '\(pem)' means the current key, which works only with the current certificates")
+            throw .invalidSetting("PrivateKey: '\(pem)' means the key that was given before, but none was given")
         }
         let documents = pem.utf8.count <= 64 * 1024 ? try? PEM.all(in: pem) : nil
         guard let document = documents?.first(where: { $0.label.hasSuffix("PRIVATE KEY") }),
@@ -105,7 +106,7 @@ struct GivenAuthority {
         return chain
     }
 
-    private static func certificates(_ pem: String, _ field: String) throws(CertificatesError) -> [MeshCertificate] {
+    static func certificates(_ pem: String, _ field: String) throws(CertificatesError) -> [MeshCertificate] {
         do throws(CertificatesError) {
             let found = try MeshCertificate.all(in: pem)
             if !found.isEmpty { return found }
@@ -113,7 +114,7 @@ struct GivenAuthority {
         throw .invalidSetting("\(field): not a certificate in PEM")
     }
 
-    private static func checkTime(
+    static func checkTime(
         _ certificate: MeshCertificate, _ field: String, _ now: UnixSeconds
     ) throws(CertificatesError) {
         guard certificate.notBefore <= now, now < certificate.notAfter else {

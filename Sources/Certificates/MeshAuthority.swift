@@ -15,6 +15,8 @@ import Foundation
 public struct MeshAuthority: Sendable {
     public private(set) var state: MeshAuthorityState
     private let sealer: Sealer
+    /// False once the state has roots whose create index is not known yet.
+    private var isAsStored = true
 
     public init(_ state: MeshAuthorityState, sealer: Sealer) {
         self.state = state
@@ -27,14 +29,30 @@ public struct MeshAuthority: Sendable {
         material: MeshAuthorityMaterial = MeshAuthorityMaterial(), sealer: Sealer, now: UnixSeconds
     ) throws(CertificatesError) {
         if let complaint = settings.complaint { throw .invalidSetting(complaint) }
-        let trustDomain = "\(clusterID).consul"
-        let given = try GivenAuthority(material, trustDomain: trustDomain, now: now)
+        let trustDomain = Self.trustDomain(ofCluster: clusterID)
+        try self.init(GivenAuthority(material, trustDomain: trustDomain, now: now), settings, trustDomain, sealer, now)
+    }
+
+    /// The same with a root in Vault.
+    public init(
+        trustDomain: String, settings: MeshAuthoritySettings, intermediate: OutsideIntermediate, sealer: Sealer,
+        now: UnixSeconds
+    ) throws(CertificatesError) {
+        try self.init(intermediate.given, settings, trustDomain, sealer, now)
+    }
+
+    private init(
+        _ given: GivenAuthority, _ settings: MeshAuthoritySettings, _ trustDomain: String, _ sealer: Sealer,
+        _ now: UnixSeconds
+    ) throws(CertificatesError) {
         let made = try Self.make(given, settings, trustDomain: trustDomain, sealer, now)
         self.init(
             MeshAuthorityState(
                 trustDomain: trustDomain, settings: settings, given: given.mark, root: made.root, signer: made.signer),
             sealer: sealer)
     }
+
+    public static func trustDomain(ofCluster id: String) -> String { "\(id).consul" }
 
     private static func make(
         _ given: GivenAuthority, _ settings: MeshAuthoritySettings, trustDomain: String, _ sealer: Sealer,
@@ -47,9 +65,10 @@ public struct MeshAuthority: Sendable {
             return try Self.below(root, settings, trustDomain: trustDomain, sealer, now)
         case .root(let root): return try Self.below(root, settings, trustDomain: trustDomain, sealer, now)
         case .intermediate(let signer, let between, let root):
+            var sealed = try Self.seal(signer, between: between, sealer)
+            sealed.renewAt = given.renewAt?.rawValue
             return (
-                MeshAuthorityState.Root(certificate: root.pem, sealedKey: nil, longestLeaf: settings.leafLife),
-                try Self.seal(signer, between: between, sealer)
+                MeshAuthorityState.Root(certificate: root.pem, sealedKey: nil, longestLeaf: settings.leafLife), sealed
             )
         }
     }
@@ -104,43 +123,81 @@ public struct MeshAuthority: Sendable {
             leafLife: self.state.settings.leafLife, signer: signer, path: self.state.path.joined())
     }
 
+    // MARK: - The configuration as it was written
+
+    private static let configPlace = "connect-ca/config"
+
+    /// The API's `Config` in JSON, with its secrets. Nil if nobody has set it.
+    public func writtenConfig() throws(CertificatesError) -> [UInt8]? {
+        guard let sealed = self.state.sealedConfig else { return nil }
+        return try self.sealer.open([UInt8](sealed), context: Self.configPlace)
+    }
+
+    /// - Parameter index: the modify index of the stored document.
+    public mutating func keep(config: [UInt8], hidesSecrets: Bool = false, at index: UInt64) throws(CertificatesError) {
+        if (try? self.writtenConfig()) == config, hidesSecrets == (self.state.hidesSecrets ?? false) { return }
+        // A root that is new in this change gets its index with the next one.
+        if self.isAsStored { self.state.noteIndex(index) }
+        self.state.sealedConfig = Data(try self.sealer.seal(config, context: Self.configPlace))
+        self.state.hidesSecrets = hidesSecrets ? true : nil
+    }
+
     // MARK: - Changes
 
-    /// Applies new settings. If keys or certificates differ from before, the CA gets a new root; otherwise the root stays.
+    /// Applies new settings. Other keys or certificates bring a new intermediate, and a new root unless they name one
+    /// that is trusted already.
     ///
     /// - Parameters:
+    ///   - material: nil keeps the present keys and certificates, also those under a root in Vault.
     ///   - withoutCrossSigning: continue even if the old root can't sign the new one. Services that do not know the new
     ///     root yet will then reject services with a leaf under it.
     ///   - index: the modify index of the stored document.
-    /// - Returns: true when there is a new root.
+    /// - Returns: true when another root is active.
     public mutating func configure(
-        _ settings: MeshAuthoritySettings, _ material: MeshAuthorityMaterial, withoutCrossSigning: Bool = false,
+        _ settings: MeshAuthoritySettings, _ material: MeshAuthorityMaterial?, withoutCrossSigning: Bool = false,
         at index: UInt64, now: UnixSeconds
     ) throws(CertificatesError) -> Bool {
         if let complaint = settings.complaint { throw .invalidSetting(complaint) }
+        var given: GivenAuthority?
+        if var material, self.state.isInVault || material != self.state.shownMaterial {
+            if material.privateKey == MeshAuthorityMaterial.hiddenKey, let key = try self.givenKey() {
+                material.privateKey = key.pem
+            }
+            given = try GivenAuthority(material, trustDomain: self.state.trustDomain, now: now)
+            if given?.mark == self.state.given, !self.state.isInVault { given = nil }
+        }
+        return try self.change(settings, given, withoutCrossSigning: withoutCrossSigning, at: index, now: now)
+    }
+
+    /// The same with an intermediate from Vault.
+    public mutating func configure(
+        _ settings: MeshAuthoritySettings, intermediate: OutsideIntermediate, withoutCrossSigning: Bool = false,
+        at index: UInt64, now: UnixSeconds
+    ) throws(CertificatesError) -> Bool {
+        try self.change(settings, intermediate.given, withoutCrossSigning: withoutCrossSigning, at: index, now: now)
+    }
+
+    private mutating func change(
+        _ settings: MeshAuthoritySettings, _ given: GivenAuthority?, withoutCrossSigning: Bool, at index: UInt64,
+        now: UnixSeconds
+    ) throws(CertificatesError) -> Bool {
         var next = self
         next.state.noteIndex(index)
         let before = next.state
         next.state.settings = settings
         next.state.roots[0].longestLeaf = max(next.state.roots[0].longestLeaf, settings.leafLife)
-        var isRotated = false
-        if !self.isSame(material) {
-            let given = try GivenAuthority(material, trustDomain: self.state.trustDomain, now: now)
-            if given.mark != self.state.given {
-                try next.rotate(to: given, withoutCrossSigning: withoutCrossSigning, now: now)
-                isRotated = true
-            }
-        }
+        if let given { try next.rotate(to: given, withoutCrossSigning: withoutCrossSigning, now: now) }
+        next.isAsStored = false
         // If nothing has changed, nothing needs to be stored.
         if next.state != before { self = next }
-        return isRotated
+        return next.state.roots[0].certificate != before.roots[0].certificate
     }
 
-    /// True when the caller sends back exactly what the API has shown.
-    private func isSame(_ material: MeshAuthorityMaterial) -> Bool {
-        let shown = self.state.shownMaterial
-        return material.privateKey == shown.privateKey && material.rootCertificate == shown.rootCertificate
-            && material.intermediateCertificate == shown.intermediateCertificate
+    /// The private key that the operator has given. Nil if there is none.
+    private func givenKey() throws(CertificatesError) -> PrivateKey? {
+        if self.state.given.keyHash.isEmpty { return nil }
+        if let root = try self.openRoot() { return root.key }
+        return try self.issuer().signer.key
     }
 
     private mutating func rotate(
@@ -148,26 +205,76 @@ public struct MeshAuthority: Sendable {
     ) throws(CertificatesError) {
         var made = try Self.make(given, self.state.settings, trustDomain: self.state.trustDomain, self.sealer, now)
         let new = try MeshCertificate(pem: made.root.certificate)
-        for old in self.state.roots where try MeshCertificate(pem: old.certificate).id == new.id {
-            throw .invalidSetting("RootCert: this root is in use already")
-        }
-        // The old root's path length must allow the new root and the intermediate below it.
-        if let old = try self.openRoot(), (old.certificate.depth ?? 0) >= 2 {
+        let known = self.place(ofRoot: new)
+        if let known {
+            // All services trust this root already, so it needs no signature of the active one.
+            let old = self.state.roots.remove(at: known)
+            made.root.crossCertificate = old.crossCertificate
+            made.root.longestLeaf = max(made.root.longestLeaf, old.longestLeaf)
+            if old.certificate == made.root.certificate { made.root.createIndex = old.createIndex }
+            if known > 0 { self.state.roots[0].crossCertificate = "" }
+        } else if let old = try self.openRoot(), (old.certificate.depth ?? 0) > made.signer.certificates.count {
+            // The old root's path length allows the new root and the intermediates below it.
             made.root.crossCertificate = try old.crossSign(new, trustDomain: self.state.trustDomain).pem
         } else if !withoutCrossSigning {
-            throw .invalidSetting(
-                "the current root can't sign the new one, so services would refuse each other until all have the new root. "
-                    + "Set ForceWithoutCrossSigning to accept this")
+            throw .invalidSetting(Self.withoutCrossCertificate(""))
         }
-        // Twice the life of a leaf, because agents that were disconnected may have received a leaf under the old root late.
-        self.state.roots[0].keptUntil = now.adding(seconds: 2 * self.state.roots[0].longestLeaf).rawValue
-        self.state.roots[0].sealedKey = nil
+        if known != 0 {
+            // Twice the life of a leaf, because agents that were disconnected may have received a leaf under the old root late.
+            self.state.roots[0].keptUntil = now.adding(seconds: 2 * self.state.roots[0].longestLeaf).rawValue
+            self.state.roots[0].sealedKey = nil
+        }
         self.state.roots.insert(made.root, at: 0)
         self.state.signer = made.signer
         self.state.given = given.mark
         self.state.roots.removeSubrange(min(Self.mostRoots, self.state.roots.count)...)
         self.state.endPath()
     }
+
+    /// Nil for a root that is not trusted.
+    private func place(ofRoot root: MeshCertificate) -> Int? {
+        self.state.roots.firstIndex { (try? MeshCertificate(pem: $0.certificate))?.isSameAuthority(as: root) ?? false }
+    }
+
+    /// The text of the refusal. `reason` is empty, or a sentence that ends with a space.
+    public static func withoutCrossCertificate(_ reason: String) -> String {
+        "the current root can't sign the new one, so services would refuse each other until all have the new root. "
+            + "\(reason)Set ForceWithoutCrossSigning to accept this"
+    }
+
+    // MARK: - A root in Vault
+
+    /// The CA that has signed the intermediate. Nil for the built-in CA.
+    public var vaultIssuer: OutsideIssuer? {
+        guard self.state.isInVault else { return nil }
+        let pem = self.state.signer.certificates.dropFirst().joined() + self.activeRoot
+        return (try? MeshCertificate.all(in: pem)).map { OutsideIssuer(chain: $0) }
+    }
+
+    /// When Vault signs the next intermediate. Nil for the built-in CA, and for an intermediate that ends with its CA: no
+    /// longer one can follow it.
+    public var plannedRenewal: UnixSeconds? {
+        guard let issuer = self.vaultIssuer, let end = self.signerExpiry, end.adding(seconds: 10) < issuer.end else {
+            return nil
+        }
+        return self.state.vaultRenewal
+    }
+
+    /// In PEM.
+    public var activeRoot: String { self.state.roots[0].certificate }
+
+    /// - Parameter pem: a root certificate.
+    public func trusts(root pem: String) -> Bool {
+        (try? MeshCertificate(pem: pem)).flatMap { self.place(ofRoot: $0) } != nil
+    }
+
+    /// Adds the signature of the previous CA for the active root. Call it after a change without cross-signing.
+    public mutating func link(by crossCertificate: String, of previous: OutsideIssuer) throws(CertificatesError) {
+        let chain = [try MeshCertificate(pem: crossCertificate)] + previous.chain.dropLast()
+        self.state.roots[0].crossCertificate = chain.map(\.pem).joined()
+    }
+
+    // MARK: - Maintenance
 
     /// The largest number of trusted roots. More can only occur after many rotations within the life of a leaf.
     static let mostRoots = 8
@@ -180,6 +287,8 @@ public struct MeshAuthority: Sendable {
     public mutating func maintain(at index: UInt64, now: UnixSeconds) throws(CertificatesError) -> Changes {
         var next = self
         var changes: Changes = []
+        // This throws for the CA of another cluster, also if it has no key of a root.
+        _ = try self.issuer()
         let before = next.state.roots.count
         next.state.roots.removeAll { ($0.keptUntil ?? .max) <= now.rawValue }
         if next.state.roots.count < before {
@@ -207,10 +316,10 @@ public struct MeshAuthority: Sendable {
         return changes
     }
 
-    /// The elapsed share of a certificate's life: 0 at its start, 1 at its end, and more afterwards.
+    /// The elapsed share of the life of a certificate that was made here: 0 at its issue, 1 at its end, and more afterwards.
     private static func part(of certificate: MeshCertificate, _ now: UnixSeconds) -> Double {
-        let life = certificate.notAfter.rawValue - certificate.notBefore.rawValue
-        return Double(now.rawValue - certificate.notBefore.rawValue) / Double(max(1, life))
+        let issued = certificate.notBefore.rawValue + MeshAuthoritySettings.backdating
+        return Double(now.rawValue - issued) / Double(max(1, certificate.notAfter.rawValue - issued))
     }
 
     /// When the signing certificate expires. After that, no leaves can be signed unless it is renewed.

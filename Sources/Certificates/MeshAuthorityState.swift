@@ -9,6 +9,8 @@ import Foundation
 public struct MeshAuthorityState: Sendable, Equatable, Codable {
     public static let kind = "connect-ca"
     public static let name = "state"
+    /// The feature level that a root in Vault needs. An older leader would drop the settings of Vault from the document.
+    public static let vaultLevel: UInt32 = 5
 
     /// `<cluster uuid>.consul`
     public var trustDomain: String
@@ -18,6 +20,18 @@ public struct MeshAuthorityState: Sendable, Equatable, Codable {
     /// Newest first. New leaves are signed under the first root.
     var roots: [Root]
     var signer: Signer
+    /// The API's `Config` as the operator has written it, in JSON. It is sealed, because it may contain secrets. Nil until
+    /// somebody sets it, and after a server of an older version has changed the document.
+    var sealedConfig: Data?
+    /// Only set if no request has brought the secrets of `sealedConfig`, so no answer may show them.
+    public internal(set) var hidesSecrets: Bool?
+
+    /// Whether Vault has the key of the active root.
+    public var isInVault: Bool { self.signer.renewAt != nil }
+    /// When half of the life of an intermediate from Vault is over. Nil for the built-in CA.
+    public var vaultRenewal: UnixSeconds? { self.signer.renewAt.map { UnixSeconds($0) } }
+    /// Whether an operator has chosen anything, in the API or by keys and certificates in the files.
+    public var isChosen: Bool { self.sealedConfig != nil || self.given != Given() }
 
     struct Given: Sendable, Equatable, Codable {
         /// The hash of the public key that belongs to the given private key.
@@ -46,6 +60,8 @@ public struct MeshAuthorityState: Sendable, Equatable, Codable {
         /// In PEM: the certificate that signs leaves, then the certificates between it and the root.
         var certificates: [String]
         var sealedKey: Data
+        /// Only set if Vault has signed the certificate.
+        var renewAt: Int64?
     }
 
     /// The body of the document. Equal states give equal text.
@@ -76,7 +92,7 @@ public struct MeshAuthorityState: Sendable, Equatable, Codable {
         self.signer = signer
     }
 
-    /// The operator's material as the API shows it; never a private key.
+    /// The operator's material, with a word in place of the private key.
     public var shownMaterial: MeshAuthorityMaterial {
         MeshAuthorityMaterial(
             privateKey: self.given.keyHash.isEmpty ? "" : MeshAuthorityMaterial.hiddenKey,

@@ -55,6 +55,12 @@ struct MeshCertificate: Sendable {
 
     var isSelfSigned: Bool { self.isIssued(by: self) }
 
+    /// True for the same name and key. What one of the two has signed is then valid under the other, too.
+    func isSameAuthority(as other: MeshCertificate) -> Bool {
+        self.certificate.subject == other.certificate.subject
+            && self.certificate.publicKey == other.certificate.publicKey && self.keyIdentifier == other.keyIdentifier
+    }
+
     func isIssued(by issuer: MeshCertificate) -> Bool {
         self.certificate.issuer == issuer.certificate.subject
             && self.certificate.isSigned(by: issuer.certificate.publicKey)

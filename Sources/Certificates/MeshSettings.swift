@@ -54,6 +54,6 @@ public struct MeshAuthorityMaterial: Sendable, Equatable {
         self.intermediateCertificate = intermediateCertificate
     }
 
-    /// The API shows this text instead of a private key. If a client sends it back, it means the current key.
+    /// The API shows this text instead of a secret. If a client sends it back, it means the current one.
     public static let hiddenKey = "hidden"
 }

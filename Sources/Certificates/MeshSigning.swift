@@ -15,8 +15,9 @@ struct MeshSigningPair: Sendable {
     }
 
     /// Signs a certificate that refers to this one as its issuer.
+    /// - Parameter identifier: of `publicKey`, if other certificates name it already.
     private func issue(
-        _ publicKey: PublicKey, subject: DistinguishedName, from notBefore: UnixSeconds,
+        _ publicKey: PublicKey, identifier: [UInt8]? = nil, subject: DistinguishedName, from notBefore: UnixSeconds,
         until notAfter: UnixSeconds, _ extensions: [CertificateExtension]
     ) throws(CertificatesError) -> MeshCertificate {
         let made = try rethrowing({ .malformedCertificate($0) }) {
@@ -24,7 +25,7 @@ struct MeshSigningPair: Sendable {
                 subject: subject, publicKey: publicKey, notBefore: notBefore.rawValue,
                 notAfter: min(notAfter, self.certificate.notAfter).rawValue,
                 extensions: extensions + [
-                    .subjectKey(publicKey.identifier), .authorityKey(self.certificate.keyIdentifier),
+                    .subjectKey(identifier ?? publicKey.identifier), .authorityKey(self.certificate.keyIdentifier),
                 ],
                 issuer: self.certificate.certificate.subject, issuerKey: self.key)
         }
@@ -69,12 +70,12 @@ struct MeshSigningPair: Sendable {
             try Self.authority(trustDomain, pathLength: nil)
         }
         return try self.issue(
-            other.certificate.publicKey, subject: other.certificate.subject, from: other.notBefore,
-            until: other.notAfter, extensions)
+            other.certificate.publicKey, identifier: other.keyIdentifier, subject: other.certificate.subject,
+            from: other.notBefore, until: other.notAfter, extensions)
     }
 
     /// Different keys have different names, so nobody tries a certificate with the wrong key.
-    private static func name(_ what: String, _ key: PublicKey) -> DistinguishedName {
+    static func name(_ what: String, _ key: PublicKey) -> DistinguishedName {
         DistinguishedName([.commonName("\(what) \(Hex.encode(key.identifier.prefix(4)))")])
     }
 

@@ -25,7 +25,8 @@ struct ConnectCAGet: AsyncParsableCommand {
 
 struct ConnectCASet: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
-        commandName: "set-config", abstract: "Changes the CA's settings; new keys or certificates create a new root")
+        commandName: "set-config",
+        abstract: "Changes the CA's settings; other keys, certificates or a mount of Vault may bring a new root")
     @OptionGroup(title: "HTTP API") var api: APIOptions
     @Option(
         name: .customLong("config-file"),

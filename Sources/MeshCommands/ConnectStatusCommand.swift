@@ -49,6 +49,7 @@ struct ConnectStatus: AsyncParsableCommand {
             failing: "Error querying proxies")
         if self.api.format == .json { return Output.line(answer.text) }
         let proxies = try JSONDecoder().decode([Proxy].self, from: Data(answer.body))
+        for line in await AuthorityReport.lines(from: client) { Output.line(line) }
         if proxies.isEmpty { return Output.line("No Envoy is connected to this agent.") }
         let types = ["clusters", "endpoints", "listeners", "routes", "secrets"]
         var rows = [

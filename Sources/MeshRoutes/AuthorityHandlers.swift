@@ -9,6 +9,7 @@ import NIOCore
 import Protocol
 import Registry
 import Units
+import VaultCA
 
 /// `/v1/connect/ca/…`, and the requests of agents for the certificates of their services (see Consul's API
 /// documentation, "Connect CA").
@@ -62,6 +63,8 @@ struct AuthorityHandlers {
 
     // MARK: - Configuration
 
+    /// Secrets that a request has brought are shown to tokens that may write them, so that Terraform sees no change.
+    /// Without access control, nobody gets them.
     func configuration(_ api: HTTPAPI, _ request: APIRequest) async throws(APIError) -> APIResponse {
         let authority = try self.mesh.authority()
         let options = try ReadOptions(request.query, api.settings)
@@ -69,23 +72,91 @@ struct AuthorityHandlers {
         let view = try await api.view(options.consistency)
         do throws(ClusterError) {
             guard let (state, document) = try authority.state(in: view.registry) else { throw .noLeader }
-            return .json(request, capacity: 1024) { AuthorityJSON.configuration(state, document, &$0) }
+            let whole = Self.written(state, authority) ?? AuthorityJSON.effectiveConfig(state)
+            let mayWrite = request.caller.kind == .token && request.caller.permits(.write(.operator))
+            let config = mayWrite && state.hidesSecrets != true ? whole : WrittenConfig.hidingSecrets(whole)
+            return .json(request, capacity: 1024) {
+                AuthorityJSON.configuration(config, isInVault: state.isInVault, document, &$0)
+            }
         } catch {
             throw APIError(error)
         }
+    }
+
+    private static func written(_ state: MeshAuthorityState, _ authority: MeshAuthorityService) -> JSONValue? {
+        (try? MeshAuthority(state, sealer: authority.sealer).writtenConfig()).flatMap { try? JSONValue.parse($0) }
     }
 
     func configure(_ api: HTTPAPI, _ request: APIRequest) async throws(APIError) -> APIResponse {
         let authority = try self.mesh.authority()
         let wanted = try request.decode { json throws(JSONError) in try AuthorityJSON.change(json) }
         if let complaint = wanted.complaint { throw APIError(400, complaint) }
+        let registry = try await api.view(.default).registry
         do throws(ClusterError) {
-            try await authority.configure(
-                wanted.settings, wanted.material, withoutCrossSigning: wanted.withoutCrossSigning)
+            try await self.apply(wanted, to: authority.state(in: registry)?.0, authority)
         } catch {
             throw APIError(error)
         }
+        let unused = wanted.keysWithoutEffect.prefix(20).map { $0.prefix(64) }.joined(separator: ", ")
+        if !unused.isEmpty {
+            api.logger.warning(
+                "some keys in the Config of the mesh's CA have no effect", metadata: ["keys": "\(unused)"])
+        }
         return .empty
+    }
+
+    private func apply(
+        _ wanted: AuthorityJSON.Change, to state: MeshAuthorityState?, _ authority: MeshAuthorityService
+    ) async throws(ClusterError) {
+        let stored = state.flatMap { Self.written($0, authority) }
+        let (config, unknown) = WrittenConfig.resolving(wanted.config, from: stored)
+        let vault = self.mesh.access.vault ?? VaultAuthority(authority, own: nil)
+        if wanted.isForVault {
+            if let unknown {
+                throw .refused(
+                    status: 400, text: "\(unknown): 'hidden' means the stored one, and none is stored for this Address")
+            }
+            let wish: VaultAuthority.Wish
+            do throws(JSONError) { wish = try VaultAuthority.Wish(config, hidesSecrets: config != wanted.config) } catch
+            {
+                throw .refused(status: 400, text: error.text)
+            }
+            try await vault.configure(wanted.settings, wish, withoutCrossSigning: wanted.withoutCrossSigning)
+        } else if state?.isInVault == true {
+            // The secrets for Vault end here, also if the request still has their keys.
+            try await vault.leave(
+                for: wanted.settings, wanted.material, written: wanted.config,
+                withoutCrossSigning: wanted.withoutCrossSigning)
+        } else {
+            let isAsShown = stored == nil && config == state.map(AuthorityJSON.effectiveConfig)
+            try await authority.configure(
+                wanted.settings, wanted.material, written: isAsShown ? nil : config.encoded(),
+                withoutCrossSigning: wanted.withoutCrossSigning)
+        }
+    }
+
+    // MARK: - Status
+
+    /// A route of our own: how long the CA can sign, and whether Vault works. The times are in each leaf's chain anyway.
+    func status(_ api: HTTPAPI, _ request: APIRequest) async throws(APIError) -> APIResponse {
+        let service = try self.mesh.authority()
+        let registry = try await api.view(ReadOptions(request.query, api.settings).consistency).registry
+        let authority = (try? service.authority(in: registry))?.authority
+        let trouble = VaultTrouble(in: registry)
+        let seesReason = request.caller.permits(.read(.operator))
+        func text(_ time: UnixSeconds?) -> String { time.map { RFC3339.format(second: Int($0.rawValue)) } ?? "" }
+        return .json(request) { writer in
+            writer.object { writer in
+                let isInVault = authority?.state.isInVault ?? (trouble != nil)
+                writer.field("Provider", isInVault ? "vault" : "consul")
+                writer.field("IntermediateNotAfter", text(authority?.signerExpiry))
+                writer.key("SecondsLeft")
+                writer.number(Int(max(0, (authority?.signerExpiry?.rawValue ?? 0) - service.clock().rawValue)))
+                writer.field("VaultRenewal", text(authority?.plannedRenewal))
+                writer.field("VaultFailsSince", text(trouble?.since))
+                writer.field("VaultError", seesReason ? trouble?.reason ?? "" : "")
+            }
+        }
     }
 
     // MARK: - Signing

@@ -3,6 +3,7 @@ import HTTPAPI
 import JSON
 import Registry
 import Units
+import VaultCA
 
 /// The JSON of the mesh's CA in Consul's API.
 enum AuthorityJSON {
@@ -47,38 +48,36 @@ enum AuthorityJSON {
 
     // MARK: - Configuration
 
-    static func configuration(_ state: MeshAuthorityState, _ document: Document, _ writer: inout JSONWriter) {
-        let (settings, given) = (state.settings, state.shownMaterial)
+    static func configuration(_ config: JSONValue, isInVault: Bool, _ document: Document, _ writer: inout JSONWriter) {
         writer.object { writer in
-            writer.field("Provider", "consul")
+            writer.field("Provider", isInVault ? "vault" : "consul")
             writer.key("Config")
-            writer.object { writer in
-                writer.key("CSRMaxConcurrent")
-                writer.number(settings.requestsAtOnce)
-                writer.key("CSRMaxPerSecond")
-                writer.number(settings.requestsPerSecond)
-                if !given.intermediateCertificate.isEmpty {
-                    writer.field("IntermediateCert", given.intermediateCertificate)
-                }
-                writer.field("IntermediateCertTTL", self.text(settings.intermediateLife))
-                writer.field("LeafCertTTL", self.text(settings.leafLife))
-                if !given.privateKey.isEmpty { writer.field("PrivateKey", given.privateKey) }
-                writer.key("PrivateKeyBits")
-                writer.number(256)
-                writer.field("PrivateKeyType", "ec")
-                if !given.rootCertificate.isEmpty { writer.field("RootCert", given.rootCertificate) }
-                writer.field("RootCertTTL", self.text(settings.rootLife))
-                if settings.isForTests {
-                    writer.key("SkipValidate")
-                    writer.bool(true)
-                }
-            }
+            writer.value(config)
             writer.key("State")
             writer.null()
             writer.key("ForceWithoutCrossSigning")
             writer.bool(false)
             writer.indexes(document.createIndex, document.modifyIndex)
         }
+    }
+
+    /// The `Config` of a CA for which nobody has written one.
+    static func effectiveConfig(_ state: MeshAuthorityState) -> JSONValue {
+        let (settings, given) = (state.settings, state.shownMaterial)
+        var rate = JSONWriter()
+        rate.number(settings.requestsPerSecond)
+        let texts = [
+            "IntermediateCert": given.intermediateCertificate,
+            "IntermediateCertTTL": self.text(settings.intermediateLife),
+            "LeafCertTTL": self.text(settings.leafLife), "PrivateKey": given.privateKey, "PrivateKeyType": "ec",
+            "RootCert": given.rootCertificate, "RootCertTTL": self.text(settings.rootLife),
+        ]
+        var fields = texts.filter { !$0.value.isEmpty }.mapValues(JSONValue.string)
+        fields["CSRMaxConcurrent"] = .number("\(settings.requestsAtOnce)")
+        fields["CSRMaxPerSecond"] = .number(rate.text())
+        fields["PrivateKeyBits"] = .number("256")
+        if settings.isForTests { fields["SkipValidate"] = .bool(true) }
+        return JSONValue(fields)
     }
 
     /// Whole hours are written like `72h`, as operators do. All other durations have Go's format.
@@ -88,35 +87,58 @@ enum AuthorityJSON {
 
     /// The content of a `PUT` request.
     struct Change {
+        var isForVault = false
+        /// As it was written.
+        var config = JSONValue.null
         var settings = MeshAuthoritySettings()
         var material = MeshAuthorityMaterial()
         var withoutCrossSigning = false
         /// The reason if this CA does not support the change.
         var complaint: String?
+
+        /// The keys of `config` that the provider does not read, or that change nothing.
+        var keysWithoutEffect: [String] {
+            let common = [
+                "LeafCertTTL", "IntermediateCertTTL", "RootCertTTL", "CSRMaxPerSecond", "CSRMaxConcurrent",
+                "SkipValidate", "PrivateKeyType", "PrivateKeyBits",
+            ]
+            let own = self.isForVault ? VaultSettings.keys : ["PrivateKey", "RootCert", "IntermediateCert"]
+            let known = Set((common + own).map(WrittenConfig.folded))
+            return self.config.fields.filter {
+                $0.value != .string("") && !known.contains(WrittenConfig.folded($0.key))
+            }
+            .keys.sorted()
+        }
     }
 
     static func change(_ json: JSONValue) throws(JSONError) -> Change {
         let fields = try JSONFields(json, type: "structs.CAConfiguration", snake: true)
         var change = Change()
         let provider = try fields.string("Provider")
-        if provider != "consul" {
+        change.isForVault = provider == "vault"
+        if provider != "consul", !change.isForVault {
             change.complaint =
-                "Provider: \"\(provider)\" is not offered, only \"consul\". For your own CA, set RootCert, "
+                "Provider: \"\(provider)\" is not offered, only \"consul\" and \"vault\". For your own CA, set RootCert, "
                 + "IntermediateCert and PrivateKey"
         }
         if let state = fields["State"], state != .object([]) {
             change.complaint = "State: only the provider can change it"
         }
         change.withoutCrossSigning = try fields.bool("ForceWithoutCrossSigning")
-        guard let config = try fields.object("Config", type: "map[string]interface {}") else { return change }
+        guard let config = try fields.object("Config", type: "map[string]interface {}") else {
+            change.config = .object([])
+            return change
+        }
+        change.config = JSONValue(fields["Config"]?.fields ?? [:])
+        try self.read(config, &change.settings)
+        if change.isForVault { return change }
         change.material = MeshAuthorityMaterial(
             privateKey: try config.string("PrivateKey"), rootCertificate: try config.string("RootCert"),
             intermediateCertificate: try config.string("IntermediateCert"))
-        let (type, bits) = (try config.string("PrivateKeyType"), try config.count("PrivateKeyBits"))
+        let (type, bits) = (try config.string("PrivateKeyType"), try config.looseCount("PrivateKeyBits"))
         if !["", "ec"].contains(type) || ![0, 256].contains(bits) {
             change.complaint = "PrivateKeyType: only \"ec\" with 256 bits is offered"
         }
-        try self.read(config, &change.settings)
         return change
     }
 
@@ -128,9 +150,9 @@ enum AuthorityJSON {
         try seconds("LeafCertTTL", \.leafLife)
         try seconds("IntermediateCertTTL", \.intermediateLife)
         try seconds("RootCertTTL", \.rootLife)
-        settings.isForTests = try config.bool("SkipValidate")
-        settings.requestsAtOnce = Int(try config.count("CSRMaxConcurrent"))
-        switch config["CSRMaxPerSecond"] {
+        settings.isForTests = try config.looseBool("SkipValidate")
+        settings.requestsAtOnce = Int(try config.looseCount("CSRMaxConcurrent"))
+        switch config.loose("CSRMaxPerSecond")["CSRMaxPerSecond"] {
         case nil: break
         case .number(let text): settings.requestsPerSecond = Double(text) ?? -1
         case .some(let value): throw config.mismatch(value, "CSRMaxPerSecond", "float32")

@@ -3,11 +3,13 @@ import LocalAgent
 import MeshCA
 import MeshPolicy
 import Synchronization
+import VaultCA
 
 /// The certificates of the mesh, and who signs them.
 public struct MeshAccess: Sendable {
-    /// Only set on servers.
+    /// Both are only set on servers.
     public var authority: MeshAuthorityService?
+    package var vault: VaultAuthority?
     public var credentials: (any MeshCredentials)?
     /// The validity of further certificates, such as this node's own.
     public var otherCertificates: @Sendable () async -> [CertificateTimes]

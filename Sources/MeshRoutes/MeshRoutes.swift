@@ -66,6 +66,7 @@ package struct MeshRoutes {
                 .get, "/v1/internal/ui/certificates/*", self.issued.list, of: .service,
                 needs: .named(.read, .service), audit: .internalCall),
             Route(.get, "/v1/connect/ca/roots", self.authority.roots, of: .status, needs: .free),
+            Route(.get, "/v1/connect/ca/status", self.authority.status, of: .status, needs: .byContent),
             Route(
                 .get, "/v1/connect/ca/configuration", self.authority.configuration, of: .operator,
                 needs: .single(.read, .operator)),

@@ -188,8 +188,8 @@ struct FileTests {
         #expect(camel.warnings.count == 1 && camel.warnings[0].contains("rotation_period has no effect"))
         for (text, answer) in [
             (
-                #"{"connect": {"ca_provider": "vault", "ca_config": {"Address": "x", "Token": "y", "RootPKIPath": "z"}}}"#,
-                #"connect.ca_provider: "vault" is not offered, only "consul""#
+                #"{"connect": {"ca_provider": "aws-pca", "ca_config": {"ExistingARN": "x"}}}"#,
+                #"connect.ca_provider: "aws-pca" is not offered, only "consul" and "vault""#
             ),
             (#"{"connect": {"ca_config": {"leaf_cert_ttl": "1m"}}}"#, "ca_config: LeafCertTTL: must be at least 1h"),
             (#"{"ports": {"sidecar_min_port": 40000}}"#, "40000 is more than sidecar_max_port, 21255"),

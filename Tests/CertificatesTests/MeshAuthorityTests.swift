@@ -103,6 +103,12 @@ import Foundation
         #expect(try isTrusted(mesh.leaf(at: later).certificateChain, by: roots, at: later))
     }
 
+    @Test func theHourOfBackdatingIsNoPartOfAnIntermediatesLife() throws {
+        var mesh = try Mesh { ($0.leafLife, $0.intermediateLife) = (hours(1), hours(4)) }
+        #expect(try mesh.authority.maintain(at: 8, now: start.adding(seconds: hours(2) - 1)).isEmpty)
+        #expect(try mesh.authority.maintain(at: 8, now: start.adding(seconds: hours(2))).count == 1)
+    }
+
     @Test func aRootNearItsEndMakesWayForAnother() throws {
         var mesh = try Mesh()
         let old = try mesh.roots()

@@ -175,6 +175,7 @@ extension AccessRow {
             "GET /v1/connect/intentions/check", "service:read web,intention:read web",
             "connect/intentions/check?source=api&destination=web&explain"),
         .open("GET /v1/connect/ca/roots", answer: nil),
+        .init("GET /v1/connect/ca/status", "", answer: nil),
         .init("GET /v1/connect/ca/configuration", "operator:read", answer: nil),
         .init("PUT /v1/connect/ca/configuration", "operator:write", answer: nil),
         .open("GET /v1/internal/connect/roots", answer: nil),

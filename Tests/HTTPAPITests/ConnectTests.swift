@@ -83,7 +83,38 @@ import Testing
     }
 
     @Test(arguments: [
-        (#"{"Provider":"vault"}"#, "Provider: \"vault\" is not offered"),
+        #"{"IntermediateCertTTL":"8760h","LeafCertTTL":"24h"}"#, #"{"LeafCertTTL":"90m","RotationPeriod":"2160h"}"#,
+        #"{"CSRMaxConcurrent":"0","CSRMaxPerSecond":"7","PrivateKeyBits":"256"}"#, #"{"leaf_cert_ttl":"72h"}"#, "{}",
+    ])
+    func theConfigIsGivenBackAsItWasWritten(config: String) async throws {
+        let fixture = ConnectFixture().fixture
+        let change = #"{"Provider":"consul","Config":\#(config)"#
+        #expect(await fixture.put("/v1/connect/ca/configuration", change + "}").short == "200 ")
+        let shown = await fixture.get("/v1/connect/ca/configuration").body
+        #expect(shown.hasPrefix(change + ","), "\(shown)")
+        #expect(await fixture.put("/v1/connect/ca/configuration", shown).short == "200 ")
+        #expect(await fixture.get("/v1/connect/ca/configuration").body == shown)
+    }
+
+    @Test func onlyATokenThatMayWriteTheKeySeesIt() async throws {
+        let access = AccessFixture()
+        _ = ConnectFixture(access.fixture)
+        let management = await access.bootstrap()
+        let writer = await access.token(#"operator = "write""#, by: management)
+        let reader = await access.token(#"operator = "read""#, by: management)
+        let (path, key) = ("connect/ca/configuration", MeshKey().pem.replacingOccurrences(of: "\n", with: "\\n"))
+        let change = #"{"Provider":"consul","Config":{"PrivateKey":"\#(key)"}}"#
+        #expect(await access.ask("PUT", path, change, as: writer).short == "200 ")
+        let hidden = await access.ask("GET", path, as: reader).body
+        #expect(hidden.contains(#""Config":{"PrivateKey":"hidden"}"#))
+        #expect(await access.ask("PUT", path, hidden, as: writer).short == "200 ")
+        #expect(await access.ask("GET", path, as: writer).body.contains(key))
+    }
+
+    @Test(arguments: [
+        (#"{"Provider":"aws-pca"}"#, "Provider: \"aws-pca\" is not offered"),
+        (#"{"Provider":"vault"}"#, "Address: must be the URL of Vault"),
+        (#"{"Provider":"vault","Config":{"Token":"hidden"}}"#, "Token: 'hidden' means the stored one"),
         (#"{"Provider":"consul","Config":{"LeafCertTTL":"59m"}}"#, "LeafCertTTL: must be at least 1h"),
         (#"{"Provider":"consul","Config":{"LeafCertTTL":"x"}}"#, "Request decode failed: time: invalid duration \"x\""),
         (#"{"Provider":"consul","Config":{"PrivateKeyType":"rsa"}}"#, "PrivateKeyType: only \"ec\""),

@@ -46,7 +46,7 @@ enum HiddenRowsException: CaseIterable {
         "GET /v1/acl/replication", "GET /v1/acl/token/self", "GET /v1/internal/acl/caller",
         "GET /v1/internal/acl/index",
         "POST /v1/internal/acl/authorize", "POST /v1/internal/acl/explain", "GET /v1/connect/ca/roots",
-        "GET /v1/agent/connect/ca/roots", "GET /v1/internal/connect/roots",
+        "GET /v1/agent/connect/ca/roots", "GET /v1/internal/connect/roots", "GET /v1/connect/ca/status",
         // Everybody may know the servers, and the ways to log in.
         "GET /v1/status/leader", "GET /v1/status/peers", "GET /v1/coordinate/datacenters",
         "GET /v1/internal/ui/oidc-auth-methods", "GET /v1/internal/ui/login-methods",
@@ -235,7 +235,7 @@ enum HiddenRowsException: CaseIterable {
                 + reply.headers.filter { !free.contains($0.name) }.map { "\($0.name): \($0.value)" }
         }
         func fields(_ reply: Reply) -> [ArraySlice<UInt8>] {
-            let free = [#""CreateIndex":"#, #""ModifyIndex":"#, #""FilteredByACLs":"#]
+            let free = [#""CreateIndex":"#, #""ModifyIndex":"#, #""FilteredByACLs":"#, #""SecondsLeft":"#]
             let fields = reply.bytes.split { ",{}[]".utf8.contains($0) }
                 .filter { field in !free.contains { field.starts(with: $0.utf8) } }
             // A query shuffles its instances, and the roots for agents have their fields in any order.

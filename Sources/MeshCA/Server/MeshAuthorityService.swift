@@ -18,16 +18,18 @@ public final class MeshAuthorityService: Sendable {
         var settings = MeshAuthoritySettings()
     }
 
-    private let cluster: any ServerAccess
-    private let clusterID: String
-    private let sealer: Sealer
+    package let cluster: any ServerAccess
+    package let clusterID: String
+    package let sealer: Sealer
     /// The settings for the first CA.
-    private let settings: MeshAuthoritySettings
+    package let settings: MeshAuthoritySettings
     private let material: MeshAuthorityMaterial
-    private let leads: @Sendable () -> Bool
-    private let clock: @Sendable () -> UnixSeconds
-    private let surroundings: ClusterSurroundings
-    private let logger: Logger
+    /// True if the first CA has its root in Vault. `VaultAuthority` creates it then.
+    private let awaitsVault: Bool
+    package let leads: @Sendable () -> Bool
+    package let clock: @Sendable () -> UnixSeconds
+    package let surroundings: ClusterSurroundings
+    package let logger: Logger
     private let open = Mutex(Open())
     private let allowance = Mutex(SigningAllowance())
     private let issued = Mutex(IssuedLeaves())
@@ -38,7 +40,8 @@ public final class MeshAuthorityService: Sendable {
     package init(
         cluster: any ServerAccess, clusterID: String, sealer: Sealer,
         settings: MeshAuthoritySettings = MeshAuthoritySettings(),
-        material: MeshAuthorityMaterial = MeshAuthorityMaterial(), leads: @escaping @Sendable () -> Bool,
+        material: MeshAuthorityMaterial = MeshAuthorityMaterial(), awaitsVault: Bool = false,
+        leads: @escaping @Sendable () -> Bool,
         clock: @escaping @Sendable () -> UnixSeconds = { .now() }, surroundings: ClusterSurroundings = .process,
         logger: Logger
     ) {
@@ -47,6 +50,7 @@ public final class MeshAuthorityService: Sendable {
         self.sealer = sealer
         self.settings = settings
         self.material = material
+        self.awaitsVault = awaitsVault
         self.leads = leads
         self.clock = clock
         self.surroundings = surroundings
@@ -90,13 +94,21 @@ public final class MeshAuthorityService: Sendable {
         return open
     }
 
+    /// The CA in a state, and the modify index of its document. Nil before there is one.
+    package func authority(in registry: Registry) throws(ClusterError) -> (authority: MeshAuthority, index: UInt64)? {
+        try self.state(in: registry).map { (MeshAuthority($0.0, sealer: self.sealer), $0.1.modifyIndex) }
+    }
+
+    /// The CA according to this server's state.
+    package var current: MeshAuthority? {
+        self.cluster.currentView.flatMap { try? self.authority(in: $0.registry) }?.authority
+    }
+
     /// The expiry dates of the active root and of the certificate that signs leaves, according to this server's state.
     public var expiry: (root: UnixSeconds, signer: UnixSeconds)? {
-        guard let registry = self.cluster.currentView?.registry, let stored = try? self.state(in: registry) else {
+        guard let authority = self.current, let root = authority.rootExpiry, let signer = authority.signerExpiry else {
             return nil
         }
-        let authority = MeshAuthority(stored.0, sealer: self.sealer)
-        guard let root = authority.rootExpiry, let signer = authority.signerExpiry else { return nil }
         return (root, signer)
     }
 
@@ -159,13 +171,34 @@ public final class MeshAuthorityService: Sendable {
     /// Creates the first CA unless another server was faster. Returns the existing document.
     @discardableResult
     public func found() async throws(ClusterError) -> Document {
-        try await self.change { authority, _ throws(CertificatesError) in authority == nil ? try self.make() : nil }
+        if self.awaitsVault { return try await self.foundByLeader() }
+        return try await self.change { authority, _ throws(CertificatesError) in
+            authority == nil ? try self.make() : nil
+        }
+    }
+
+    /// Waits briefly, unless the leader has a problem with Vault.
+    private func foundByLeader() async throws(ClusterError) -> Document {
+        var reason = "the leader is asking Vault"
+        for _ in 0..<25 {
+            let registry = try await self.cluster.view(.default, timeout: .seconds(10)).registry
+            if let stored = try self.state(in: registry) { return stored.1 }
+            if let trouble = VaultTrouble(in: registry) {
+                reason = trouble.isSealed ? "Vault is sealed" : "Vault fails. Run serai connect status for the reason"
+                break
+            }
+            do { try await self.surroundings.pause(.milliseconds(200)) } catch { throw .shuttingDown }
+        }
+        throw .refused(status: 500, text: "the mesh has no CA yet: \(reason)")
     }
 
     /// The leader creates the CA in the first seconds of a cluster. This creates it immediately if a request comes earlier.
     package func foundIfMissing() async throws(ClusterError) {
-        let stored = self.cluster.currentView?.registry.document(MeshAuthorityState.kind, MeshAuthorityState.name).value
-        if stored == nil { try await self.found() }
+        if self.isMissing { try await self.found() }
+    }
+
+    private var isMissing: Bool {
+        self.cluster.currentView?.registry.document(MeshAuthorityState.kind, MeshAuthorityState.name).value == nil
     }
 
     private func make() throws(CertificatesError) -> MeshAuthority {
@@ -174,19 +207,36 @@ public final class MeshAuthorityService: Sendable {
             now: self.clock())
     }
 
-    /// Applies new settings, and creates another root if the keys or certificates have changed.
+    /// Applies new settings of the built-in CA, and creates another root if the keys or certificates have changed.
+    /// - Parameter written: the API's `Config`; nil to store none.
     public func configure(
-        _ settings: MeshAuthoritySettings, _ material: MeshAuthorityMaterial, withoutCrossSigning: Bool
+        _ settings: MeshAuthoritySettings, _ material: MeshAuthorityMaterial, written: [UInt8]?,
+        withoutCrossSigning: Bool
     ) async throws(ClusterError) {
-        try await self.found()
+        if !self.awaitsVault { try await self.found() }
         let now = self.clock()
         try await self.change { authority, index throws(CertificatesError) in
-            guard var authority else { return try self.make() }
-            let isRotated = try authority.configure(
+            var next: MeshAuthority
+            if let authority {
+                next = authority
+            } else {
+                next = try MeshAuthority(
+                    clusterID: self.clusterID, settings: settings, material: material, sealer: self.sealer, now: now)
+            }
+            let isRotated = try next.configure(
                 settings, material, withoutCrossSigning: withoutCrossSigning, at: index, now: now)
             if isRotated { self.logger.notice("the mesh has a new root certificate") }
-            return authority
+            if let written { try next.keep(config: written, at: index) }
+            return next
         }
+    }
+
+    /// Stores a change that was made from an earlier state, because it needed Vault.
+    /// - Parameter index: the modify index of that state; 0 if there was no CA.
+    /// - Returns: false if the CA has changed since. Nothing is stored then.
+    package func replace(by next: MeshAuthority, ifModifiedAt index: UInt64) async throws(ClusterError) -> Bool {
+        let document = try await self.change { stored, storedIndex in storedIndex == index ? next : stored ?? next }
+        return (try? MeshAuthorityState(json: document.body)) == next.state
     }
 
     /// - Parameter body: returns nil to change nothing. It may run several times.
@@ -204,10 +254,8 @@ public final class MeshAuthorityService: Sendable {
             do throws(CertificatesError) {
                 changed = try body(
                     stored.map { MeshAuthority($0.0, sealer: self.sealer) }, stored?.1.modifyIndex ?? 0)
-            } catch .invalidSetting(let text) {
-                throw .refused(status: 400, text: text)
             } catch {
-                throw .refused(status: 500, text: "the mesh's CA can't be changed: \(error)")
+                throw ClusterError(changingAuthority: error)
             }
             guard let changed, changed.state != stored?.0 else {
                 unchanged = stored?.1
@@ -267,6 +315,7 @@ public final class MeshAuthorityService: Sendable {
 
     /// Does the maintenance once: creates the first CA, removes old roots, and renews the certificate that signs leaves.
     package func maintain() async throws(ClusterError) {
+        if self.awaitsVault, self.isMissing { return }
         let now = self.clock()
         try await self.change { authority, index throws(CertificatesError) in
             guard var authority else { return try self.make() }
@@ -277,6 +326,9 @@ public final class MeshAuthorityService: Sendable {
             } catch .sealBroken {
                 // The state contains another cluster's CA from a restored backup, and no server here has its key.
                 self.logger.warning("the stored CA of the mesh belongs to another cluster: creating a new one")
+                if authority.state.isInVault, !self.awaitsVault {
+                    self.logger.warning("its root was in Vault: set that again with serai connect ca set-config")
+                }
                 return try self.make()
             }
         }
@@ -287,15 +339,29 @@ public final class MeshAuthorityService: Sendable {
 
     /// Warns when an operator's own certificate expires soon, because only the operator can renew it.
     private func warn(_ last: inout Instant?) {
-        guard let expiry = self.expiry?.signer else { return }
-        let left = expiry.rawValue - self.clock().rawValue
         let now = self.surroundings.now()
-        if left > Self.warningTime { return }
         if let last, now.since(last) < .seconds(86_400) { return }
+        guard let authority = self.current, let expiry = authority.vaultIssuer?.end ?? authority.signerExpiry else {
+            return
+        }
+        let left = expiry.rawValue - self.clock().rawValue
+        if left > Self.warningTime { return }
         last = now
         self.logger.warning(
-            "the certificate that signs the certificates of services expires soon",
+            authority.state.isInVault
+                ? "the CA in Vault expires soon: give its mount a new one, or set another RootPKIPath"
+                : "the certificate that signs the certificates of services expires soon",
             metadata: ["days": "\(left / UnixSeconds.day)", "until": "\(expiry)"])
+    }
+}
+
+extension ClusterError {
+    package init(changingAuthority error: CertificatesError) {
+        if case .invalidSetting(let text) = error {
+            self = .refused(status: 400, text: text)
+        } else {
+            self = .refused(status: 500, text: "the mesh's CA can't be changed: \(error)")
+        }
     }
 }
 

@@ -1,0 +1,36 @@
+import APIClient
+import JSON
+
+/// What `connect status` says about a root in Vault.
+enum AuthorityReport {
+    /// Empty for the built-in CA, for older servers, and without servers: the list of proxies must work then, too.
+    static func lines(from client: APIClient) async -> [String] {
+        let answer = try? await client.demand(
+            .GET, "/v1/connect/ca/status", query: [("stale", nil)], timeout: .seconds(2), failing: "")
+        guard let status = answer.flatMap({ try? JSONValue.parse($0.body) })?.fields else { return [] }
+        func text(_ name: String) -> String { status[name]?.text ?? "" }
+        let (end, left) = (text("IntermediateNotAfter"), status["SecondsLeft"]?.integer ?? 0)
+        guard !text("VaultFailsSince").isEmpty else {
+            guard text("Provider") == "vault" else { return [] }
+            let next =
+                text("VaultRenewal").isEmpty
+                ? "ends with the CA in Vault at \(end): give the mount a new CA before"
+                : "is renewed at \(text("VaultRenewal"))"
+            return ["The mesh's root is in Vault. The intermediate has \(self.words(left)) left, and \(next)."]
+        }
+        let reason = text("VaultError").isEmpty ? "a token with operator:read sees the reason" : text("VaultError")
+        let effect =
+            end.isEmpty
+            ? "The mesh has no CA yet, so services get no certificates."
+            : left == 0
+                ? "The intermediate has expired at \(end), so services refuse each other."
+                : "The intermediate has \(self.words(left)) left: services get certificates until \(end)."
+        return ["Vault fails since \(text("VaultFailsSince")): \(reason)", effect]
+    }
+
+    private static func words(_ seconds: Int64) -> String {
+        let units: [(size: Int64, name: String)] = [(86_400, "days"), (3600, "hours"), (60, "minutes")]
+        let unit = units.first { seconds >= 2 * $0.size } ?? (1, "seconds")
+        return "\(seconds / unit.size) \(unit.name)"
+    }
+}

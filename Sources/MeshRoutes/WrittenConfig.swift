@@ -1,0 +1,56 @@
+import Certificates
+import JSON
+import Units
+
+/// The secrets in the `Config` of the mesh's CA. Terraform compares it with what it wrote, so nothing else changes.
+enum WrittenConfig {
+    private static let secrets: Set<String> = ["privatekey", "token", "roleid", "secretid", "jwt"]
+    private static let hidden = JSONValue.string(MeshAuthorityMaterial.hiddenKey)
+
+    /// `RootPKIPath` and `root_pki_path` are the same key.
+    static func folded(_ name: String) -> String { name.asciiLowercased.filter { $0 != "_" } }
+
+    static func hidingSecrets(_ config: JSONValue) -> JSONValue {
+        self.replacingSecrets(config) { _, value in value == .string("") ? value : self.hidden }
+    }
+
+    /// Puts the stored secret in place of each `hidden`. A request that names another Vault gets none of them.
+    /// - Returns: also the name of a secret for Vault that is not known.
+    static func resolving(_ config: JSONValue, from stored: JSONValue?) -> (config: JSONValue, unknown: String?) {
+        var known: [String: JSONValue] = [:]
+        if let stored, self.address(stored) == self.address(config) {
+            _ = self.replacingSecrets(stored) { name, value in
+                known[self.folded(name)] = value
+                return value
+            }
+        }
+        var unknown: String?
+        let whole = self.replacingSecrets(config) { name, value in
+            guard value == self.hidden else { return value }
+            // The CA itself knows its key, also without a stored `Config`.
+            if known[self.folded(name)] == nil, self.folded(name) != "privatekey" { unknown = name }
+            return known[self.folded(name)] ?? value
+        }
+        return (whole, unknown)
+    }
+
+    private static func address(_ config: JSONValue) -> JSONValue? {
+        (try? JSONFields(config, type: "", snake: true))?["Address"]
+    }
+
+    private static func replacingSecrets(_ value: JSONValue, _ replace: (String, JSONValue) -> JSONValue) -> JSONValue {
+        switch value {
+        case .array(let elements): return .array(elements.map { self.replacingSecrets($0, replace) })
+        case .object(let fields):
+            return .object(
+                fields.map { field in
+                    let isSecret = self.secrets.contains(self.folded(field.name)) && !field.value.isNull
+                    return JSONValue.Field(
+                        name: field.name,
+                        value: isSecret ? replace(field.name, field.value) : self.replacingSecrets(field.value, replace)
+                    )
+                })
+        case .null, .bool, .number, .string: return value
+        }
+    }
+}
