@@ -20,6 +20,7 @@ import pages
 import pytest
 from harness import Cluster, Load, Node, Workload, eventually, request, stays
 from harness.machines import Machines, ip
+from harness.nomads import prepare_files, task_logs
 from nomads import Host, nomad
 
 PAGE = pages.read("docs/guides/nomad.md").sections
@@ -116,7 +117,7 @@ def set_up(site: Site) -> None:
 @pytest.fixture(scope="module")
 def site() -> Iterator[Site]:
     folder = pathlib.Path(os.environ["TEST_DIR"])
-    nomads.prepare_files(folder)
+    prepare_files(folder, {"nomad": os.environ["NOMAD"]}, nomads.HOSTS)
     cluster = Machines(folder / "cluster")
     made = Site(cluster, [Host(cluster, agent) for agent in cluster.agents])
     ip(f"address add {BILLING}/32 dev switch")
@@ -125,7 +126,7 @@ def site() -> Iterator[Site]:
             set_up(made)
             yield made
     finally:
-        print(nomads.task_logs(), file=sys.stderr)
+        print(task_logs(), file=sys.stderr)
         nomads.end_tasks()
 
 
