@@ -85,6 +85,13 @@ import WebClient
         #expect(slots.current == before)
     }
 
+    @Test("A token from the API overrides nothing if the configuration has none in its slot")
+    func emptySlot() throws {
+        let slots = AccessTokenSlots(Self.tokens([.standard: "a"]))
+        try slots.set(.dns, to: "api")
+        #expect(slots.overridden.isEmpty)
+    }
+
     @Test("Only slots that were set over the API are stored, also of a file of an earlier version")
     func stored() throws {
         let old = #"{"agent":"","configuredServices":"","dns":"api","recovery":"","replication":"","standard":"a"}"#

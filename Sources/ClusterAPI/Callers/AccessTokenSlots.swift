@@ -92,7 +92,9 @@ public final class AccessTokenSlots: Sendable {
     /// The slots in which the token of the configuration does not count.
     public var overridden: [AccessTokens.Slot] {
         let state = self.state.withLock { $0 }
-        return AccessTokens.Slot.allCases.filter { state.tokens[$0] != state.configured[$0] }
+        return AccessTokens.Slot.allCases.filter {
+            !state.configured[$0].isEmpty && state.tokens[$0] != state.configured[$0]
+        }
     }
 
     package func isRecovery(_ token: TokenMark) -> Bool { self.state.withLock { $0.recovery == token } }
