@@ -44,6 +44,7 @@ extension AccessTokenDraft {
                 throw JSONError("parsing time \"\(time)\" as \"2006-01-02T15:04:05Z07:00\": invalid time")
             }
             self.token.expirationTime = end
+            if !time.uppercased().hasSuffix("Z") { self.token.writtenExpiration = time.uppercased() }
         }
         let life = try fields.duration("ExpirationTTL")
         self.timeToLive = life == .zero ? nil : life

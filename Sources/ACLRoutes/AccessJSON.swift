@@ -126,7 +126,8 @@ extension StoredAccessPolicy {
 extension JSONWriter {
     /// - Parameter isBootstrap: true to repeat the secret in `ID`, as Consul does in this one answer.
     mutating func accessToken(
-        _ shown: ShownToken, _ secrets: SecretView, isBootstrap: Bool = false, expansion: AccessExpansion? = nil
+        _ shown: ShownToken, _ secrets: SecretView, isBootstrap: Bool = false, expansion: AccessExpansion? = nil,
+        in named: NamedDefaults = .init()
     ) {
         let token = shown.token
         let secret = secrets.secret(of: token)
@@ -143,9 +144,12 @@ extension JSONWriter {
             writer.key("Local")
             writer.bool(token.isLocal)
             writer.optionalField("AuthMethod", token.method)
-            if let end = token.expirationTime { writer.field("ExpirationTime", RFC3339.format(end)) }
+            if let end = token.expirationTime {
+                writer.field("ExpirationTime", token.writtenExpiration ?? RFC3339.format(end))
+            }
             writer.field("CreateTime", RFC3339.format(token.createTime))
             writer.field("Hash", token.contentHash)
+            writer.defaults(named)
             writer.indexes(token.createIndex, token.modifyIndex)
         }
     }
@@ -160,7 +164,7 @@ extension JSONWriter {
         self.field("ResolvedByAgent", expansion.agent)
     }
 
-    mutating func accessRole(_ shown: ShownRole) {
+    mutating func accessRole(_ shown: ShownRole, in named: NamedDefaults = .init()) {
         let role = shown.role
         self.object { writer in
             writer.field("ID", role.id)
@@ -169,24 +173,26 @@ extension JSONWriter {
             writer.accessLinks("Policies", shown.policies)
             writer.accessIdentities(role.grants)
             writer.field("Hash", role.contentHash)
+            writer.defaults(named)
             writer.indexes(role.createIndex, role.modifyIndex)
         }
     }
 
     /// - Parameter inList: true without the rules.
-    mutating func accessPolicy(_ policy: StoredAccessPolicy, inList: Bool = false) {
+    mutating func accessPolicy(_ policy: StoredAccessPolicy, inList: Bool = false, in named: NamedDefaults = .init()) {
         // Policies of the program have no record with a hash.
         let hash = policy.contentHash.isEmpty ? policy.hashed.contentHash : policy.contentHash
         self.object { writer in
             writer.field("ID", policy.id)
             writer.field("Name", policy.name)
             writer.field("Description", policy.description)
-            if !inList { writer.field("Rules", policy.rules) }
+            if !inList { writer.field("Rules", policy.writtenRules ?? policy.rules) }
             if inList || !policy.datacenters.isEmpty {
                 writer.key("Datacenters")
                 writer.stringsOrNull(policy.datacenters)
             }
             writer.field("Hash", hash)
+            writer.defaults(named)
             writer.indexes(policy.createIndex, policy.modifyIndex)
         }
     }

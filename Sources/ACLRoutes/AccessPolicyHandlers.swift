@@ -9,7 +9,7 @@ enum AccessPolicyHandlers {
     static func list(_ api: HTTPAPI, _ request: APIRequest) async throws(APIError) -> APIResponse {
         try await api.read(request, { $0.accessPolicies() }) { policies, mark in
             .json(request, mark: mark, capacity: policies.count * 256) { writer in
-                writer.array(policies) { $0.accessPolicy($1, inList: true) }
+                writer.array(policies) { $0.accessPolicy($1, inList: true, in: .init(request)) }
             }
         }
     }
@@ -32,22 +32,24 @@ enum AccessPolicyHandlers {
     ) async throws(APIError) -> APIResponse {
         try await api.read(request, find) { policy, mark throws(APIError) in
             guard let policy else { throw .noObject("policy") }
-            return .json(request, mark: mark, capacity: 512 + policy.rules.utf8.count) { $0.accessPolicy(policy) }
+            return .json(request, mark: mark, capacity: 512 + policy.rules.utf8.count) {
+                $0.accessPolicy(policy, in: .init(request))
+            }
         }
     }
 
     static func create(_ api: HTTPAPI, _ request: APIRequest) async throws(APIError) -> APIResponse {
-        var policy = try StoredAccessPolicy(request)
-        if !policy.id.isEmpty { throw APIError(400, "Cannot specify the ID when creating a new policy") }
-        policy.id = IDs.new(api, request)
-        try await api.create(StoredAccessPolicy.kind, policy.id, request) { registry throws(AccessRecordError) in
-            try policy.check(replacing: nil)
+        var wanted = try StoredAccessPolicy(request)
+        if !wanted.id.isEmpty { throw APIError(400, "Cannot specify the ID when creating a new policy") }
+        wanted.id = IDs.new(api, request)
+        try await api.create(StoredAccessPolicy.kind, wanted.id, request) { registry throws(AccessRecordError) in
+            let policy = try wanted.prepared(replacing: nil)
             if registry.accessPolicy(named: policy.name).value != nil {
                 throw .taken("Policy", "Policy with Name", policy.name)
             }
             return policy.hashed.document
         }
-        return try await self.reply(policy.id, api, request)
+        return try await self.reply(wanted.id, api, request)
     }
 
     static func update(_ api: HTTPAPI, _ request: APIRequest) async throws(APIError) -> APIResponse {
@@ -62,9 +64,8 @@ enum AccessPolicyHandlers {
             guard let existing = registry.accessPolicy(id).value else {
                 throw AccessRecordError("cannot find policy \(id)")
             }
-            var policy = wanted
+            var policy = try wanted.prepared(replacing: existing)
             policy.id = existing.id
-            try policy.check(replacing: existing)
             let namesake = registry.accessPolicy(named: policy.name).value
             if let namesake, namesake.id != policy.id { throw .taken("Policy", "policy with name", policy.name) }
             return policy.hashed.document
@@ -77,7 +78,10 @@ enum AccessPolicyHandlers {
     ) async throws(APIError) -> APIResponse {
         let policy = try await api.view(.default).registry.accessPolicy(id).value
         guard let policy else { throw .deletedMeanwhile }
-        return .json(request, capacity: 512 + policy.rules.utf8.count) { $0.accessPolicy(policy) }
+        let response = APIResponse.json(request, capacity: 512 + policy.rules.utf8.count) {
+            $0.accessPolicy(policy, in: .init(request))
+        }
+        return api.warning(policy.warnings, "a policy has a doubtful setting", ("policy", policy.name), response)
     }
 
     static func delete(_ api: HTTPAPI, _ request: APIRequest) async throws(APIError) -> APIResponse {

@@ -19,7 +19,7 @@ enum AccessRoleHandlers {
             }
         ) { roles, mark in
             .json(request, mark: mark, capacity: roles.count * 256) { writer in
-                writer.array(roles) { $0.accessRole($1) }
+                writer.array(roles) { $0.accessRole($1, in: .init(request)) }
             }
         }
     }
@@ -50,7 +50,7 @@ enum AccessRoleHandlers {
             }
         ) { role, mark throws(APIError) in
             guard let role else { throw .noObject("role") }
-            return .json(request, mark: mark, capacity: 512) { $0.accessRole(role) }
+            return .json(request, mark: mark, capacity: 512) { $0.accessRole(role, in: .init(request)) }
         }
     }
 
@@ -95,7 +95,7 @@ enum AccessRoleHandlers {
         guard let role = registry.accessRole(id).value else { throw .deletedMeanwhile }
         var names = AccessNames(registry)
         let shown = ShownRole(role, &names)
-        return .json(request, capacity: 512) { $0.accessRole(shown) }
+        return .json(request, capacity: 512) { $0.accessRole(shown, in: .init(request)) }
     }
 
     static func delete(_ api: HTTPAPI, _ request: APIRequest) async throws(APIError) -> APIResponse {

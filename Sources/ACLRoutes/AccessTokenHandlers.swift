@@ -31,7 +31,7 @@ enum AccessTokenHandlers {
             }
         ) { tokens, mark in
             .json(request, mark: mark, capacity: tokens.count * 512) { writer in
-                writer.array(tokens) { $0.accessToken($1, secrets) }
+                writer.array(tokens) { $0.accessToken($1, secrets, in: .init(request)) }
             }
         }
     }
@@ -72,7 +72,7 @@ enum AccessTokenHandlers {
         }
         return try await api.read(request, query) { found, mark in
             .json(request, mark: mark, capacity: 512) { writer in
-                writer.accessToken(found.value.token, secrets, expansion: found.value.expansion)
+                writer.accessToken(found.value.token, secrets, expansion: found.value.expansion, in: .init(request))
             }
         }
     }
@@ -166,7 +166,7 @@ enum AccessTokenHandlers {
         var names = AccessNames(registry)
         let shown = ShownToken(token, &names)
         let secrets = try SecretView(api, isPlain: true)
-        return .json(request, capacity: 512) { $0.accessToken(shown, secrets) }
+        return .json(request, capacity: 512) { $0.accessToken(shown, secrets, in: .init(request)) }
     }
 
     static func delete(_ api: HTTPAPI, _ request: APIRequest) async throws(APIError) -> APIResponse {

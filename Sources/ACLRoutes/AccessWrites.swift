@@ -1,6 +1,7 @@
 import AccessPolicy
 import ClusterAPI
 import HTTPAPI
+import Logging
 import Registry
 
 extension APIError {
@@ -18,6 +19,23 @@ extension APIError {
 }
 
 extension HTTPAPI {
+    private static let mostWarnings = 8
+
+    /// Writes the warnings about a write into the log, and adds them to its answer for the command line.
+    func warning(
+        _ warnings: [String], _ message: Logger.Message, _ subject: (kind: String, name: String),
+        _ response: APIResponse
+    ) -> APIResponse {
+        if warnings.isEmpty { return response }
+        let all = warnings.prefix(Self.mostWarnings).joined(separator: "; ")
+        // The names of claims and namespaces may contain what a header must not.
+        let text = String(decoding: all.utf8.map { (0x20..<0x7F).contains($0) ? $0 : UInt8(ascii: "?") }, as: UTF8.self)
+        self.logger.warning(message, metadata: [subject.kind: "\(subject.name)", "setting": "\(text)"])
+        var response = response
+        response.headers.append(("X-Serai-Warning", text))
+        return response
+    }
+
     /// Replaces a document by what `body` makes from the newest state. `body` may run several times.
     func change(
         _ kind: String, _ name: String, _ request: APIRequest,

@@ -17,10 +17,22 @@ extension AccessRules {
 
     /// Reads rules in HCL or JSON, as Consul's policies have them (see its documentation, "ACL Rules"). An empty text has
     /// no rules. Unlike Consul, this refuses unknown keywords: a misspelt rule would silently grant nothing.
-    public init(parsing text: String) throws(AccessRulesError) {
+    public init(parsing text: String) throws(AccessRulesError) { self = try WrittenRules(text).rules }
+}
+
+/// The rules of a text, and what its `partition` and `namespace` blocks were.
+public struct WrittenRules: Sendable {
+    public let rules: AccessRules
+    /// True if the text has such a block.
+    public let hasBlocks: Bool
+    /// The outermost blocks that do not include `default`, such as `namespace "team"`. Their rules have no effect.
+    public let blocksElsewhere: [String]
+
+    public init(_ text: String) throws(AccessRulesError) {
         var limits = HCLDocument.Limits()
-        limits.bytes = Self.longestText
-        limits.depth = 8
+        limits.bytes = AccessRules.longestText
+        // In JSON, each of a partition, a namespace and a rule can take two lists and two objects.
+        limits.depth = 16
         limits.refusesRepeats = true
         let document: HCLValue
         do throws(HCLError) {
@@ -29,8 +41,9 @@ extension AccessRules {
             throw AccessRulesError(error)
         }
         var reader = RulesReader()
-        for field in document.fields ?? [] { try reader.read(field) }
-        self.init(reader.ordered)
+        try reader.read(document, in: nil)
+        self.rules = AccessRules(flattening: reader.ordered)
+        (self.hasBlocks, self.blocksElsewhere) = (reader.hasBlocks, reader.blocksElsewhere)
     }
 }
 
@@ -73,9 +86,10 @@ private func hint(for word: String, among known: [String]) -> String {
 private func shown(_ text: String) -> String { text.utf8.count <= 64 ? text : "\(text.prefix(48))…" }
 
 private struct RulesReader {
-    private var rules: [(position: HCLPosition, rule: AccessRules.Rule)] = []
-    /// Keywords that differ only in case are the same, so the parser does not notice all repetitions.
-    private var singles: Set<AccessResource> = []
+    private var rules: [(position: HCLPosition, scope: RuleScope, rule: AccessRules.Rule)] = []
+    private var scope = RuleScope.plain
+    private(set) var hasBlocks = false
+    private(set) var blocksElsewhere: [String] = []
 
     /// Resources whose rules have a name. Rules for intentions are part of those for services.
     private static let named = AccessResource.allCases.filter { !$0.isSingle && $0 != .intention }
@@ -83,26 +97,69 @@ private struct RulesReader {
         AccessResource.allCases.filter(\.isSingle).map(\.name) + Self.named.flatMap { [$0.name, "\($0.name)_prefix"] }
 
     /// In the order of the text. The parser joins blocks with the same keyword.
-    var ordered: [AccessRules.Rule] {
+    var ordered: [(scope: RuleScope, rule: AccessRules.Rule)] {
         self.rules.enumerated()
             .sorted {
                 let (left, right) = ($0.element.position, $1.element.position)
                 return (left.line, left.column, $0.offset) < (right.line, right.column, $1.offset)
             }
-            .map(\.element.rule)
+            .map { ($0.element.scope, $0.element.rule) }
     }
 
-    mutating func read(_ field: HCLField) throws(AccessRulesError) {
-        let keyword = field.name.lowercased()
-        let isPrefix = keyword.hasSuffix("_prefix")
-        guard let resource = AccessResource(name: isPrefix ? String(keyword.dropLast(7)) : keyword),
-            Self.keywords.contains(keyword)
-        else {
-            // The resource API that had these rules was withdrawn, but policies that were written for it are still in use.
-            if keyword == "identity" || keyword == "identity_prefix" { return }
-            throw .unknown("keyword", field.name, at: field.position, known: Self.keywords)
+    /// Reads the whole text, or the content of a block.
+    mutating func read(_ body: HCLValue, in outer: RuleScope.Block?) throws(AccessRulesError) {
+        let inner = RuleScope.Block.allCases.filter { outer == nil || (outer == .partition && $0 == .namespace) }
+        // Keywords that differ only in case are the same, so the parser does not notice all repetitions.
+        var singles: Set<AccessResource> = []
+        for field in body.fields ?? [] {
+            let keyword = field.name.lowercased()
+            let isPrefix = keyword.hasSuffix("_prefix")
+            let stem = isPrefix ? String(keyword.dropLast(7)) : keyword
+            if let resource = AccessResource(name: stem), Self.keywords.contains(keyword) {
+                if resource.isSingle {
+                    guard singles.insert(resource).inserted else { throw .repeated(field.name, at: field.position) }
+                    try self.readSingle(resource, field)
+                    continue
+                }
+                for (name, block) in try self.blocks(of: field, keyword) {
+                    let key = ByteKey(name.name)
+                    let match = isPrefix ? AccessRules.Match.beginning(key) : .exactly(key)
+                    try self.readBlock(block, at: name.position, keyword, resource, match)
+                }
+            } else if let block = inner.first(where: { $0.rawValue == stem }) {
+                try self.readScopes(field, keyword, block, isPrefix: isPrefix)
+            } else if let outer, keyword == "policy" {
+                // The right to change the namespace or partition itself. It says nothing about their content.
+                if field.value.content == .text("") { continue }
+                _ = try self.level(field.value, of: "\(outer.rawValue) policy", mayList: false)
+            } else if stem != "identity" {
+                // Rules for `identity` belong to an API that Consul has withdrawn, but policies with them are still in use.
+                let known = Self.keywords + inner.flatMap { [$0.rawValue, "\($0.rawValue)_prefix"] }
+                throw .unknown("keyword", field.name, at: field.position, known: known)
+            }
         }
-        if resource.isSingle { return try self.readSingle(resource, field) }
+    }
+
+    private mutating func readScopes(
+        _ field: HCLField, _ keyword: String, _ block: RuleScope.Block, isPrefix: Bool
+    ) throws(AccessRulesError) {
+        let outer = self.scope
+        self.hasBlocks = true
+        for (name, body) in try self.blocks(of: field, keyword) {
+            self.scope = outer.entering(block, name.name, isPrefix: isPrefix)
+            if self.scope == .elsewhere, outer != .elsewhere {
+                self.blocksElsewhere.append("\(keyword) \"\(shown(name.name))\"")
+            }
+            try self.read(body, in: block)
+        }
+        self.scope = outer
+    }
+
+    /// Each `keyword "name" { … }` of a field.
+    private func blocks(
+        of field: HCLField, _ keyword: String
+    ) throws(AccessRulesError) -> [(name: HCLField, body: HCLValue)] {
+        var found: [(name: HCLField, body: HCLValue)] = []
         for names in try self.objects(field.value, of: "\(keyword) \"name\"") {
             for name in names.fields ?? [] {
                 guard name.value.kind == "an object" || name.value.kind == "a list" else {
@@ -110,17 +167,15 @@ private struct RulesReader {
                         "\(keyword) at \(name.position) has no name, expected \(keyword) \"name\" { policy = \"read\" }"
                     )
                 }
-                let key = ByteKey(name.name)
-                let match = isPrefix ? AccessRules.Match.beginning(key) : .exactly(key)
-                for block in try self.objects(name.value, of: "\(keyword) \"\(shown(name.name))\"") {
-                    try self.readBlock(block, at: name.position, keyword, resource, match)
+                for body in try self.objects(name.value, of: "\(keyword) \"\(shown(name.name))\"") {
+                    found.append((name, body))
                 }
             }
         }
+        return found
     }
 
     private mutating func readSingle(_ resource: AccessResource, _ field: HCLField) throws(AccessRulesError) {
-        guard self.singles.insert(resource).inserted else { throw .repeated(field.name, at: field.position) }
         // As in Consul, an empty value is the same as none.
         if case .text("") = field.value.content { return }
         let level = try self.level(field.value, of: "\(resource.name) policy", mayList: false)
@@ -158,7 +213,7 @@ private struct RulesReader {
         if self.rules.count == AccessRules.mostRules {
             throw .unreadable("more than \(AccessRules.mostRules) rules in one policy")
         }
-        self.rules.append((position, rule))
+        self.rules.append((position, self.scope, rule))
     }
 
     /// One object, or a list of them.

@@ -122,7 +122,7 @@ extension ConfigurationKeys {
         .ignored("cache", "entry_fetch_max_burst entry_fetch_rate", "there is no cache to fill"),
         .ignored("snapshot_agent", enterprise), .ignored("experiments", notYet),
         .refused("cloud", "resource_id client_id client_secret hostname auth_url scada_address node_id", notYet),
-        .refused("segment", enterprise), .refused("segments", enterprise), .refused("partition", enterprise),
+        .refused("segment", enterprise), .refused("segments", enterprise), .onlyDefault("partition"),
         .ignored("reporting", "license", enterprise), .ignored("license_path", enterprise),
         .refused("read_replica", enterprise), .refused("non_voting_server", enterprise),
     ]

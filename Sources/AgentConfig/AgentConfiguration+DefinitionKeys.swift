@@ -21,7 +21,7 @@ extension ConfigurationKeys {
             moving: [
                 ("name", before: "id"), ("tagged_addresses", before: "meta"), ("token", before: "locality"),
                 ("proxy", before: "locality"), ("connect", before: "locality"),
-            ]) + [.refused("namespace", enterprise), .refused("partition", enterprise)]
+            ]) + [.onlyDefault("namespace"), .onlyDefault("partition")]
 
     static let check: [ConfigurationKey] =
         keys(
@@ -31,7 +31,7 @@ extension ConfigurationKeys {
                 ("header", before: "body"), ("failures_before_warning", before: "failures_before_critical"),
             ]) + [
             .refused("script", "write the program and its arguments as a list in `args`"),
-            .refused("namespace", enterprise), .refused("partition", enterprise),
+            .onlyDefault("namespace"), .onlyDefault("partition"),
         ]
 
     /// - Parameter moves: the keys that the documentation lists in another place than the one in which they are read.

@@ -79,7 +79,7 @@ struct ConfigurationCleaner {
             self.warnings.append("\(self.source.place(field.position)): \(path) has no effect: \(key.about)")
             return false
         case .refused:
-            guard Self.isOff(field.value) else {
+            guard Self.isOff(field.value) || field.value.content == .text(key.standard) else {
                 throw .lacking(key: path, why: key.about, place: self.source.place(field.position))
             }
             return false

@@ -114,6 +114,11 @@ struct ConfigurationKey: Sendable {
         Self(path: path, shape: .any, support: .refused, about: why)
     }
 
+    /// A namespace or a partition. Only `default` exists.
+    static func onlyDefault(_ path: String) -> Self {
+        Self(path: path, shape: .any, support: .refused, about: ConfigurationKeys.enterprise, standard: "default")
+    }
+
     /// A block that is ignored as a whole. Its names are known, so that misspelt ones are still reported.
     static func ignored(_ path: String, _ names: String, _ why: String) -> Self {
         var key = Self.ignored(path, why)

@@ -70,6 +70,8 @@ struct RequestHeaders: Sendable {
     var forwardedFor = ""
     /// `X-Consul-Namespace`. It is refused in the same cases as `?ns`.
     var namespace = ""
+    /// `X-Consul-Partition`, like `?partition`.
+    var partition = ""
     /// `Last-Event-ID` from a client that reconnects to a stream.
     var lastEventID = ""
     var idempotencyKey = ""
@@ -91,6 +93,7 @@ struct RequestHeaders: Sendable {
             case 15 where isHeader(name, "x-forwarded-for"): self.forwardedFor = value
             case 15 where isHeader(name, "accept-encoding"): self.acceptsGzip = gzipIsAccepted(value)
             case 18 where isHeader(name, "x-consul-namespace") && !value.isEmpty: self.namespace = value
+            case 18 where isHeader(name, "x-consul-partition") && !value.isEmpty: self.partition = value
             default: break
             }
         }
@@ -126,6 +129,7 @@ extension APIRequest {
     var cacheControl: String { self.received.headers.cacheControl }
     var forwardedFor: String { self.received.headers.forwardedFor }
     var namespace: String { self.received.headers.namespace }
+    var partition: String { self.received.headers.partition }
     var lastEventID: String { self.received.headers.lastEventID }
     var idempotencyKey: String { self.received.headers.idempotencyKey }
     /// The node name of the agent that forwarded this request. Nil when the client sent it directly.

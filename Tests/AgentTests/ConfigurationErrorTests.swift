@@ -202,6 +202,16 @@ struct ConfigurationErrorTests {
                 == "FOLDER/a.hcl:1:1: read_replica is Consul's, but not in Serai: it is an Enterprise feature")
     }
 
+    @Test(
+        arguments: [
+            #"partition = "…""#, #"service { name = "a" namespace = "…" partition = "default" }"#,
+            #"check { name = "a" ttl = "9s" partition = "…" }"#,
+        ])
+    func onlyTheDefaultNamespaceAndPartitionExist(_ text: String) throws {
+        #expect(try complaint(inFile: text.replacing("…", with: "default"), named: "a.hcl") == "accepted")
+        #expect(try complaint(inFile: text.replacing("…", with: "team"), named: "a.hcl").contains("Enterprise feature"))
+    }
+
     @Test func whatNobodyCanBeOnThisMachineIsRefusedBeforeTheStart() throws {
         #expect(
             try complaint(inFile: "unix_sockets { mode = \"0888\" }", named: "a.hcl")

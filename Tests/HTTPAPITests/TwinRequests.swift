@@ -29,6 +29,7 @@ struct TwinRequests {
     private static let headers = [
         "Accept-Encoding: gzip", "Accept-Encoding: gzip", "accept-encoding: br, gzip;q=0", "Accept: text/plain",
         "Cache-Control: max-age=0", "Cache-Control: max-age=x", "X-Consul-Namespace: x", "X-Consul-Namespace: default",
+        "X-Consul-Partition: x",
         "Origin: http://elsewhere.test", "Origin: http://localhost", "X-Forwarded-For: 192.0.2.1", "Idempotency-Key: x",
         "Idempotency-Key: aaaaaaaa/1", "Idempotency-Key: aaaaaaaa/2/2", "X-Serai-Agent: other", "X-Serai-Agent-Id: x",
         "Connection: keep-alive", "Last-Event-ID: 1", "Host: twice", "X_Odd:\tvalue ",

@@ -13,6 +13,11 @@ struct AuthMethodDraft {
 
     var name: String { self.method.name }
 
+    var warnings: [String] {
+        let isVerbose = JSONFields(self.config)["VerboseOIDCLogging"] == .bool(true)
+        return isVerbose ? ["VerboseOIDCLogging has no effect: claims are never logged"] : []
+    }
+
     /// - Parameter name: from the path; "" if there is none.
     init(_ request: APIRequest, name: String) throws(APIError) {
         self = try request.decode("AuthMethod decoding failed: ") { json throws(JSONError) in try AuthMethodDraft(json)
@@ -40,6 +45,16 @@ struct AuthMethodDraft {
         self.method.tokenNameFormat = try fields.string("TokenNameFormat")
         self.method.mostTokens = try fields.count("MaxTokens")
         self.config = try fields.entries("Config", type: "map[string]interface {}")
+        var selectors: [String] = []
+        for rule in try fields.objects("NamespaceRules", type: "structs.ACLAuthMethodNamespaceRule") ?? [] {
+            // The tokens for another namespace would get their rights in this one.
+            guard try rule.string("BindNamespace") == "default" else {
+                throw JSONError(
+                    "NamespaceRules: BindNamespace must be default - Namespaces are a Consul Enterprise feature")
+            }
+            selectors.append(try rule.string("Selector"))
+        }
+        if !selectors.isEmpty { self.method.namespaceSelectors = selectors }
     }
 
     /// - Parameter existing: the method that this one replaces.
@@ -51,7 +66,7 @@ struct AuthMethodDraft {
             let names = kinds.map(\.rawValue).joined(separator: " ")
             throw AccessRecordError("Invalid Auth Method: Type should be one of: [\(names)]")
         }
-        method.settings = try AuthMethodSettings(kind, self.config)
+        try method.configure(kind, self.config)
         try method.check(replacing: existing)
         if let existing { method.name = existing.name }
         return method
@@ -122,7 +137,7 @@ struct ShownAuthMethod: ProtectedRow {
 // The order of the fields is Consul's. `TokenCount` and `MaxTokens` are only here.
 extension JSONWriter {
     /// - Parameter inList: true without the settings.
-    mutating func authMethod(_ shown: ShownAuthMethod, inList: Bool = false) {
+    mutating func authMethod(_ shown: ShownAuthMethod, inList: Bool = false, in named: NamedDefaults) {
         let method = shown.method
         self.object { writer in
             writer.field("Name", method.name)
@@ -136,17 +151,27 @@ extension JSONWriter {
             if !inList {
                 writer.optionalField("TokenNameFormat", method.tokenNameFormat)
                 writer.key("Config")
-                writer.value(method.settings.config)
+                writer.value(method.config)
+                if let selectors = method.namespaceSelectors {
+                    writer.key("NamespaceRules")
+                    writer.array(selectors) { writer, selector in
+                        writer.object {
+                            $0.optionalField("Selector", selector)
+                            $0.field("BindNamespace", "default")
+                        }
+                    }
+                }
             }
             writer.key("TokenCount")
             writer.number(shown.tokenCount)
             writer.key("MaxTokens")
             writer.number(method.tokenLimit)
+            writer.defaults(named)
             writer.indexes(method.createIndex, method.modifyIndex)
         }
     }
 
-    mutating func bindingRule(_ rule: BindingRule) {
+    mutating func bindingRule(_ rule: BindingRule, in named: NamedDefaults) {
         self.object { writer in
             writer.field("ID", rule.id)
             writer.field("Description", rule.description)
@@ -158,6 +183,7 @@ extension JSONWriter {
                 writer.key("BindVars")
                 writer.object { $0.field("name", rule.templateName) }
             }
+            writer.defaults(named)
             writer.indexes(rule.createIndex, rule.modifyIndex)
         }
     }

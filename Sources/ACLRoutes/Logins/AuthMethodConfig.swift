@@ -2,6 +2,43 @@ import AccessPolicy
 import JSON
 import Units
 
+/// `Config` is given back as it was written, with empty values and in the client's spelling. Terraform compares its text.
+extension AuthMethod {
+    /// The settings that may contain secrets, by their names in small letters. Only `settings` has their texts, which are
+    /// sealed or hidden there.
+    private var guarded: [String: String] {
+        [
+            "host": self.settings.host, "jwksurl": self.settings.keysURL,
+            "oidcclientsecret": self.settings.clientSecret,
+            "oidcdiscoveryurl": self.settings.discoveryURL, "serviceaccountjwt": self.settings.reviewerToken,
+        ]
+    }
+
+    mutating func configure(_ kind: AuthMethodSettings.Kind, _ config: [JSONValue.Field]) throws(AccessRecordError) {
+        self.settings = try AuthMethodSettings(kind, config)
+        // Of two spellings of a name, the last one counts.
+        let counting = Dictionary(config.map { ($0.name.lowercased(), $0) }) { $1 }.values.sorted { $0.name < $1.name }
+        if .object(counting) == self.settings.config { return }
+        let blanked = Self.replacing(counting, with: self.guarded.mapValues { _ in "" })
+        self.writtenConfig = String(decoding: blanked.encoded(), as: UTF8.self)
+    }
+
+    var config: JSONValue {
+        guard let text = self.writtenConfig, case .object(let fields)? = try? JSONValue.parse(text) else {
+            return self.settings.config
+        }
+        return Self.replacing(fields, with: self.guarded)
+    }
+
+    private static func replacing(_ fields: [JSONValue.Field], with texts: [String: String]) -> JSONValue {
+        .object(
+            fields.map { field in
+                guard !field.value.isNull, let text = texts[field.name.lowercased()] else { return field }
+                return JSONValue.Field(name: field.name, value: .string(text))
+            })
+    }
+}
+
 /// `Config` of an auth method. Consul accepts a single text instead of a list, and compares names without case.
 extension AuthMethodSettings {
     private static let ofJWT: Set<String> = [
@@ -14,7 +51,7 @@ extension AuthMethodSettings {
     ])
     private static let ofKubernetes: Set<String> = ["CACert", "Host", "ServiceAccountJWT"]
 
-    init(_ kind: Kind, _ config: [JSONValue.Field]) throws(AccessRecordError) {
+    fileprivate init(_ kind: Kind, _ config: [JSONValue.Field]) throws(AccessRecordError) {
         self.init()
         self.kind = kind
         let known =
@@ -66,7 +103,7 @@ extension AuthMethodSettings {
     }
 
     /// The settings as clients write them, without those that are not set.
-    var config: JSONValue {
+    fileprivate var config: JSONValue {
         let authority =
             switch self.kind {
             case .jwt: self.keysURL.isEmpty ? "OIDCDiscoveryCACert" : "JWKSCACert"

@@ -20,7 +20,7 @@ struct AuthMethodHandlers {
             }
         ) { methods, mark in
             .json(request, mark: mark, capacity: methods.count * 256) { writer in
-                writer.array(methods) { $0.authMethod($1, inList: true) }
+                writer.array(methods) { $0.authMethod($1, inList: true, in: .init(request)) }
             }
         }
     }
@@ -30,7 +30,7 @@ struct AuthMethodHandlers {
         if name.isEmpty { throw APIError(400, "Missing auth method name") }
         return try await api.read(request, { self.shown(name, api, $0) }) { method, mark throws(APIError) in
             guard let method = try method?.revealed(api, to: request.caller) else { throw .noObject("auth method") }
-            return .json(request, mark: mark, capacity: 1024) { $0.authMethod(method) }
+            return .json(request, mark: mark, capacity: 1024) { $0.authMethod(method, in: .init(request)) }
         }
     }
 
@@ -70,8 +70,10 @@ struct AuthMethodHandlers {
         }
         // The method may have lost a mapping that its rules use.
         let rules = registry.bindingRules(of: draft.name).value
-        let warnings = method.method.settings.warnings + rules.flatMap { $0.warnings(for: method.method) }
-        return api.warning(warnings, about: method.method, .json(request, capacity: 1024) { $0.authMethod(method) })
+        let warnings =
+            method.method.settings.warnings + draft.warnings + rules.flatMap { $0.warnings(for: method.method) }
+        let response = APIResponse.json(request, capacity: 1024) { $0.authMethod(method, in: .init(request)) }
+        return api.warning(warnings, about: method.method, response)
     }
 
     /// The method's binding rules and tokens end with it.
@@ -88,7 +90,7 @@ enum BindingRuleHandlers {
         let method = request.query["authmethod"]
         return try await api.read(request, { $0.bindingRules(of: method) }) { rules, mark in
             .json(request, mark: mark, capacity: rules.count * 256) { writer in
-                writer.array(rules) { $0.bindingRule($1) }
+                writer.array(rules) { $0.bindingRule($1, in: .init(request)) }
             }
         }
     }
@@ -97,7 +99,7 @@ enum BindingRuleHandlers {
         let id = try self.id(request)
         return try await api.read(request, { $0.bindingRule(id) }) { rule, mark throws(APIError) in
             guard let rule else { throw .noObject("binding rule") }
-            return .json(request, mark: mark) { $0.bindingRule(rule) }
+            return .json(request, mark: mark) { $0.bindingRule(rule, in: .init(request)) }
         }
     }
 
@@ -150,7 +152,8 @@ enum BindingRuleHandlers {
         guard let rule = registry.bindingRule(id).value, let method = registry.authMethod(rule.method).value else {
             throw .deletedMeanwhile
         }
-        return api.warning(rule.warnings(for: method), about: method, .json(request) { $0.bindingRule(rule) })
+        let response = APIResponse.json(request) { $0.bindingRule(rule, in: .init(request)) }
+        return api.warning(rule.warnings(for: method), about: method, response)
     }
 
     static func delete(_ api: HTTPAPI, _ request: APIRequest) async throws(APIError) -> APIResponse {

@@ -1,6 +1,5 @@
 import AccessPolicy
 import HTTPAPI
-import Logging
 
 import enum WebClient.Redaction
 
@@ -41,18 +40,7 @@ extension BindingRule {
 }
 
 extension HTTPAPI {
-    private static let mostWarnings = 8
-
-    /// Writes the warnings about a write into the log, and adds them to its answer for the command line.
     func warning(_ warnings: [String], about method: AuthMethod, _ response: APIResponse) -> APIResponse {
-        if warnings.isEmpty { return response }
-        let all = warnings.prefix(Self.mostWarnings).joined(separator: "; ")
-        // The names of claims may contain what a header must not.
-        let text = String(decoding: all.utf8.map { (0x20..<0x7F).contains($0) ? $0 : UInt8(ascii: "?") }, as: UTF8.self)
-        self.logger.warning(
-            "an auth method has a doubtful setting", metadata: ["method": "\(method.name)", "setting": "\(text)"])
-        var response = response
-        response.headers.append(("X-Serai-Warning", text))
-        return response
+        self.warning(warnings, "an auth method has a doubtful setting", ("method", method.name), response)
     }
 }

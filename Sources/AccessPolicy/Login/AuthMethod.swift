@@ -11,6 +11,10 @@ public struct AuthMethod: AccessRecord {
     public var description = ""
     /// The stored record has its secrets sealed.
     public var settings = AuthMethodSettings()
+    /// `Config` in JSON as the client wrote it, without the texts that may contain secrets. Nil if `settings` tell it all.
+    public var writtenConfig: String?
+    /// The selectors of `NamespaceRules`; nil for none. Each of these rules leads to the namespace `default`.
+    public var namespaceSelectors: [String]?
     /// How long its tokens live, in nanoseconds; 0 for no end.
     public var tokenLife: UInt64 = 0
     /// `local`, `global`, or "" for `local`.
@@ -26,6 +30,7 @@ public struct AuthMethod: AccessRecord {
 
     private enum CodingKeys: String, CodingKey {
         case name, displayName, description, settings, tokenLife, locality, tokenNameFormat, mostTokens
+        case writtenConfig, namespaceSelectors
     }
 
     /// About 100 MB in the memory and the snapshots of each server.

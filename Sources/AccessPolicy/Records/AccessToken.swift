@@ -22,6 +22,8 @@ public struct AccessToken: AccessRecord {
     public var createTime: UInt64 = 0
     /// Nil for never.
     public var expirationTime: UInt64?
+    /// That time as its creator wrote it, if it was in another zone than UTC.
+    public var writtenExpiration: String?
     /// The auth method through which its holder logged in; "" for none.
     public var method = ""
     /// The create index of that method. Without the method, the token is invalid.
@@ -32,7 +34,7 @@ public struct AccessToken: AccessRecord {
 
     private enum CodingKeys: String, CodingKey {
         case sealedSecret, writtenID, name, description, grants, roles, isLocal, createTime, expirationTime, method
-        case methodIndex, contentHash
+        case methodIndex, contentHash, writtenExpiration
     }
 
     /// These fields stand in the document's body only if they have a value.
@@ -47,7 +49,7 @@ public struct AccessToken: AccessRecord {
     /// Tokens with the same rights have the same hash.
     public var hashedContent: AccessToken {
         var content = self
-        (content.sealedSecret, content.writtenID) = ("", nil)
+        (content.sealedSecret, content.writtenID, content.writtenExpiration) = ("", nil, nil)
         (content.createTime, content.expirationTime, content.methodIndex) = (0, nil, nil)
         return content
     }

@@ -7,15 +7,18 @@ public struct StoredAccessPolicy: AccessRecord {
     public var id = ""
     public var name = ""
     public var description = ""
-    /// In HCL or JSON, as the client has written them.
+    /// In HCL or JSON, as the client has written them, unless there are `writtenRules`.
     public var rules = ""
+    /// The client's text, if it has `partition` or `namespace` blocks. Older servers can't read these. So `rules` has the
+    /// same rights without blocks, and all versions decide alike.
+    public var writtenRules: String?
     /// Where the policy has an effect. Empty for everywhere.
     public var datacenters: [String] = []
     public var contentHash = ""
     public var createIndex: UInt64 = 0
     public var modifyIndex: UInt64 = 0
 
-    private enum CodingKeys: String, CodingKey { case name, description, rules, datacenters, contentHash }
+    private enum CodingKeys: String, CodingKey { case name, description, rules, writtenRules, datacenters, contentHash }
 
     public init() {}
 
@@ -60,15 +63,35 @@ extension StoredAccessPolicy {
             throw AccessRecordError(
                 "Invalid Policy: invalid Name. Only alphanumeric characters, '-' and '_' are allowed")
         }
-        let rules: AccessRules
-        do throws(AccessRulesError) {
-            rules = try AccessRules(parsing: self.rules)
-        } catch {
-            throw AccessRecordError(error.text)
-        }
+        let rules = try Self.read(self.rules).rules
         guard existing?.id == ReservedID.globalManagement else { return }
         if Set(rules.rules) != Set(AccessRules.everything(.write).rules) { throw .fixed("Rules") }
         if !self.datacenters.isEmpty { throw .fixed("Datacenters") }
+    }
+
+    /// The policy of a client as it is stored. Throws like `check`.
+    public func prepared(replacing existing: StoredAccessPolicy?) throws(AccessRecordError) -> StoredAccessPolicy {
+        try self.check(replacing: existing)
+        let written = try Self.read(self.rules)
+        guard written.hasBlocks else { return self }
+        var policy = self
+        (policy.rules, policy.writtenRules) = (written.rules.text, self.rules)
+        guard policy.rules.utf8.count <= AccessRules.longestText else {
+            throw AccessRecordError(
+                "Failed to parse ACL rules: without their namespace and partition blocks they have more than "
+                    + "\(AccessRules.longestText) bytes: divide them among several policies")
+        }
+        return policy
+    }
+
+    /// Names the blocks whose rules have no effect.
+    public var warnings: [String] {
+        guard let text = self.writtenRules, let written = try? WrittenRules(text) else { return [] }
+        return distinct(written.blocksElsewhere).map { "the rules in \($0) have no effect: only \"default\" exists" }
+    }
+
+    private static func read(_ text: String) throws(AccessRecordError) -> WrittenRules {
+        do throws(AccessRulesError) { return try WrittenRules(text) } catch { throw AccessRecordError(error.text) }
     }
 }
 

@@ -216,7 +216,10 @@ enum CatalogHandlers {
         }
         return try await api.readCached(request, index: { $0.serviceIndex(named: name) }, query) { instances, mark in
             .json(request, mark: mark, capacity: instances.count * 512) { writer in
-                writer.array(instances) { if meta.admits($1.node), filter.admits($1) { $0.catalogInstance($1) } }
+                let named = NamedDefaults(request)
+                writer.array(instances) {
+                    if meta.admits($1.node), filter.admits($1) { $0.catalogInstance($1, in: named) }
+                }
             }
         }
     }
@@ -229,7 +232,7 @@ enum CatalogHandlers {
                 guard let found else { return writer.null() }
                 writer.object { writer in
                     writer.key("Node")
-                    writer.node(found.node)
+                    writer.node(found.node, in: .init(request))
                     writer.key("Services")
                     writer.object { writer in
                         for service in found.services where filter.admits(service) {

@@ -66,6 +66,7 @@ enum SessionHandlers {
             create.nodeChecks = try fields.strings("Checks")
         }
         for check in try fields.objects("ServiceChecks", type: "structs.ServiceCheck") ?? [] {
+            try check.refuseEnterpriseFields(tellingWhy: true)
             create.serviceChecks.append(try check.string("ID"))
         }
         create.ttlText = try fields.string("TTL")

@@ -256,6 +256,7 @@ private struct TxnDecoder {
     }
 
     private mutating func kv(_ fields: JSONFields, _ position: Int) throws(JSONError) -> LogTxnKV? {
+        try fields.refuseEnterpriseFields(tellingWhy: true)
         try fields.refuseOthers(
             than: ["Verb", "Key", "Value", "Flags", "Index", "Session", "Namespace", "Partition"])
         var kv = LogTxnKV()
@@ -308,6 +309,7 @@ private struct TxnDecoder {
 
     private mutating func node(_ fields: JSONFields, _ position: Int) throws(JSONError) -> LogTxnNode? {
         let row = try fields.object("Node", type: "api.Node") ?? JSONFields([])
+        try row.refuseEnterpriseFields(tellingWhy: true)
         var operation = LogTxnNode()
         operation.node = try LogNode(row, defaultDatacenter: self.datacenter)
         operation.index = try row.uint64("ModifyIndex")

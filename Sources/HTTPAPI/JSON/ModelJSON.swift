@@ -93,9 +93,10 @@ extension JSONWriter {
         }
     }
 
-    package mutating func node(_ node: Node) {
+    package mutating func node(_ node: Node, in named: NamedDefaults = .init()) {
         self.object { writer in
             writer.nodeFields(node, metaName: "Meta")
+            if named.partition { writer.field("Partition", "default") }
             writer.indexes(node.createIndex, node.modifyIndex)
         }
     }
@@ -188,7 +189,7 @@ extension JSONWriter {
     }
 
     /// Writes an instance for `/v1/catalog/service/:name`, with all fields in one object.
-    mutating func catalogInstance(_ instance: CatalogInstance) {
+    mutating func catalogInstance(_ instance: CatalogInstance, in named: NamedDefaults = .init()) {
         let service = instance.service
         self.object { writer in
             writer.nodeFields(instance.node, metaName: "NodeMeta")
@@ -215,6 +216,7 @@ extension JSONWriter {
             writer.key("ServiceProxy")
             writer.proxy(service.proxyJSON)
             writer.connect(of: service, name: "ServiceConnect", localityName: "ServiceLocality")
+            writer.defaults(named)
             writer.indexes(service.createIndex, service.modifyIndex)
         }
     }

@@ -55,6 +55,9 @@ extension APIRequest {
         if !self.namespace.isEmpty, self.namespace != "default" {
             throw APIError(400, "Invalid header: \"X-Consul-Namespace\" - Namespaces are a Consul Enterprise feature")
         }
+        if !self.partition.isEmpty, self.partition != "default" {
+            throw APIError(400, "Invalid header: \"X-Consul-Partition\" - Partitions are a Consul Enterprise feature")
+        }
         if self.query.isEmpty { return }
         if let namespace = self.query.first("ns"), !namespace.isEmpty, namespace != "default" {
             throw APIError(400, "Invalid query parameter: \"ns\" - Namespaces are a Consul Enterprise feature")

@@ -106,6 +106,23 @@ def test_dns_needs_a_token_on_each_node(cluster):
         try_at(node)
 
 
+def test_rules_and_files_may_name_the_default_namespace_and_partition(cluster, folder):
+    agent, flags = cluster.agent(), ("-namespace", "default", "-partition", "default")
+    rules = """
+        partition "default" {
+          namespace_prefix "" { service "ours" { policy = "write" } }
+          namespace "team" { service "theirs" { policy = "write" } }
+        }"""
+    made = agent.serai("acl", "policy", "create", *flags, "-name", "blocks", "-rules", rules)
+    assert 'Warning: the rules in namespace "team" have no effect' in made.stderr
+    token = cluster.token(Policies=[{"Name": "blocks"}])
+    file = folder / "service.hcl"
+    file.write_text('service { name = "ours", namespace = "default", partition = "default" }')
+    agent.serai("services", "register", *flags, file, token=token)
+    assert agent.ask(REGISTER, "PUT", {"Name": "theirs"}, token=token).status == 403
+    agent.serai("services", "deregister", *flags, file, token=token)
+
+
 def test_rights_survive_a_change_of_leaders(cluster, web):
     leader = cluster.leader()
     leader.kill()

@@ -361,7 +361,7 @@ request(
     "/v1/acl/policy",
     {"Name": "long", "Rules": " " * (256 << 10) + 'acl = "read"'},
     {"Name": "many", "Rules": "".join(f'key "{number}"{{policy="read"}}' for number in range(8193))},
-    {"Name": "deep", "Rules": "key {" * 9 + "}" * 9},
+    {"Name": "deep", "Rules": "key {" * 17 + "}" * 17},
 )
 request("questions to `/v1/internal/acl/authorize`", "POST", "/v1/internal/acl/authorize", [{}] * 65, token=NOBODY)
 request("body of a login", "POST", "/v1/acl/login", {"AuthMethod": "m", "BearerToken": "t" * 131_072}, token=NOBODY)
