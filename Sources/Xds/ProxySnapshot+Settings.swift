@@ -59,7 +59,10 @@ extension ProxySnapshot {
         case .ingress(let listeners): for listener in listeners { self.noteSharedHosts(listener) }
         }
         if self.registration.kind != .sidecar { self.noteSettingsOfSidecars(reader) }
-        for upstream in self.upstreams { self.noteUnusedParts(of: upstream, reader, facts) }
+        for upstream in self.upstreams {
+            self.noteUnusedParts(of: upstream, reader, facts)
+            self.noteZeroLimits(of: upstream)
+        }
         if self.settings.accessLogs.isEnabled, !self.settings.accessLogs.hasReadableFormat {
             self.note(["AccessLogs.JSONFormat of the proxy-defaults is no JSON object: the default format is used"])
         }
@@ -81,6 +84,21 @@ extension ProxySnapshot {
 
     private mutating func add(_ problems: [Problem]) {
         for problem in problems where !self.problems.contains(problem) { self.problems.append(problem) }
+    }
+
+    /// Earlier versions read 0 as the default, so a file that worked can stop all calls.
+    private mutating func noteZeroLimits(of upstream: Upstream) {
+        let limits = upstream.settings.limits
+        for (limit, name) in [
+            (limits.maxConnections, "MaxConnections (max_connections)"),
+            (limits.maxPendingRequests, "MaxPendingRequests (max_pending_requests)"),
+            (limits.maxConcurrentRequests, "MaxConcurrentRequests (max_concurrent_requests)"),
+        ] where limit == 0 {
+            let reason =
+                "\(name) from \(self.registration.service) to \(upstream.service) is 0, so calls can fail: "
+                + "leave it out to get the default"
+            self.add([Problem(summary: "an upstream has a limit of 0", service: upstream.service, reason: reason)])
+        }
     }
 
     // MARK: - Time limits

@@ -89,5 +89,6 @@ def test_zeros_come_back_and_reach_envoy(cluster, mesh):
     assert sent["outlier_detection"] == {
         "interval": "1s", "enforcing_consecutive_5xx": 0, "max_ejection_percent": 0, "base_ejection_time": "0.001s",
     }  # fmt: skip
+    assert "from web to api is 0" in cluster.agent(1).serai("connect", "status", check=False).stdout
     # An empty `Destination` does not make it a service outside of the catalog.
     assert cluster.agent().serai("connect", "explain", "api", "web", check=False).stderr == ""

@@ -39,9 +39,9 @@ enum SettingsTable {
         warned \#(path).MeshGateway.Mode "local"
         obeyed \#(path).BalanceOutboundConnections "exact_balance"
         \#(Self.limits(path + ".Limits"))
-        obeyed \#(path).Limits.MaxConnections 0
-        obeyed \#(path).Limits.MaxPendingRequests 0
-        obeyed \#(path).Limits.MaxConcurrentRequests 0
+        harmful \#(path).Limits.MaxConnections 0
+        harmful \#(path).Limits.MaxPendingRequests 0
+        harmful \#(path).Limits.MaxConcurrentRequests 0
         \#(Self.health(path))
         """#
     }
@@ -280,7 +280,7 @@ enum SettingsTable {
         obeyed Upstreams.Config.limits.max_connections 7
         obeyed Upstreams.Config.limits.max_pending_requests 7
         obeyed Upstreams.Config.limits.max_concurrent_requests 7
-        obeyed Upstreams.Config.limits.max_concurrent_requests 0
+        harmful Upstreams.Config.limits.max_concurrent_requests 0
         warned Upstreams.Config.limits.max_retries 7
         obeyed Upstreams.Config.passive_health_check.interval "7s"
         obeyed Upstreams.Config.passive_health_check.base_ejection_time 7000000000

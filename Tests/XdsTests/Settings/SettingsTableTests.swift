@@ -13,6 +13,8 @@ struct SettingsTableTests {
         enum Verdict: String, Sendable {
             /// An Envoy gets another configuration.
             case obeyed
+            /// It is obeyed, and a warning names it, because it can stop calls.
+            case harmful
             /// These two hold for all fields within an object, too.
             case refused, warned
             /// The value names what is done anyway.
@@ -89,15 +91,15 @@ struct SettingsTableTests {
             #expect(isKind ? !after.warnings.isEmpty : added.contains { $0.contains(name) }, "\(after.warnings)")
             return
         }
-        #expect(added.isEmpty)
+        #expect(row.verdict == .harmful ? added.contains { $0.contains(name) } : added.isEmpty, "\(added)")
         let isSame = try before.scene.configuration() == after.scene.configuration()
-        #expect(isSame == (row.verdict != .obeyed))
+        #expect(isSame == (row.verdict != .obeyed && row.verdict != .harmful))
     }
 
     /// Consul's decoder ignores the case of keys in `Config`.
     @Test(
         arguments: try SettingsTableTests.rows().filter {
-            $0.verdict == .obeyed && $0.path.split(separator: ".").contains("Config")
+            ($0.verdict == .obeyed || $0.verdict == .harmful) && $0.path.split(separator: ".").contains("Config")
         })
     func keysOfConfigMayBeInAnyCase(row: Row) throws {
         let changed = row.base.setting(row.path.split(separator: ".")[...], to: row.value)
