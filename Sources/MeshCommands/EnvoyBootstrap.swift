@@ -104,6 +104,7 @@ package struct EnvoyBootstrap: Sendable {
         content["stats_sinks"] = try self.sinks() + [self.agentSink]
         // Envoy adds to its histograms only when it flushes. So its default of 5 s stays, although the agent needs less.
         if let interval = try self.flushInterval() { content["stats_flush_interval"] = interval }
+        if let tracing = try? self.tracing() { content["tracing"] = tracing }
         return content
     }
 
@@ -148,14 +149,26 @@ package struct EnvoyBootstrap: Sendable {
         return text
     }
 
-    /// A sentence for each setting that should be text and is not. Stored entries have such values, so Envoy must still start.
+    /// A sentence for each setting that is left out. Stored entries have such values, so Envoy must still start.
     package var withoutEffect: [String] {
-        ProxyConfig.bootstrapKeys.filter { $0 != "envoy_stats_tags" }.compactMap { key -> String? in
+        let keys: [String] = ProxyConfig.bootstrapKeys.filter { $0 != "envoy_stats_tags" } + [TracingTexts.bootstrapKey]
+        var found: [String] = keys.compactMap { key -> String? in
             switch self.config[key] {
             case nil, .text?: nil
             case .list?, .other?: "Config.\(key) has no effect: it must be text"
             }
         }
+        do throws(ConfigEntryError) {
+            _ = try self.tracing()
+        } catch {
+            found.append("Config.\(TracingTexts.bootstrapKey) has no effect: \(error.text)")
+        }
+        return found
+    }
+
+    private func tracing() throws(ConfigEntryError) -> JSONValue? {
+        guard let text = self.text(TracingTexts.bootstrapKey) else { return nil }
+        return try TracingTexts.bootstrap(text)
     }
 
     /// In seconds, which is the only unit that Envoy reads. The limits are Envoy's.

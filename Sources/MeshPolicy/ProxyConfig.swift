@@ -14,6 +14,8 @@ public struct ProxyConfig: Sendable, Equatable {
     public private(set) var values: [String: JSONValue] = [:]
     /// A sentence for each of the other settings, and for each wrong value. It contains the key.
     public private(set) var withoutEffect: [String] = []
+    /// Why new `proxy-defaults` with this block are refused. Other blocks may have such a value: it is without effect.
+    public private(set) var refusal: String?
 
     /// - Parameter path: of the block, for the sentences. It ends with a dot.
     public init(_ written: [String: JSONValue], of owner: Owner, at path: String) {
@@ -42,6 +44,7 @@ public struct ProxyConfig: Sendable, Equatable {
         }
         self.dropValuesOutOfRange(at: path)
         self.checkBootstrapValues(at: path)
+        self.checkTracingTexts(at: path)
         // A gateway reports the addresses of its own registration when it listens.
         if owner == .defaults { self.checkGatewayAddresses(at: path) }
     }
@@ -59,7 +62,8 @@ public struct ProxyConfig: Sendable, Equatable {
             return self.ignore(path + key.name, error.text)
         }
         for unknown in reader.unknown { self.ignore(unknown, Self.unknown) }
-        if value.content == .text("") { return }
+        // An empty text about traces takes back that of the `proxy-defaults`.
+        if value.content == .text(""), !TracingTexts.keys.contains(key.name) { return }
         if case .text(let text) = value.content, !key.choices.isEmpty {
             guard key.choices.contains(text.asciiLowercased) else {
                 return self.ignore(path + key.name, "\(quote(text)) is none of \(key.choices.joined(separator: ", "))")
@@ -126,6 +130,23 @@ extension ProxyConfig {
             }
             guard let form = Self.missedForm(of: key, text) else { continue }
             self.withoutEffect.append("\(path)\(key) must be \(form): `serai connect envoy` refuses to start with it")
+        }
+    }
+
+    private mutating func checkTracingTexts(at path: String) {
+        for key in TracingTexts.keys where self.values[key] != .string("") {
+            guard let value = self.values.removeValue(forKey: key), !value.isBlank else { continue }
+            do throws(ConfigEntryError) {
+                if try TracingTexts.check(value, of: key) {
+                    self.values[key] = value
+                } else {
+                    self.ignore(path + key, "it has no field \"http\"")
+                }
+            } catch {
+                self.ignore(path + key, error.text)
+                // Released versions take any text for the bootstrap configuration, so it stays a warning.
+                if key == TracingTexts.listenerKey { self.refusal = "\(path)\(key): \(error.text)" }
+            }
         }
     }
 
@@ -225,6 +246,7 @@ extension ProxyConfig {
                 EntryField.durations("base_ejection_time").keptZero, EntryField.integers("max_failures"),
                 EntryField.integers("enforcing_consecutive_5xx", "max_ejection_percent").keptZero)),
         Self.group([.defaults, .sidecar, .gateway], Self.bootstrapKeys.map { EntryField($0, .anything) }),
+        Self.group([.defaults, .sidecar, .gateway], TracingTexts.keys.map { EntryField($0, .anything) }),
     ].flatMap { $0 }
 
     private static let unknown = "Serai does not know this key"

@@ -33,8 +33,9 @@ public struct ServiceSettings: Sendable, Equatable {
     public var accessLogs = AccessLogs()
     public var redirection = Redirection()
     public var rateLimits = RateLimits()
-    /// Nil if requests are not traced.
+    /// Nil if no collector of OpenTelemetry is named by its address.
     public var tracing: Tracing?
+    public var tracingTexts = TracingTexts()
     /// The values of the `ProxyConfig` in `proxy-defaults`.
     public var proxyConfig: [String: JSONValue] = [:]
     public var mesh = MeshSettings()
@@ -66,6 +67,7 @@ public struct ServiceSettings: Sendable, Equatable {
         self.balancesInboundConnections = config.text("balance_inbound_connections") == "exact_balance"
         if let timeout = config.milliseconds("connect_timeout_ms") { self.upstreamDefaults.connectTimeout = timeout }
         self.tracing = Tracing(config)
+        self.tracingTexts.take(written.values)
         self.proxyConfig = written.values
         self.expose = ExposedPaths(fields.object("Expose"))
         self.redirection.take(fields)

@@ -25,7 +25,7 @@ package struct EncodedParts: Sendable {
     package init(_ snapshot: ProxySnapshot, after known: [EncodedParts]) throws {
         self.snapshot = snapshot
         // Everything else follows from the rest of the snapshot.
-        guard case .sidecar = snapshot.role, snapshot.redirected == nil, !snapshot.logsToFile else {
+        guard case .sidecar = snapshot.role, snapshot.redirected == nil else {
             self.frame = try snapshot.resources()
             return
         }
@@ -45,7 +45,7 @@ package struct EncodedParts: Sendable {
                 UpstreamPart(
                     upstream: upstream,
                     listener: try upstreams.first { $0.upstream.listening == listening }?.listener
-                        ?? snapshot.listener(to: upstream),
+                        ?? snapshot.listenerInAllForms(to: upstream),
                     routes: try upstreams.first { $0.upstream.routed == routed }?.routes
                         ?? snapshot.routes(to: upstream)))
         }
@@ -63,6 +63,12 @@ package struct EncodedParts: Sendable {
 }
 
 extension ProxySnapshot {
+    fileprivate func listenerInAllForms(to upstream: Upstream) throws -> EncodedResource? {
+        var listener = try self.listener(to: upstream)
+        for form in self.plainerForms { listener?.addPlainer(try form.listener(to: upstream)) }
+        return listener
+    }
+
     fileprivate var frame: ProxySnapshot {
         var frame = self
         frame.upstreams = []

@@ -7,10 +7,11 @@ import Units
 // Settings that depend on each other, and the problems of those that can't be obeyed.
 
 extension ProxyRegistration {
-    /// The settings of the config entries, with the registration's own default for all its upstreams.
+    /// The settings of the config entries, with those of the registration that concern all its upstreams.
     func settings(over entries: ServiceSettings) -> ServiceSettings {
-        guard let timeout = self.milliseconds("connect_timeout_ms"), timeout > .zero else { return entries }
         var settings = entries
+        settings.tracingTexts.take(self.config)
+        guard let timeout = self.milliseconds("connect_timeout_ms"), timeout > .zero else { return settings }
         settings.upstreamDefaults.connectTimeout = timeout
         for (name, own) in entries.upstreams where own.connectTimeout == entries.upstreamDefaults.connectTimeout {
             settings.upstreams[name]?.connectTimeout = timeout
@@ -46,6 +47,7 @@ extension ProxySnapshot {
     /// Call this when the role and the upstreams are complete.
     mutating func completeSettings(_ reader: PolicyReader, _ facts: MeshFacts) {
         self.note(self.registration.problems + (self.gatewayAddresses?.problems ?? []))
+        self.note(self.unusedTracing)
         self.add(self.registration.unusableUpstreams)
         switch self.role {
         case .sidecar(let rules):

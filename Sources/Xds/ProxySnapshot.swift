@@ -114,17 +114,26 @@ public struct ProxySnapshot: Sendable, Equatable {
     /// The clusters, listeners and routes. Endpoints and secrets are built separately.
     public func resources() throws -> ResourceSet {
         var set = try self.written()
-        if !self.logsToFile { return set }
-        // If Envoy can't write the log file, it refuses the listener, including its rules for connections. So each
-        // listener has a plainer form without the log.
-        var quiet = self
-        quiet.settings.accessLogs.isEnabled = false
-        for (name, plainer) in try quiet.written()[.listener] { set[.listener][name]?.setPlainer(plainer) }
+        for form in self.plainerForms {
+            for (name, plainer) in try form.written()[.listener] { set[.listener][name]?.addPlainer(plainer) }
+        }
         return set
     }
 
-    var logsToFile: Bool {
-        if case .file = self.settings.accessLogs.sink { self.settings.accessLogs.isEnabled } else { false }
+    /// If Envoy can't write the log file, or can't use a text about traces, it refuses the listener, including its rules
+    /// for connections. So each listener has plainer forms without the one, without the other, and without both.
+    var plainerForms: [ProxySnapshot] {
+        var forms: [ProxySnapshot] = []
+        if !self.settings.tracingTexts.isEmpty {
+            forms = [self]
+            forms[0].settings.tracingTexts = TracingTexts()
+        }
+        guard case .file = self.settings.accessLogs.sink, self.settings.accessLogs.isEnabled else { return forms }
+        for var form in [self] + forms {
+            form.settings.accessLogs.isEnabled = false
+            forms.append(form)
+        }
+        return forms
     }
 
     func resource(_ cluster: MeshCluster) throws -> EncodedResource {

@@ -100,6 +100,14 @@ struct EnvoyBootstrapTests {
         #expect(self.at("static_resources/clusters/1/name", json) as? String == "self_admin")
     }
 
+    /// An earlier version may have stored any text.
+    @Test func aWrongTextAboutTracesIsNamedAndLeftOut() throws {
+        var settings = self.settings
+        settings.config = ["envoy_tracing_json": .text(#"{"http":{"name":"a","config":{}}}"#)]
+        #expect(self.at("tracing", try self.read(settings)) == nil)
+        #expect(settings.withoutEffect.map { $0.hasPrefix("Config.envoy_tracing_json has no effect: http.") } == [true])
+    }
+
     @Test func whatCantBeReadIsNamed() {
         for (key, value) in [
             ("envoy_prometheus_bind_addr", "here"), ("envoy_extra_static_clusters_json", "{"),

@@ -1,3 +1,4 @@
+import JSON
 import MeshPolicy
 import Registry
 import Testing
@@ -35,6 +36,7 @@ struct EncodedPartsTests {
         registration.port = Int.random(in: 21_000...21_001, using: &random)
         registration.localPort = 8080
         if Bool.random(using: &random) { registration.localPorts = [.init(name: "admin", port: 8081)] }
+        if Bool.random(using: &random) { registration.config["envoy_listener_tracing_json"] = .string("{}") }
         for service in ["api", "db"] where Int.random(in: 0..<5, using: &random) > 0 {
             var upstream = ProxyRegistration.Upstream()
             upstream.service = service

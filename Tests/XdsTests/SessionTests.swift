@@ -211,7 +211,7 @@ struct SessionTests {
                 listener.filterChains[0].filters = [EnvoyFilter()]
                 listener.filterChains[0].filters[0].name = "\(rules) \(name)"
                 let resource = try EncodedResource("la", listener, clusters: ["a"])
-                if isPlain { set[.listener]["la"]?.setPlainer(resource) } else { set.insert(.listener, resource) }
+                if isPlain { set[.listener]["la"]?.addPlainer(resource) } else { set.insert(.listener, resource) }
             }
             return set
         }
@@ -233,6 +233,26 @@ struct SessionTests {
         try client.answer("bad as well")
         try client.step(.resources(try set("3")))
         #expect(client.letters.isEmpty && client.refusals.count == 4)
+    }
+
+    @Test func plainerFormsAreSentInTurnUntilOneIsAccepted() throws {
+        var set = try resources("a")
+        for name in ["both", "log", "traces", "none"] {
+            var listener = EnvoyListener()
+            listener.name = name
+            let resource = try EncodedResource("la", listener, clusters: ["a"])
+            if name == "both" { set.insert(.listener, resource) } else { set[.listener]["la"]?.addPlainer(resource) }
+        }
+        let wanted = try #require(set[.listener]["la"])
+        var client = try Client.started(try resources("a"))
+        try client.step(.resources(set))
+        for form in wanted.plainer.prefix(2) {
+            try client.answer("unable to open file")
+            #expect(client.inbox.flatMap(\.resources).map(\.version) == [form.version])
+        }
+        try client.answer()
+        try client.step(.resources(set))
+        #expect(client.letters.isEmpty)
     }
 
     /// The other resources of the same response are accepted.

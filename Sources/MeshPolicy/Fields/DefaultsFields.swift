@@ -121,11 +121,13 @@ extension EntryChecks {
 
     mutating func proxyDefaults(_ fields: EntryFields) {
         let config = fields.object("Config")
-        for name in ["envoy_public_listener_json", "envoy_local_cluster_json", "envoy_listener_tracing_json"] {
+        for name in ["envoy_public_listener_json", "envoy_local_cluster_json"] {
             self.check(.noReplacementByText, name, of: config, at: "Config.")
         }
         self.tracing(config, at: "Config.")
-        let read = EntryFields(fields.proxyConfig)
+        let written = fields.proxyConfig
+        if let refusal = written.refusal { self.demand(false, "", refusal) }
+        let read = EntryFields(written)
         self.tracing(read, at: "Config.")
         let address = read.text("bind_address")
         self.demand(

@@ -62,8 +62,8 @@ public struct EncodedResource: Sendable {
     var namesFiles = false
     /// For clusters: true if the proxy looks up the addresses.
     package var namesHosts: Bool = false
-    /// The same resource without the settings that the proxy's machine may not allow. It is for clients that refuse the
-    /// normal form. At most one element.
+    /// The same resource without settings that the proxy or its machine may not allow. A client that refuses the normal
+    /// form gets these in turn.
     package private(set) var plainer: [EncodedResource] = []
     package let message: EnvoyResource
 
@@ -71,8 +71,9 @@ public struct EncodedResource: Sendable {
         self.init(name, any: try Google_Protobuf_Any(encoding: content), clusters: clusters)
     }
 
-    package mutating func setPlainer(_ resource: EncodedResource?) {
-        self.plainer = resource.map { $0.version == self.version ? [] : [$0] } ?? []
+    package mutating func addPlainer(_ resource: EncodedResource?) {
+        guard let resource, !([self] + self.plainer).contains(where: { $0.version == resource.version }) else { return }
+        self.plainer.append(resource)
     }
 
     init(_ name: String, any: Google_Protobuf_Any, clusters: [String]) {

@@ -205,9 +205,7 @@ extension ProxySnapshot {
         upgrade.upgradeType = "websocket"
         manager.upgradeConfigs = [upgrade]
         manager.accessLog = try self.accessLog
-        if let tracing = self.settings.tracing {
-            manager.tracing = try .init(tracing, by: self.identity.service)
-        }
+        if let tracing = try self.listenerTracing { manager.tracing = tracing }
         configure(&manager)
         return try EnvoyFilter("envoy.filters.network.http_connection_manager", manager)
     }

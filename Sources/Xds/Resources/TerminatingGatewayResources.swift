@@ -88,7 +88,7 @@ extension ProxySnapshot {
         closed.clearEdsClusterConfig()
         closed.clearTransportSocket()
         closed.loadAssignment = EnvoyClusterLoadAssignment(cluster.name, [])
-        resource.setPlainer(try EncodedResource(cluster.name, closed))
+        resource.addPlainer(try EncodedResource(cluster.name, closed))
         return resource
     }
 }

@@ -22,14 +22,40 @@ extension EncodedResource {
     }
 }
 
-extension EnvoyHttpConnectionManager.Tracing {
-    init(_ tracing: Tracing, by service: String) throws {
-        self.init()
-        var collector = EnvoyOpenTelemetryConfig()
-        collector.grpcService.envoyGrpc.clusterName = EncodedResource.collector
-        collector.serviceName = service
-        self.randomSampling.value = tracing.percent
-        self.provider.name = "envoy.tracers.opentelemetry"
-        self.provider.typedConfig = try Google_Protobuf_Any(encoding: collector)
+extension ProxySnapshot {
+    /// How HTTP listeners trace requests. The provider is that of the listeners' text, or else the collector of
+    /// `opentelemetry_address`. Without both, it is that of the text for the bootstrap configuration.
+    var listenerTracing: EnvoyHttpConnectionManager.Tracing? {
+        get throws {
+            let texts = self.settings.tracingTexts
+            if texts.isEmpty, self.settings.tracing == nil { return nil }
+            var message = try EnvoyHttpConnectionManager.Tracing(serializedBytes: texts.listener ?? [])
+            if !message.hasProvider, let tracing = self.settings.tracing {
+                var collector = EnvoyOpenTelemetryConfig()
+                collector.grpcService.envoyGrpc.clusterName = EncodedResource.collector
+                collector.serviceName = self.identity.service
+                if !message.hasRandomSampling { message.randomSampling.value = tracing.percent }
+                message.provider.name = "envoy.tracers.opentelemetry"
+                message.provider.typedConfig = try Google_Protobuf_Any(encoding: collector)
+            } else if !message.hasProvider {
+                try message.merge(serializedBytes: texts.uncheckedProvider)
+                // As in Consul, only the requests are traced that arrive marked as sampled.
+                if texts.listener == nil { message.randomSampling.value = 0 }
+            }
+            return message
+        }
+    }
+
+    /// A sentence if one setting for traces makes another one useless, or lacks it.
+    var unusedTracing: [String] {
+        let (texts, hasAddress) = (self.settings.tracingTexts, self.settings.tracing != nil)
+        if texts.hasListenerProvider { return [] }
+        if texts.hasBootstrapProvider, hasAddress {
+            return ["Config.\(TracingTexts.bootstrapKey) has no effect: spans go to opentelemetry_address"]
+        }
+        guard texts.listener != nil, !texts.hasBootstrapProvider, !hasAddress else { return [] }
+        return [
+            "Config.\(TracingTexts.listenerKey) sends no spans: it has no provider, and \(TracingTexts.bootstrapKey) is not set"
+        ]
     }
 }

@@ -27,7 +27,7 @@ extension AdsSession {
         self.types[kind.rawValue].due.subtract(changed.map(\.name) + missing)
         self.types[kind.rawValue].underway = Underway(
             nonce: nonce, resources: Dictionary(changed.map { ($0.name, $0) }) { $1 },
-            plainer: Set(changed.filter { wanted[$0.name]?.plainer.first?.version == $0.version }.map(\.name)),
+            plainer: Set(changed.filter { wanted[$0.name]?.version != $0.version }.map(\.name)),
             removed: removed)
         if kind == .cluster {
             self.withoutEndpoints.subtract(removed)

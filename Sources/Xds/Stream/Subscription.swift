@@ -38,19 +38,19 @@ extension AdsSession {
     }
 
     struct Refusal: Sendable, Equatable {
-        /// The refused version, followed by the version of its plainer form if that was refused, too.
+        /// The refused version, followed by the versions of its plainer forms that were refused, too.
         var versions: [String]
         var reason: String
     }
 }
 
 extension AdsSession.Subscription {
-    /// The form to send: the plainer one if the client has refused the normal one.
+    /// The form to send: the first that the client has not refused, or else the last.
     func form(of resource: EncodedResource) -> EncodedResource {
-        guard let plainer = resource.plainer.first,
-            self.refusals[resource.name]?.versions.contains(resource.version) == true
+        guard let last = resource.plainer.last, let refused = self.refusals[resource.name]?.versions,
+            refused.contains(resource.version)
         else { return resource }
-        return plainer
+        return resource.plainer.first { !refused.contains($0.version) } ?? last
     }
 
     /// Handles the client's acceptance or refusal of the response in flight.

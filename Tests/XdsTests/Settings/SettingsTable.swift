@@ -131,6 +131,12 @@ enum SettingsTable {
         warned Config.envoy_statsd_url "127.0.0.1:8125"
         """#
 
+    static let tracing = #"""
+        obeyed Config.envoy_tracing_json "{\"http\":{\"name\":\"a\",\"typed_config\":{\"@type\":\"type.googleapis.com/a\"}}}"
+        obeyed Config.envoy_listener_tracing_json "{\"provider\":{\"name\":\"a\",\"typed_config\":{\"@type\":\"type.googleapis.com/a\"}}}"
+        warned Config.envoy_listener_tracing_json "{}"
+        """#
+
     static let sidecarConfig = #"""
         obeyed Config.protocol "grpc"
         warned Config.protocol "htp"
@@ -150,6 +156,7 @@ enum SettingsTable {
         warned Config.max_request_headers_kb 96
         warned Config.xds_fetch_timeout_ms 7
         warned Config.envoy_tracing_json "{}"
+        \#(Self.tracing)
         warned Config.protocl "http"
         \#(Self.bootstrap)
         """#
@@ -207,6 +214,8 @@ enum SettingsTable {
         obeyed Config.envoy_gateway_bind_addresses.port 80
         refused Config.bind_address "web.example"
         obeyed Config.opentelemetry_address "collector.example:4317"
+        warned Config.envoy_tracing_json "{"
+        refused Config.envoy_listener_tracing_json {"verbose":true}
         obeyed TransparentProxy.OutboundListenerPort 7
         obeyed TransparentProxy.DialedDirectly true
         refused FailoverPolicy {"Mode":"order-by-locality"}
@@ -247,6 +256,8 @@ enum SettingsTable {
         warned Config.local_request_timeout_ms 60000
         warned Config.envoy_gateway_no_default_bind true
         warned Config.opentelemetry_address "collector.example:4317"
+        warned Config.envoy_tracing_json "{"
+        warned Config.envoy_listener_tracing_json "{\"verbose\":7}"
         obeyed DestinationServiceName "shop"
         describes DestinationServiceID "web-1"
         obeyed LocalServiceAddress "10.0.0.7"
@@ -301,6 +312,7 @@ enum SettingsTable {
         warned Upstreams.LocalBindSocketMode "rw"
         warned Upstreams.LocalBindPort 7
         proxy exit {"Config":{\#(Self.bound)}}
+        \#(Self.tracing)
         \#(Self.gatewayConfig)
         \#(Self.bootstrap)
         obeyed Config.envoy_gateway_bind_addresses.port 7
@@ -309,10 +321,12 @@ enum SettingsTable {
         warned Config.max_inbound_connections 7
         warned Expose {"Checks":true}
         proxy gate {"Config":{\#(Self.bound)}}
+        \#(Self.tracing)
         \#(Self.gatewayConfig)
         warned Config.envoy_gateway_bind_addresses.port 7
         obeyed Config.connect_timeout_ms 7
         proxy front {}
+        \#(Self.tracing)
         warned Config.envoy_gateway_no_default_bind true
         obeyed Config.envoy_gateway_bind_addresses [{"a":[{"address":"10.0.0.3"}]},{"b":[{"address":"10.0.0.4"}]}]
         obeyed Config.connect_timeout_ms 7

@@ -31,8 +31,17 @@ class Handler(http.server.BaseHTTPRequestHandler):
     wbufsize = 65536
     server: "Server"
 
+    def read_body(self) -> bytes:
+        if self.headers.get("Transfer-Encoding") != "chunked":
+            return self.rfile.read(int(self.headers.get("Content-Length", "0")))
+        body = b""
+        while size := int(self.rfile.readline() or b"0", 16):
+            body += self.rfile.read(size + 2)[:size]
+        self.rfile.readline()
+        return body
+
     def do_GET(self) -> None:
-        body = self.rfile.read(int(self.headers.get("Content-Length", "0")))
+        body = self.read_body()
         # `self.path` has lost repeated slashes at its beginning.
         request = Request(self.command, self.requestline.split()[1], self.headers, body)
         self.server.workload.requests.append(request)
