@@ -10,18 +10,20 @@ A test needs the line `# needs: tofu, terraform-provider-consul`.
 """
 
 import functools
+import itertools
 import json
 import pathlib
 import platform
 import subprocess
-from collections.abc import Iterator, Mapping
+from collections.abc import Iterator, Mapping, Sequence
 from typing import Any
 
 from .processes import find_program, run
 from .waiting import Failed
 
-#: The mirror offers the provider under this version, also if `TERRAFORM_PROVIDER_CONSUL` names another copy.
-PROVIDER_VERSION = "2.23.0"
+#: The mirror offers each provider under this version, also if a variable such as `TERRAFORM_PROVIDER_CONSUL` names
+#: another copy.
+PROVIDER_VERSIONS = {"consul": "2.23.0", "vault": "5.9.0"}
 #: OpenTofu completes `hashicorp/consul` with the first, Terraform with the second.
 REGISTRIES = ("registry.opentofu.org", "registry.terraform.io")
 #: The actions of a plan that change nothing.
@@ -45,16 +47,21 @@ def differences(before: object, after: object, path: str) -> Iterator[str]:
 class Tofu:
     """`folder` has the `.tf` files, and gets the state. The provider takes its address and token from `environment`."""
 
-    def __init__(self, folder: pathlib.Path, environment: Mapping[str, str] | None = None) -> None:
+    def __init__(
+        self,
+        folder: pathlib.Path,
+        environment: Mapping[str, str] | None = None,
+        providers: Sequence[str] = ("consul",),
+    ) -> None:
         self.folder = folder.absolute()
         home = self.folder / ".home"
         machine = {"x86_64": "amd64", "aarch64": "arm64"}.get(platform.machine(), platform.machine())
-        for registry in REGISTRIES:
-            package = home / f"mirror/{registry}/hashicorp/consul/{PROVIDER_VERSION}/linux_{machine}"
+        for registry, name in itertools.product(REGISTRIES, providers):
+            package = home / f"mirror/{registry}/hashicorp/{name}/{PROVIDER_VERSIONS[name]}/linux_{machine}"
             package.mkdir(parents=True, exist_ok=True)
-            link = package / f"terraform-provider-consul_v{PROVIDER_VERSION}"
+            link = package / f"terraform-provider-{name}_v{PROVIDER_VERSIONS[name]}"
             link.unlink(missing_ok=True)
-            link.symlink_to(program("terraform-provider-consul"))
+            link.symlink_to(program(f"terraform-provider-{name}"))
         # Without a block `direct`, the mirror is the only source.
         mirror = json.dumps(str(home / "mirror"))
         (home / "tofurc").write_text(f"provider_installation {{\n  filesystem_mirror {{ path = {mirror} }}\n}}\n")
