@@ -1,4 +1,4 @@
-# `make up` starts a cluster; `make test` is what each change must pass. `make`, `make up` and `make mesh-demo` use a debug
+# `make up` starts a cluster; `make test` is what each change must pass. `make`, `up`, `mesh-demo` and `platform` use a debug
 # build, which is quick to make. All else is optimized, because it measures something or has deadlines.
 SHELL := /bin/bash
 .SHELLFLAGS := -eu -o pipefail -c
@@ -15,7 +15,8 @@ AGENTS ?= 1
 ACL ?=
 PROXY ?= envoy
 
-.PHONY: debug up down mesh-demo test test-nomad test-providers test-platform verify chaos bench simulate acceptance lint format pictures package dist \
+.PHONY: debug up down mesh-demo platform platform-down \
+    test test-nomad test-providers test-platform verify chaos bench simulate acceptance lint format pictures package dist \
     build build-all needs-build needs-test needs-bench needs-chaos clean
 
 debug: needs-build
@@ -52,6 +53,14 @@ down:
 mesh-demo: debug
 	@.ci/need python3 python3-venv openssl
 	SERAI=.build/debug/serai cluster/mesh-demo --proxy $(PROXY)
+
+# Serai with Vault and Nomad, set up by OpenTofu: docs/guides/platform.md. SERAI=path names a program, and saves the build.
+platform: $(if $(SERAI),,debug)
+	@.ci/need python3 python3-venv openssl curl iproute2 util-linux mount containernetworking-plugins iptables
+	@SERAI="$${SERAI:-.build/debug/serai}" cluster/platform/run up
+
+platform-down:
+	@cluster/platform/run down
 
 # What each change must pass: the Swift tests, and tests with real processes.
 test: needs-test build-all

@@ -51,6 +51,8 @@ class Cluster:
 
     #: All that run in this process.
     running: ClassVar[list["Cluster"]] = []
+    #: Client agents are named so, with a number.
+    agent_name = "agent"
 
     def __init__(
         self, folder: pathlib.Path, setting: Setting = PRODUCTION, config: Mapping[str, Any] | None = None
@@ -72,7 +74,8 @@ class Cluster:
     def add(self, role: str) -> Node:
         """Configures one more `server` or `agent`. It does not run yet."""
         group = self.servers if role == "server" else self.agents
-        name, host = f"{role}-{len(group) + 1}", f"127.0.0.{len(group) + (1 if role == 'server' else 11)}"
+        name = f"{role if role == 'server' else self.agent_name}-{len(group) + 1}"
+        host = f"127.0.0.{len(group) + (1 if role == 'server' else 11)}"
         ports = {"server": BASE_PORT - 200, "dns": BASE_PORT + 100}
         if self.setting.tls:
             ports |= {"http": -1, "https": BASE_PORT + 1, "grpc_tls": BASE_PORT + 3}
