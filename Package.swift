@@ -105,6 +105,10 @@ let modules: [Module] = [
         imports: ["Cryptography", "Units", "JSON", "AccessPolicy", "Certificates", "Transport", "WebClient", "Gzip"],
         products: [nioCore, nioPosix, nioSSL, logging],
         testImports: ["Processes"]),
+    Module(
+        name: "ServerDiscovery",
+        imports: ["Units", "TextFiles", "JSON", "Processes", "Cryptography", "Transport", "WebClient"],
+        products: [nioCore, nioPosix, nioSSL, logging], optimized: false),
     // interface
     Module(
         name: "ClusterAPI", imports: ["Cryptography", "Units", "Protocol", "Registry", "AccessPolicy", "Certificates"]),
@@ -246,7 +250,7 @@ let modules: [Module] = [
             "Units", "TextFiles", "JSON", "APIModel", "Pattern", "HCL", "Registry", "MeshPolicy", "AccessPolicy",
             "Replica",
             "Storage", "Certificates", "WebClient", "HealthChecks", "ClusterAPI", "Audit", "LocalAgent", "HTTPAPI",
-            "DNSServer", "VaultCA",
+            "DNSServer", "ServerDiscovery", "VaultCA",
         ], products: [nioCore, nioSSL], tested: false, optimized: false),
     Module(
         name: "Agent",
@@ -255,6 +259,7 @@ let modules: [Module] = [
             "AccessPolicy",
             "Replica", "Processes", "Threads", "Storage", "Certificates", "Transport", "WebClient", "APIClient",
             "HealthChecks", "IdentityProviders", "ClusterAPI", "Audit", "Authentication", "MeshCA", "Cluster",
+            "ServerDiscovery",
             "LocalAgent", "Xds", "SnapshotArchive", "HTTPAPI", "AgentRoutes", "MeshRoutes", "OperatorRoutes",
             "AllRoutes", "DNSServer", "AgentConfig", "VaultCA",
         ],

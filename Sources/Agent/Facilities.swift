@@ -8,6 +8,7 @@ import LocalAgent
 import Protocol
 import Registry
 import Replica
+import ServerDiscovery
 import Synchronization
 import Transport
 import Units
@@ -223,7 +224,19 @@ final class Facilities: AgentFacilities {
     // MARK: - What changes the agent
 
     func join(_ address: String) async throws(LocalAgentError) {
-        let full = MemberText.withPort(address, self.configuration.ports.server)
+        let server = self.configuration.ports.server
+        let full = MemberText.withPort(address, server)
+        do throws(LocalAgentError) {
+            try await self.join(at: full, named: address)
+        } catch {
+            // As in `retry_join`, Consul's gossip port stands for the server port.
+            let (host, port) = Replica.split(address: full)
+            guard self.configuration.joinPorts.isGossip(Int(port)) else { throw error }
+            try await self.join(at: MemberText.withPort(host, server), named: address)
+        }
+    }
+
+    private func join(at full: String, named address: String) async throws(LocalAgentError) {
         // Joining the agent's own address does nothing. Also, a client agent does not listen on the server port.
         if full == MemberText.withPort(self.configuration.advertiseAddress, self.configuration.ports.server) { return }
         do throws(TransportError) {

@@ -23,18 +23,6 @@ extension RunningAgent {
         do { return try configuration.readJoinToken() } catch { throw AgentFailure("\(error)") }
     }
 
-    static func addresses(_ configuration: AgentConfiguration) -> [String] {
-        configuration.joinAddresses.map { $0.host.contains(":") ? "[\($0.host)]:\($0.port)" : "\($0.host):\($0.port)" }
-    }
-
-    /// True for a single server that joins only its own address. This happens when users have one configuration
-    /// template for clusters of any size.
-    private static func joinsOnlyItself(_ configuration: AgentConfiguration) -> Bool {
-        let own = [configuration.advertiseAddress, configuration.bindAddress]
-        return configuration.bootstrapExpect == 1
-            && configuration.joinAddresses.allSatisfy { own.contains($0.host) && $0.port == configuration.ports.server }
-    }
-
     static func serverSettings(
         _ configuration: AgentConfiguration, _ token: String?, _ fatal: @escaping @Sendable (String) -> Void
     ) -> ServerSettings {
@@ -49,7 +37,8 @@ extension RunningAgent {
         settings.servedAddresses = self.servedAddresses(configuration)
         settings.expect = configuration.bootstrapExpect
         settings.hasCoordinates = configuration.hasCoordinates
-        settings.join = self.joinsOnlyItself(configuration) ? [] : self.addresses(configuration)
+        settings.join = configuration.joinsOnlyItself ? [] : self.addresses(configuration)
+        settings.search = self.joinSearch(configuration)
         settings.joinTime = configuration.joinTime
         settings.joinToken = token
         settings.joinTokenFile = configuration.joinTokenFile
@@ -87,6 +76,7 @@ extension RunningAgent {
         var settings = AgentLinkSettings(
             dataDirectory: configuration.dataDirectory, nodeName: configuration.nodeName,
             advertiseAddress: configuration.advertiseAddress, join: self.addresses(configuration), fatal: fatal)
+        settings.search = self.joinSearch(configuration)
         settings.datacenter = configuration.datacenter
         settings.serverPort = configuration.ports.server
         settings.httpPort = configuration.ports.http ?? 0

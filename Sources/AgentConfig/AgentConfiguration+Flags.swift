@@ -75,7 +75,7 @@ public enum AgentFlags {
         Flag("segment", .text, "segment", "not offered"),
         Flag("serf-lan-allowed-cidrs", .list, "serf_lan_allowed_cidrs", "accepted without effect"),
         Flag("serf-lan-bind", .text, "serf_lan", "accepted without effect"),
-        Flag("serf-lan-port", .count, "ports.serf_lan", "accepted without effect"),
+        Flag("serf-lan-port", .count, "ports.serf_lan", "in -retry-join, this port stands for the server port"),
         Flag("serf-wan-allowed-cidrs", .list, "serf_wan_allowed_cidrs", "accepted without effect"),
         Flag("serf-wan-bind", .text, "serf_wan", "accepted without effect"),
         Flag("serf-wan-port", .count, "ports.serf_wan", "accepted without effect"),

@@ -93,7 +93,11 @@ enum ConfigurationKeys {
             "ports.grpc_tls", .port(\.ports.grpcTLS), default: "off",
             "port for xDS with TLS, usually 8503; without a certificate in `tls.grpc`, the cluster's CA signs one",
             flags: ["grpc-tls-port": "xDS port with TLS; off by default"]),
-        .ignored("ports.serf_lan", noGossip), .ignored("ports.serf_wan", noGossip),
+        ConfigurationKey(
+            path: "ports.serf_lan", shape: .count, support: .ignored,
+            about: "there is no gossip; only in `retry_join` this port stands for `ports.server`",
+            setting: .count(\.ports.gossip)),
+        .ignored("ports.serf_wan", noGossip),
         .used(
             "ports.sidecar_min_port", .count, default: "21000",
             "first port for sidecars that do not set one; with 0 every sidecar must set its port"),
@@ -104,8 +108,12 @@ enum ConfigurationKeys {
     private static let joining: [ConfigurationKey] = [
         .used(
             "retry_join", .servers(\.retryJoin, .hosts),
-            "servers to join: `host`, `host:port` or `[v6]:port`; can contain templates",
-            flags: ["join": "the same as -retry-join", "retry-join": "address of a server to join; repeatable"]),
+            "servers to join: `host`, `host:port` or `[v6]:port`, which can contain templates; or `provider=aws …` or "
+                + "`exec=PROGRAM` to [find them](../guides/joining.md)",
+            flags: [
+                "join": "the same as -retry-join",
+                "retry-join": "address of a server to join, provider=aws … or exec=PROGRAM; repeatable",
+            ]),
         .used("start_join", .servers(\.retryJoin), "the same as `retry_join`"),
         .used(
             "join_token", .optionalText(\.joinToken), "token that lets this node join the cluster; only in Serai",
@@ -119,7 +127,8 @@ enum ConfigurationKeys {
             flags: ["retry-max": "how many -retry-interval without a server until the agent exits"]),
         .used(
             "retry_interval", .duration(\.retryInterval, .positive), default: "30s",
-            "unit of `retry_max`; the node asks servers more often than this",
+            "unit of `retry_max`, and the [pause](../guides/joining.md#when-a-node-asks) between questions to a cloud; the node asks "
+                + "servers more often than this",
             flags: ["retry-interval": "unit of -retry-max, 30s by default"]),
     ]
 

@@ -72,8 +72,10 @@ extension AgentConfiguration {
     /// template for clusters of any size.
     package var joinsOnlyItself: Bool {
         let own = [self.advertiseAddress, self.bindAddress]
-        return self.bootstrapExpect == 1
-            && self.joinAddresses.allSatisfy { own.contains($0.host) && $0.port == self.ports.server }
+        return self.bootstrapExpect == 1 && self.joinItems.isEmpty
+            && self.joinAddresses.allSatisfy {
+                own.contains($0.host) && ($0.port == self.ports.server || self.joinPorts.isGossip($0.port))
+            }
     }
 
     /// Why a start with these files alone would fail on this machine. These are warnings of `validate`: the agent may get

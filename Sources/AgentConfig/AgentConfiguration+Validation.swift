@@ -124,11 +124,7 @@ extension AgentConfiguration {
                 "bootstrap_expect: \(self.bootstrapExpect) servers tolerate only as many failures as \(self.bootstrapExpect - 1); use an odd number"
             )
         }
-        for address in self.joinAddresses where address.port == 8301 && self.ports.server != 8301 {
-            remarks.append(
-                "retry_join: \(address.host):8301 is Consul's gossip port; Serai's servers listen on \(self.ports.server)"
-            )
-        }
+        remarks += self.joinRemarks
         if self.joinToken != nil { remarks.append("join_token: other users may see the token; use join_token_file") }
         return remarks
     }

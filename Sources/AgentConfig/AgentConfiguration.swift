@@ -9,6 +9,7 @@ import MeshPolicy
 import NIOCore
 import Registry
 import Replica
+import ServerDiscovery
 import Units
 import VaultCA
 
@@ -49,7 +50,7 @@ public struct AgentConfiguration: Sendable {
     public var advertiseAddress = ""
     public var ports = Ports()
 
-    /// The servers to join, as written by the user: `host`, `host:port` or `[v6]:port`.
+    /// The servers to join, as written by the user: `host`, `host:port`, `[v6]:port`, or a `JoinItem`, which can contain secrets.
     public var retryJoin: [String] = []
     public var joinToken: String?
     /// Read at the start. The content is never logged.
@@ -157,6 +158,8 @@ public struct AgentConfiguration: Sendable {
         public var grpc: Int?
         public var grpcTLS: Int?
         public var server = 8300
+        /// Nothing listens there. In `retryJoin` it stands for `server`.
+        public var gossip = JoinPorts.usualGossip
         public init() {}
     }
 
@@ -205,10 +208,5 @@ extension AgentConfiguration {
         if self.retryMax <= 0 { return nil }
         let (time, overflow) = self.retryInterval.rawValue.multipliedReportingOverflow(by: UInt64(self.retryMax))
         return overflow ? nil : Nanoseconds(time)
-    }
-
-    /// `retryJoin` as pairs of host and port. The default is the server port.
-    public var joinAddresses: [(host: String, port: Int)] {
-        self.retryJoin.compactMap { HostAndPort.parse($0, defaultPort: self.ports.server) }
     }
 }

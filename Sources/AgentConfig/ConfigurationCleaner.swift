@@ -77,7 +77,8 @@ struct ConfigurationCleaner {
         case .ignored:
             if !key.names.isEmpty { _ = try self.value(field.value, key.shape, path: path) }
             self.warnings.append("\(self.source.place(field.position)): \(path) has no effect: \(key.about)")
-            return false
+            // Its value may still say what another key means.
+            return key.setting != nil
         case .refused:
             guard Self.isOff(field.value) || field.value.content == .text(key.standard) else {
                 throw .lacking(key: path, why: key.about, place: self.source.place(field.position))

@@ -48,17 +48,6 @@ extension ConfigurationRule<[String]> {
     static let addressRanges = Self { ranges in
         ranges.first { AddressRange($0) == nil }.map { "must be ranges such as 10.0.0.0/8, not \($0)" }
     }
-
-    static let hosts = Self { addresses in
-        for address in addresses {
-            // Such a text may contain the credentials for the provider, under any name.
-            if address.contains("=") { return "Serai can't search servers at a cloud provider; set their addresses" }
-            if HostAndPort.parse(address, defaultPort: 0) == nil {
-                return "\"\(address)\" is not a host, host:port or [address]:port"
-            }
-        }
-        return nil
-    }
 }
 
 extension ConfigurationRule<[String: String]> {

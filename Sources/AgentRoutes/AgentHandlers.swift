@@ -187,9 +187,12 @@ struct AgentHandlers {
     func join(_ api: HTTPAPI, _ request: APIRequest) async throws(APIError) -> APIResponse {
         let address = request.restText
         if address.isEmpty { throw APIError(400, "Missing address to join") }
-        // Other errors repeat the address, and this text may contain credentials.
+        // A caller must not make the agent run a program, or send its credentials to an endpoint. Other errors repeat the
+        // address, and this text may contain secrets.
         if address.contains("=") {
-            throw APIError(400, "Serai can't search servers at a cloud provider; name an address")
+            throw APIError(
+                400,
+                "Only retry_join in the agent's configuration can ask a cloud provider or a program; name an address")
         }
         do throws(LocalAgentError) {
             try await self.agent.join(address)

@@ -19,14 +19,17 @@ public final class ChildProcess: Sendable {
     public let id: pid_t
     /// The reading end of the pipe for the program's output; nil without a pipe. `deinit` closes it.
     public let output: CInt?
+    /// The same for a pipe that has only the standard error.
+    let errors: CInt?
     private let ending = Mutex<Ending?>(nil)
 
-    init(id: pid_t, output: CInt?) {
+    init(id: pid_t, output: CInt?, errors: CInt?) {
         self.id = id
         self.output = output
+        self.errors = errors
     }
 
-    deinit { if let output { close(output) } }
+    deinit { for case let file? in [self.output, self.errors] { close(file) } }
 
     /// Sends a signal to the whole process group. Does nothing after `collect`, because the id may then belong to another group.
     public func send(_ signal: CInt) {

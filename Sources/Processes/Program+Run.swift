@@ -12,6 +12,8 @@ public struct RunLimits: Sendable {
     public var waitsForOutput: Bool
     /// The number of bytes that are kept from the end of the output.
     public var outputMax: Int
+    /// Whether more output than that ends the program like the time limit.
+    public var killsBeyondOutputMax = false
 
     public init(
         timeout: Nanoseconds? = nil, grace: Duration = .zero, waitsForOutput: Bool = false, outputMax: Int = 4096
@@ -25,9 +27,11 @@ public struct RunLimits: Sendable {
 
 extension Program {
     public struct Outcome: Sendable {
-        /// Nil if the program was killed because of the time limit.
+        /// Nil if the program was killed because of a limit.
         public var ending: ChildProcess.Ending?
         public var output: OutputTail
+        /// Empty without `readApart`.
+        public var errors: OutputTail
     }
 
     /// Runs the program and blocks the thread until it has ended.
@@ -85,12 +89,14 @@ private final class ProgramRun: Sendable {
     func perform() throws(LaunchFailure) -> Program.Outcome {
         let child = try self.start()
         var output = OutputTail(limit: self.limits.outputMax)
-        let isInTime = self.follow(child, &output)
+        var errors = output
+        let isInTime = self.follow(child, &output, &errors)
         if !isInTime { child.send(SIGKILL) }
         // A process that hangs in the kernel survives SIGKILL. This waits for it, so that the caller starts no second one.
         let ending = child.collect()
-        self.readRest(child, &output)
-        return Program.Outcome(ending: isInTime ? ending : nil, output: output)
+        self.readRest(child.output, &output)
+        self.readRest(child.errors, &errors)
+        return Program.Outcome(ending: isInTime ? ending : nil, output: output, errors: errors)
     }
 
     private func start() throws(LaunchFailure) -> ChildProcess {
@@ -104,8 +110,8 @@ private final class ProgramRun: Sendable {
         return child
     }
 
-    /// Reads the output until the program has ended. Returns false if the time limit comes first.
-    private func follow(_ child: ChildProcess, _ output: inout OutputTail) -> Bool {
+    /// Reads the output until the program has ended. Returns false if a limit comes first.
+    private func follow(_ child: ChildProcess, _ output: inout OutputTail, _ errors: inout OutputTail) -> Bool {
         let deadline = self.limits.timeout.map { ContinuousClock.now + .nanoseconds(Int64(clamping: $0.rawValue)) }
         var isOpen = child.output != nil
         var pause = Duration.microseconds(500)
@@ -114,6 +120,8 @@ private final class ProgramRun: Sendable {
             let isAwaited = isOpen && self.limits.waitsForOutput && cancelledAt == nil
             if !isAwaited, child.hasEnded { return true }
             if let deadline, .now >= deadline { return false }
+            if self.limits.killsBeyondOutputMax, output.total > self.limits.outputMax { return false }
+            self.readRest(child.errors, &errors)
             if let cancelledAt, .now - cancelledAt >= self.limits.grace { child.send(SIGKILL) }
             let left = deadline.map { $0 - .now } ?? .seconds(1)
             if isOpen, let file = child.output {
@@ -127,8 +135,8 @@ private final class ProgramRun: Sendable {
     }
 
     /// Reads at most what a pipe holds, because a child process that the program left behind can write for ever.
-    private func readRest(_ child: ChildProcess, _ output: inout OutputTail) {
-        guard let file = child.output else { return }
+    private func readRest(_ file: CInt?, _ output: inout OutputTail) {
+        guard let file else { return }
         var total = 0
         while total < Self.pipeSize, let count = Self.read(file, &output, within: .zero), count > 0 { total += count }
     }

@@ -20,6 +20,8 @@ public struct Program: Sendable {
         case read
         /// This process reads standard output. Standard error is discarded.
         case readWithoutErrors
+        /// This process reads standard output and standard error from two pipes.
+        case readApart
     }
 
     /// The program and its arguments. A program name without a slash is looked up in `PATH`.
@@ -54,9 +56,16 @@ public struct Program: Sendable {
         var ends: (reading: CInt, writing: CInt)?
         if self.output != .inherited { ends = try Self.makePipe() }
         defer { if let ends { close(ends.writing) } }
-        let (code, id) = self.spawn(name, input: input.map { fileno($0) }, output: ends?.writing)
-        if code == 0 { return ChildProcess(id: id, output: ends?.reading) }
-        if let ends { close(ends.reading) }
+        var errors: (reading: CInt, writing: CInt)?
+        defer { if let errors { close(errors.writing) } }
+        var isStarted = false
+        defer { for case let file? in [ends?.reading, errors?.reading] where !isStarted { close(file) } }
+        if self.output == .readApart { errors = try Self.makePipe() }
+        let (code, id) = self.spawn(
+            name, input: input.map { fileno($0) }, output: ends?.writing,
+            errors: self.output == .read ? ends?.writing : errors?.writing)
+        isStarted = code == 0
+        if isStarted { return ChildProcess(id: id, output: ends?.reading, errors: errors?.reading) }
         if code == ENOENT, !name.contains("/") {
             throw LaunchFailure("exec: \"\(name)\": executable file not found in $PATH")
         }
@@ -85,11 +94,11 @@ public struct Program: Sendable {
     }
 
     /// Returns the error number, or 0, and the process id.
-    private func spawn(_ name: String, input: CInt?, output: CInt?) -> (CInt, pid_t) {
+    private func spawn(_ name: String, input: CInt?, output: CInt?, errors: CInt?) -> (CInt, pid_t) {
         var actions = posix_spawn_file_actions_t()
         posix_spawn_file_actions_init(&actions)
         defer { posix_spawn_file_actions_destroy(&actions) }
-        self.setFiles(&actions, input: input, output: output)
+        self.setFiles(&actions, input: input, output: output, errors: errors)
         var attributes = posix_spawnattr_t()
         posix_spawnattr_init(&attributes)
         defer { posix_spawnattr_destroy(&attributes) }
@@ -103,7 +112,7 @@ public struct Program: Sendable {
         return (code, id)
     }
 
-    private func setFiles(_ actions: inout posix_spawn_file_actions_t, input: CInt?, output: CInt?) {
+    private func setFiles(_ actions: inout posix_spawn_file_actions_t, input: CInt?, output: CInt?, errors: CInt?) {
         if let input {
             posix_spawn_file_actions_adddup2(&actions, input, 0)
         } else if case .nothing = self.input {
@@ -111,8 +120,8 @@ public struct Program: Sendable {
         }
         if let output {
             posix_spawn_file_actions_adddup2(&actions, output, 1)
-            if self.output == .read {
-                posix_spawn_file_actions_adddup2(&actions, output, 2)
+            if let errors {
+                posix_spawn_file_actions_adddup2(&actions, errors, 2)
             } else {
                 posix_spawn_file_actions_addopen(&actions, 2, "/dev/null", O_WRONLY, 0)
             }

@@ -51,6 +51,7 @@ public enum JoinClient {
                 logger.debug("no certificate yet", metadata: ["address": "\(address)", "reason": "\(error)"])
                 // A refusal by a reachable server is more informative than another server being unreachable.
                 if case .refused = last, case .unreachable = error { continue }
+                if case .joinRefused = last, case .unreachable = error, address != addresses.first { continue }
                 last = error
             }
         }

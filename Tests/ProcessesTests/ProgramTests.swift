@@ -27,6 +27,12 @@ import Units
         #expect(try await self.shell("true", output: .inherited).run().output.total == 0)
     }
 
+    @Test func errorsAreReadApartAlsoIfTheyAreMoreThanAPipeHolds() async throws {
+        let outcome = try await self.shell("head -c 200000 /dev/zero >&2; echo b >&2; echo a", output: .readApart).run()
+        #expect(outcome.ending == .code(0) && outcome.output.text == "a\n")
+        #expect(outcome.errors.total == 200_002 && outcome.errors.text.hasSuffix("b\n"))
+    }
+
     @Test(arguments: [false, true]) func otherFilesAreInheritedOnlyWhenWanted(_ inherits: Bool) async throws {
         let file = dup(0)
         defer { close(file) }

@@ -5,11 +5,13 @@ import Transport
 import Units
 
 @Suite(.oneAtATime) struct JoinTests {
+    /// The addresses before and after the server do not answer. That must not hide what the server says.
     private func join(
         _ server: TestServer, token: String, name: String = "web-1", key: NodeKey = .generate()
     ) async throws -> JoinClient.Joined {
         try await JoinClient.join(
-            ["127.0.0.1:1", server.address], token: token, name: name, nodeID: NodeID(9), key: key, group: group,
+            ["127.0.0.1:1", server.address, "127.0.0.1:2"], token: token, name: name, nodeID: NodeID(9), key: key,
+            group: group,
             settings: patient, logger: silent)
     }
 

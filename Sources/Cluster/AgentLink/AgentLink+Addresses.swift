@@ -4,14 +4,19 @@ import Synchronization
 import Transport
 import Units
 
-// Where an agent looks for its servers: at the configured addresses, and at those that the cluster last reported.
-// The latter are stored for the next start.
+// Where an agent looks for its servers: at the configured addresses, at those that the cluster last reported, and at those that
+// a search finds if these fail. The reported ones are stored for the next start.
 extension AgentLink {
     func learnServers(_ wire: Wire, from server: String) async {
         var request = PeerRequest()
         request.status = PeerStatus()
         let response = await wire.pool.ask(request, of: server, timeout: .seconds(2))
         if case .status(let status) = response?.kind { self.learn(Array(status.peers.prefix(32))) }
+    }
+
+    func findCandidates() {
+        guard let found = self.settings.search?.look(logger: self.logger).addresses else { return }
+        self.state.withLock { $0.core.candidates.find(found) }
     }
 
     /// Stores the servers' addresses that the cluster reports.

@@ -37,6 +37,7 @@ extension AgentLink {
                 observers.append(observer)
             }
             let now: Instant = SystemClock.now()
+            if self.state.withLock({ $0.core.needsCandidates(at: now) }) { self.findCandidates() }
             let shownIndex: LogIndex = self.views.shownIndex
             let (directives, deadline, warning): ([LinkCore.Directive], Instant?, String?) = self.state.withLock {
                 $0.core.note(shown: shownIndex)

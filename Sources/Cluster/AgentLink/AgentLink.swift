@@ -87,7 +87,9 @@ public final class AgentLink: Sendable {
     public static func start(
         _ settings: AgentLinkSettings, group: any EventLoopGroup, logger: Logger
     ) async throws(StartError) -> AgentLink {
-        if settings.join.isEmpty { throw .setting("retry_join: an agent needs the address of at least one server") }
+        if settings.join.isEmpty, settings.search == nil {
+            throw .setting("retry_join: an agent needs the address of at least one server")
+        }
         let thread = BlockingThread(name: "serai-files")
         do {
             let files = try await thread.run { try AgentFiles.open(settings) }
@@ -122,6 +124,7 @@ public final class AgentLink: Sendable {
         self.views.stop()
         wire?.pool.shutdown()
         for task in tasks { await task.value }
+        await self.settings.search?.stop()
         await self.state.withLock { $0.saving }?.value
         self.files.close()
         self.lock.withLock { $0 = nil }
@@ -168,7 +171,13 @@ public final class AgentLink: Sendable {
         var (told, attempts) = ("", 0)
         while !Task.isCancelled, self.state.withLock({ $0.wire == nil }) {
             guard self.settings.joinToken != nil else { return self.settings.fatal(self.settings.tokenLack) }
+            self.findCandidates()
             let candidates = self.state.withLock { $0.core.candidates.addresses }
+            // The search has no answer yet, and logs why.
+            if candidates.isEmpty {
+                try? await Task.sleep(nanoseconds: 100_000_000)
+                continue
+            }
             do {
                 let places = await ResolvedAddresses.of(candidates)
                 if let name = places.unknown.first, places.found.isEmpty {
@@ -229,8 +238,9 @@ public final class AgentLink: Sendable {
     /// Returns as soon as a server was found for the first time.
     private func endWithoutServer() async {
         let deadline = JoinDeadline(self.settings.joinTime)
+        let names = self.settings.join + (self.settings.search?.names ?? [])
         while !Task.isCancelled, self.state.withLock({ $0.server == nil }) {
-            if let complaint = deadline.complaint(self.settings.join) { return self.settings.fatal(complaint) }
+            if let complaint = deadline.complaint(names) { return self.settings.fatal(complaint) }
             try? await Task.sleep(nanoseconds: 50_000_000)
         }
     }

@@ -14,6 +14,7 @@ public struct AgentLinkSettings: Sendable {
     public var dnsPort = 8600
     /// The servers' RPC addresses, `host:port`.
     public var join: [String]
+    public var search: (any JoinSearch)?
     /// The time after which an agent ends if it has found no server since its start. Nil for no limit.
     public var joinTime: Nanoseconds?
     /// An agent's join token. Nil when the agent already has a certificate.

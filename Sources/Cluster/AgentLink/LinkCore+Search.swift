@@ -31,6 +31,12 @@ extension LinkCore {
     /// From then on, a search counts as long.
     private static let shortSearch: Nanoseconds = .seconds(5)
 
+    /// True if the known addresses may be outdated. False during a usual election, which all agents notice at once.
+    package func needsCandidates(at now: Instant) -> Bool {
+        guard let search = self.search else { return false }
+        return self.isAway || now.since(search.began) > Self.shortSearch
+    }
+
     package mutating func lookedUp(_ number: UInt64, places: [String], at now: Instant) -> [Directive] {
         guard var search = self.search, search.lookUps.remove(number) != nil else { return [] }
         let new: [String] = places.filter { !search.places.contains($0) && $0 != self.server }

@@ -2,6 +2,8 @@
 package struct ServerCandidates: Sendable {
     /// Configured or joined addresses. They stay, whatever the cluster reports.
     private var given: Set<String>
+    /// Those that only a search has found.
+    private var found: Set<String> = []
     package private(set) var addresses: [String]
     private static let limit = 64
 
@@ -12,6 +14,7 @@ package struct ServerCandidates: Sendable {
 
     package mutating func give(_ address: String) {
         self.given.insert(address)
+        self.found.remove(address)
         self.append([address])
     }
 
@@ -20,6 +23,14 @@ package struct ServerCandidates: Sendable {
     package mutating func learn(_ servers: [String]) {
         if servers.isEmpty { return }
         self.addresses.removeAll { !self.given.contains($0) && !servers.contains($0) }
+        self.found = []
+        self.append(servers)
+    }
+
+    /// Replaces the addresses of the last search. They stay until the cluster reports its servers.
+    package mutating func find(_ servers: [String]) {
+        self.addresses.removeAll { self.found.contains($0) && !servers.contains($0) }
+        self.found = Set(servers.filter { self.found.contains($0) || !self.addresses.contains($0) })
         self.append(servers)
     }
 

@@ -26,7 +26,7 @@ final class Founding: Sendable {
         var addresses: [String]
         /// Addresses that lead to this server itself.
         var own: Set<String> = []
-        /// The other servers' addresses at the last lookup, and the names that could not be resolved.
+        /// The other servers' addresses at the last lookup, and the names and searches without an answer.
         var others: [String] = []
     }
 
@@ -136,9 +136,13 @@ final class Founding: Sendable {
     /// Resolves names again at each call, because a name may stand for several servers, including this one.
     private func places() async -> [String] {
         let (addresses, own) = self.shown.withLock { ($0.addresses, $0.own) }
-        var places = await ResolvedAddresses.of(addresses)
+        let search = self.settings.search?.look(logger: self.logger)
+        var places = await ResolvedAddresses.of(addresses + (search?.addresses ?? []))
         places.found.removeAll { own.contains($0) || $0 == self.me.address }
-        self.shown.withLock { $0.others = places.found + places.unknown }
+        let others = places.found + places.unknown + (search?.unanswered ?? [])
+        let before = self.shown.withLock { exchange(&$0.others, with: others) }
+        // The pool would try these for ever.
+        for address in before where !others.contains(address) { self.pool.close(address) }
         return places.found
     }
 
@@ -148,14 +152,14 @@ final class Founding: Sendable {
     /// Throws when the disk fails or the task is cancelled.
     func run() async throws {
         var lastReason = ""
-        var deadline = JoinDeadline(self.settings.join.isEmpty ? nil : self.settings.joinTime)
+        var deadline = JoinDeadline(self.settings.joinNames.isEmpty ? nil : self.settings.joinTime)
         while true {
             try Task.checkCancellation()
             let durable = self.durable
             let generation = try await self.thread.run { durable.bootstrap.generation }
             let answers = await self.probeAll()
             if !answers.isEmpty { deadline.isMet = true }
-            if let complaint = deadline.complaint(self.settings.join) { throw StartError.network(complaint) }
+            if let complaint = deadline.complaint(self.settings.joinNames) { throw StartError.network(complaint) }
             switch try await self.step(answers, asked: generation) {
             case .wait(let reason):
                 if reason != lastReason {

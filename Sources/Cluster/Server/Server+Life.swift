@@ -386,6 +386,7 @@ extension Server {
         for task in life.tasks { task.cancel() }
         await life.listener?.shutdown()
         for task in life.tasks { await task.value }
+        await self.settings.search?.stop()
         let stopping = BlockingThread(name: "serai-stopping")
         let hasLeft = life.hasLeft
         let directory = self.settings.dataDirectory

@@ -33,7 +33,8 @@ extension Server: PeerSearchPorts {
     package func close(_ address: String) { self.pool.close(address) }
 
     package func places(_ addresses: [String]) async -> [String] {
-        await ResolvedAddresses.of(self.joinAddresses.withLock { $0 } + addresses).found
+        let found = self.settings.search?.look(logger: self.logger).addresses ?? []
+        return await ResolvedAddresses.of(self.joinAddresses.withLock { $0 } + addresses + found).found
     }
 
     private static let probeTimeout = Nanoseconds.seconds(1)

@@ -121,7 +121,7 @@ struct ServerFiles: Sendable {
                 try secret.save(to: path)
                 return secret
             }
-            if settings.expect == 1, settings.join.isEmpty, isFirstStart {
+            if settings.expect == 1, settings.joinNames.isEmpty, isFirstStart {
                 let secret = ClusterSecret.generate()
                 try secret.save(to: path)
                 return secret

@@ -24,6 +24,7 @@ public struct ServerSettings: Sendable {
     public var expect = 0
     /// RPC addresses (`host:port`) where this server looks for others. Its own address may be among them.
     public var join: [String] = []
+    public var search: (any JoinSearch)?
     /// The server stops if it looks for a cluster and no other server answers within this time. Nil means that it looks
     /// forever.
     public var joinTime: Nanoseconds?
@@ -51,6 +52,9 @@ public struct ServerSettings: Sendable {
         self.advertiseAddress = advertiseAddress
         self.fatal = fatal
     }
+
+    /// Where this server looks for others, for messages. Empty if it looks nowhere.
+    var joinNames: [String] { self.join + (self.search?.names ?? []) }
 
     /// The address of this server's RPC listener.
     var address: String {

@@ -41,6 +41,11 @@ struct JoinCommand: AsyncParsableCommand {
 
     func run() async throws {
         if self.addresses.isEmpty { throw CommandFailure("At least one address to join must be specified.") }
+        // Such a text may contain secrets, so it is neither sent nor repeated.
+        if self.addresses.contains(where: { $0.contains("=") }) {
+            throw CommandFailure(
+                "Only retry_join in the agent's configuration can ask a cloud provider or a program. Name an address.")
+        }
         let client = try self.api.client()
         var joined = 0
         for address in self.addresses {

@@ -1,0 +1,112 @@
+import JSON
+import NIOCore
+import Units
+import WebClient
+
+/// The calls of one search to one service of AWS.
+struct AWSSession {
+    let url: WebURL
+    /// Nil for a call that needs no signature.
+    private let signer: AWSSigner?
+    private let surroundings: Surroundings
+    /// What an error of the service must not repeat. The error about a wrong signature contains the signed headers.
+    var secrets: [String]
+    private var calls = 0
+
+    private static let callsMax = 200
+
+    init(url: WebURL, signer: AWSSigner?, surroundings: Surroundings) {
+        self.url = url
+        self.signer = signer
+        self.surroundings = surroundings
+        self.secrets = signer.map { [$0.credentials.id, $0.credentials.secret, $0.credentials.token ?? ""] } ?? []
+    }
+
+    /// A call of EC2 or STS.
+    mutating func call(_ action: String, form: [(String, String)]) async throws -> XMLTexts {
+        var request = WebRequest("POST", self.url)
+        request.headers.add(name: "Content-Type", value: "application/x-www-form-urlencoded; charset=utf-8")
+        let pairs = ([("Action", action)] + form).map { "\($0)=\(PercentEncoding.of($1))" }
+        request.body = ByteBuffer(string: pairs.joined(separator: "&"))
+        guard let answer = XMLTexts(try await self.send(action, request)), answer.root == action + "Response" else {
+            throw self.unreadable(action)
+        }
+        return answer
+    }
+
+    /// A call of ECS.
+    mutating func call(_ action: String, json: [String: JSONValue]) async throws -> [String: JSONValue] {
+        var request = WebRequest("POST", self.url)
+        request.headers.add(name: "Content-Type", value: "application/x-amz-json-1.1")
+        request.headers.add(name: "X-Amz-Target", value: "AmazonEC2ContainerServiceV20141113." + action)
+        request.body = ByteBuffer(bytes: JSONValue(json).encoded())
+        let body = try await self.send(action, request)
+        guard let answer = try? JSONValue.parseWhole(body), case .object = answer else { throw self.unreadable(action) }
+        return answer.fields
+    }
+
+    private mutating func send(_ action: String, _ request: WebRequest) async throws -> [UInt8] {
+        self.calls += 1
+        guard self.calls <= Self.callsMax else {
+            throw DiscoveryError(
+                "the search needs more than \(Self.callsMax) calls: tag only the servers, or set ecs_cluster and ecs_family"
+            )
+        }
+        var request = request
+        self.signer?.sign(&request, at: self.surroundings.wallTime())
+        let (status, body) = try await self.surroundings.ask(request)
+        if status == 200 { return body }
+        let said = DiscoveryError.repeating(Self.complaint(body).joined(separator: ": "), hiding: self.secrets)
+        throw DiscoveryError("\(action) at \(self.url.authority): status \(status)" + (said.isEmpty ? "" : ", \(said)"))
+    }
+
+    /// The code and the message of an error, in the forms of EC2, STS and ECS.
+    private static func complaint(_ body: [UInt8]) -> [String] {
+        if let xml = XMLTexts(body) {
+            return ["Code", "Message"].flatMap { xml["Response/Errors/Error/\($0)"] + xml["ErrorResponse/Error/\($0)"] }
+        }
+        let fields = (try? JSONValue.parse(body))?.fields ?? [:]
+        return ["__type", "message", "Message"].compactMap { fields[$0]?.text }
+    }
+
+    private func unreadable(_ action: String) -> DiscoveryError {
+        DiscoveryError("\(action) at \(self.url.authority): the answer is not that of AWS; check the endpoint")
+    }
+
+    // MARK: - Addresses
+
+    /// A region becomes a part of a host name.
+    static func region(_ text: String, from origin: String) throws(DiscoveryError) -> String {
+        let isName = text.allSatisfy { $0.isASCII && ($0.isLetter || $0.isNumber || $0 == "-") }
+        guard isName, (1...63).contains(text.count) else {
+            throw DiscoveryError("\(origin) must name a region such as eu-west-1")
+        }
+        return text
+    }
+
+    static func endpoint(_ text: String, from origin: String) throws(DiscoveryError) -> WebURL {
+        let url = try Surroundings.url(text, from: origin)
+        if url.target.contains("?") { throw DiscoveryError("\(origin) must be a URL without a query") }
+        return url
+    }
+
+    /// The address of a service, unless a variable names another one.
+    static func endpoint(of service: String, in region: String, _ surroundings: Surroundings) throws -> WebURL {
+        for name in ["AWS_ENDPOINT_URL_" + service.uppercased(), "AWS_ENDPOINT_URL"] {
+            if let text = surroundings[name] { return try self.endpoint(text, from: name) }
+        }
+        let hasIPv6 = surroundings.isTrue("AWS_USE_DUALSTACK_ENDPOINT")
+        return try WebURL("https://" + AWSHosts.name(of: service, in: region, hasIPv6: hasIPv6))
+    }
+}
+
+package enum AWSHosts {
+    /// The public name of a service.
+    package static func name(of service: String, in region: String, hasIPv6: Bool) -> String {
+        let domains =
+            region.hasPrefix("cn-")
+            ? ("amazonaws.com.cn", "api.amazonwebservices.com.cn")
+            : region.hasPrefix("eusc-") ? ("amazonaws.eu", "api.amazonwebservices.eu") : ("amazonaws.com", "api.aws")
+        return "\(service).\(region).\(hasIPv6 ? domains.1 : domains.0)"
+    }
+}

@@ -1,0 +1,28 @@
+import Units
+
+/// When an item may be asked again. A cloud limits the requests of a whole account, and all agents lose their servers at
+/// the same time. So the pause doubles from one second on, and is longer by a random part of up to a half.
+package struct AskingPace: Sendable {
+    private static let shortest = Duration.seconds(1)
+    /// If nobody has asked for so long, the last search has had success, and the next one begins with short pauses.
+    private static let rest = Duration.seconds(120)
+
+    private let longest: Duration
+    private var pause = Self.shortest
+    private var next: ContinuousClock.Instant?
+
+    /// - Parameter longest: counts as at least a second, and at most an hour.
+    package init(longest: Nanoseconds) {
+        self.longest = max(Self.shortest, .nanoseconds(min(longest, .seconds(3600)).rawValue))
+    }
+
+    package func isDue(at now: ContinuousClock.Instant) -> Bool { self.next.map { now >= $0 } ?? true }
+
+    /// Call it at the end of a question.
+    /// - Parameter jitter: from 0 to 1.
+    package mutating func asked(at now: ContinuousClock.Instant, jitter: Double) {
+        if let next = self.next, now > next + Self.rest { self.pause = Self.shortest }
+        self.next = now + self.pause * (1 + jitter / 2)
+        self.pause = min(self.pause * 2, self.longest)
+    }
+}

@@ -1,0 +1,109 @@
+import Logging
+import Synchronization
+import Units
+
+/// Asks the items of `retry_join` while a node looks for servers, and keeps their last answers. Each item is asked in a task
+/// of its own, so the node never waits for one. A node that has its servers asks nothing.
+public final class ServerFinder: Sendable {
+    private struct Question {
+        var task: Task<Void, Never>?
+        var pace: AskingPace
+        /// Nil before the first answer. An answer stays until the next one, also through failures.
+        var addresses: [String]?
+        /// The last warning, until an answer has addresses.
+        var warning: (text: String, at: ContinuousClock.Instant)?
+    }
+
+    private let items: [JoinItem]
+    private let spare: [String]
+    private let ports: JoinPorts
+    private let surroundings: Surroundings
+    /// One for each item. Nil after `stop`.
+    private let questions: Mutex<[Question]?>
+
+    /// A node tries at most so many found addresses in one round. If a tag is on all machines of a cluster, and not
+    /// only on its servers, each round gets another random choice of them.
+    private static let choice = 32
+
+    /// - Parameters:
+    ///   - spare: unlikely addresses. They are worth trying only while the node finds no server.
+    ///   - interval: the longest pause between two questions to an item.
+    public convenience init(_ items: [JoinItem], spare: [String], ports: JoinPorts, interval: Nanoseconds) {
+        self.init(items, spare: spare, ports: ports, interval: interval, surroundings: .ofProcess())
+    }
+
+    package init(
+        _ items: [JoinItem], spare: [String], ports: JoinPorts, interval: Nanoseconds, surroundings: Surroundings
+    ) {
+        self.items = items
+        self.spare = spare
+        self.ports = ports
+        self.surroundings = surroundings
+        self.questions = Mutex(items.map { _ in Question(pace: AskingPace(longest: interval)) })
+    }
+
+    public var names: [String] { self.items.map(\.name) }
+
+    /// Returns the last answers at once, and asks the items that are due again. Call it at each attempt to find a server.
+    /// - Returns: `host:port` of possible servers, and the names of the items that have never answered.
+    public func look(logger: Logger) -> (addresses: [String], unanswered: [String]) {
+        let answers: [[String]?] = self.questions.withLock { questions in
+            for (position, question) in (questions ?? []).enumerated()
+            where question.task == nil && question.pace.isDue(at: .now) {
+                questions?[position].task = Task { await self.ask(position, logger) }
+            }
+            return questions?.map(\.addresses) ?? self.items.map { _ in nil }
+        }
+        let share = max(1, Self.choice / max(1, answers.count { $0?.isEmpty == false }))
+        return (
+            answers.flatMap { ($0 ?? []).shuffled().prefix(share) } + self.spare,
+            zip(self.items, answers).filter { $1 == nil }.map(\.0.name)
+        )
+    }
+
+    /// Ends all requests and programs, and waits for that.
+    public func stop() async {
+        let tasks: [Task<Void, Never>] = self.questions.withLock { questions in
+            defer { questions = nil }
+            return questions?.compactMap(\.task) ?? []
+        }
+        for task in tasks { task.cancel() }
+        for task in tasks { await task.value }
+    }
+
+    private func ask(_ position: Int, _ logger: Logger) async {
+        let item = self.items[position]
+        var found: [String]?
+        var trouble: String?
+        do {
+            found = Set(try await item.addresses(self.ports, self.surroundings)).sorted()
+            if found == [] { trouble = "nothing that runs has this tag and an address of this addr_type" }
+        } catch {
+            trouble = "\(error)"
+        }
+        let now = ContinuousClock.now
+        let isNews: Bool = self.questions.withLock { questions in
+            guard var question = questions?[position] else { return false }
+            defer { questions?[position] = question }
+            let isChanged = question.warning != nil || question.addresses != found
+            question.task = nil
+            question.pace.asked(at: now, jitter: .random(in: 0...1))
+            question.addresses = found ?? question.addresses
+            guard let trouble else {
+                question.warning = nil
+                return isChanged
+            }
+            // The same warning is repeated once a minute.
+            if let last = question.warning, last.text == trouble, now < last.at + .seconds(60) { return false }
+            question.warning = (trouble, now)
+            return true
+        }
+        guard isNews else { return }
+        if let trouble {
+            logger.warning("retry_join finds no servers", metadata: ["item": "\(item.name)", "reason": "\(trouble)"])
+        } else if let found {
+            let list = found.prefix(8).joined(separator: ",") + (found.count > 8 ? " and \(found.count - 8) more" : "")
+            logger.info("retry_join has found addresses", metadata: ["item": "\(item.name)", "addresses": "\(list)"])
+        }
+    }
+}

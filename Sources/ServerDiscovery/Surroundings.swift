@@ -1,0 +1,95 @@
+import FoundationEssentials
+import Glibc
+import NIOCore
+import NIOPosix
+import NIOSSL
+import TextFiles
+import Transport
+import Units
+import WebClient
+
+/// All that a search takes from this machine. Tests hand in their own.
+package struct Surroundings: Sendable {
+    package typealias Reply = (status: Int, body: [UInt8])
+    /// `isLocal` is true for a metadata service. No proxy may see its credentials.
+    package typealias Send = @Sendable (_ request: WebRequest, _ isLocal: Bool) async throws -> Reply
+
+    private let variables: [String: String]
+    private let send: Send
+    /// Where ECS serves the path in `AWS_CONTAINER_CREDENTIALS_RELATIVE_URI`.
+    let containerService: String
+    /// The time for one answer of an item, with all its requests.
+    package var patience = Nanoseconds.seconds(30)
+    package var wallTime: @Sendable () -> CivilTime = { CivilTime(secondsSince1970: time(nil)) }
+
+    /// A page of 200 instances has about 2 MB.
+    private static let replyMax = 16 << 20
+    private static let fileMax = 1 << 20
+
+    package init(variables: [String: String], containerService: String, send: @escaping Send) {
+        self.variables = variables
+        self.containerService = containerService
+        self.send = send
+    }
+
+    static func ofProcess() -> Surroundings {
+        let variables = ProcessInfo.processInfo.environment
+        var settings = WebClient.Settings()
+        settings.proxies = .ofProcess
+        if let file = variables["AWS_CA_BUNDLE"], !file.isEmpty { settings.tls.trustRoots = .file(file) }
+        let (local, remote) = (WebClient(), WebClient(settings: settings))
+        return Surroundings(variables: variables, containerService: "http://169.254.170.2") { request, isLocal in
+            let response = try await (isLocal ? local : remote).send(request)
+            return (response.status.code, Array(try await response.body.collect(upTo: Self.replyMax).readableBytesView))
+        }
+    }
+
+    /// Nil for a variable that is missing or empty.
+    subscript(name: String) -> String? { self.variables[name].flatMap { $0.isEmpty ? nil : $0 } }
+
+    func isTrue(_ name: String) -> Bool { self[name]?.asciiLowercased == "true" }
+
+    /// Returns an answer of any status. Errors name only the host, because the path of a URL can be a secret.
+    func ask(_ request: WebRequest, isLocal: Bool = false) async throws -> Reply {
+        var request = request
+        request.timeout = isLocal ? .seconds(3) : .seconds(15)
+        do {
+            return try await self.send(request, isLocal)
+        } catch let error as WebError {
+            throw DiscoveryError("\(request.url.authority): \(Self.reason(error))")
+        }
+    }
+
+    private static func reason(_ error: WebError) -> String {
+        switch error {
+        case .unreachable(let cause), .insecure(let cause), .broken(let cause): SocketFailure.text(cause)
+        case .proxy(let address, let cause): "the proxy \(address): \(self.reason(cause))"
+        default: "\(error)"
+        }
+    }
+
+    /// - Parameter origin: the key or variable that has this text. Errors name it instead of the text.
+    static func url(_ text: String, from origin: String) throws(DiscoveryError) -> WebURL {
+        guard let url = try? WebURL(text), url.host != nil, url.user == nil else {
+            throw DiscoveryError("\(origin) must be a URL such as https://HOST, without a password")
+        }
+        return url
+    }
+
+    /// The text of a small file.
+    static func read(_ path: String) async throws -> String {
+        try await NIOThreadPool.singleton.runIfActive {
+            // A named pipe must not hold the thread.
+            let file = open(path, O_RDONLY | O_CLOEXEC | O_NONBLOCK)
+            guard file >= 0 else { throw DiscoveryError("\(path): \(String(cString: strerror(errno)))") }
+            defer { close(file) }
+            var bytes = [UInt8](repeating: 0, count: Self.fileMax + 1)
+            let count = bytes.withUnsafeMutableBytes { Glibc.read(file, $0.baseAddress, $0.count) }
+            guard count >= 0 else { throw DiscoveryError("\(path): \(String(cString: strerror(errno)))") }
+            guard count <= Self.fileMax else { throw DiscoveryError("\(path) has more than 1 MiB") }
+            do { return try PlainText.string(Array(bytes[..<count])) } catch {
+                throw DiscoveryError("\(path): \(error)")
+            }
+        }
+    }
+}
