@@ -125,6 +125,10 @@ public enum AgentFlags {
                 text = rest.popFirst()
                 if text == nil { throw .badFlag(flag: name, why: "flag needs an argument") }
             }
+            // The shell has split an item, and the next word may be a secret.
+            if flag.key == "retry_join", text?.contains("=") == true, rest.first?.hasPrefix("-") == false {
+                throw .badFlag(flag: name, why: "put the whole item into quotes, so that it is one argument")
+            }
             try parsed.take(flag, text)
         }
         return parsed

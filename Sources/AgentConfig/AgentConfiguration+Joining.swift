@@ -1,3 +1,4 @@
+import HCL
 import ServerDiscovery
 
 // What the items of `retry_join` mean. Only the configuration has such items: no request can make a node run a program, or
@@ -36,5 +37,22 @@ extension ConfigurationRule<[String]> {
             }
         }
         return nil
+    }
+}
+
+extension HCLError {
+    /// A syntax error quotes the word at its position. Within an item that may be a secret whose quotes lack their backslashes.
+    func hidingJoinItem(in document: [UInt8]) -> HCLError {
+        let lines = document.split(separator: UInt8(ascii: "\n"), omittingEmptySubsequences: false)
+        guard self.problem.contains("'"), let line = lines.dropFirst(max(0, self.position.line - 1)).first else {
+            return self
+        }
+        let before = String(decoding: line, as: UTF8.self).unicodeScalars.prefix(self.position.column)
+        let text = String(Substring(before))
+        guard ["\"exec=", "\"provider=", " provider="].contains(where: { text.contains($0) }) else { return self }
+        var error = self
+        error.problem =
+            #"this can't be read (within an item of retry_join, write \" for a quote and \\ for a backslash)"#
+        return error
     }
 }

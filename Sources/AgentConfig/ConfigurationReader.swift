@@ -110,7 +110,7 @@ struct ConfigurationReader {
             if syntax == .json, HCLDocument.isNothing(text) { return }
             value = try HCLDocument.parse(text, syntax: syntax, file: name)
         } catch {
-            throw .malformed(error)
+            throw .malformed(error.hidingJoinItem(in: text))
         }
         self.lay(value, .file(name))
     }

@@ -20,6 +20,26 @@ struct JoiningTests {
                 + "Write exec=PROGRAM instead, with a program that prints the addresses of the servers")
     }
 
+    @Test(arguments: [
+        #"retry_join = ["provider=aws tag_key=k secret_access_key="CANARY""]"#,
+        #"retry_join = ["tag_key=k provider=aws secret_access_key=a\CANARY"]"#,
+        "node_name = \"a\"\nretry_join = [\n  \"exec=list --token \"CANARY\"\",\n]",
+    ])
+    func aSyntaxErrorRepeatsNothingOfAnItem(text: String) {
+        let message = complaint("-data-dir", "/d", "-hcl", text)
+        #expect(message.contains(#"write \" for a quote"#) && !message.contains("CANARY"), "\(message)")
+    }
+
+    @Test func aSyntaxErrorBeforeAnItemKeepsItsWords() {
+        #expect(complaint("-hcl", #"retry_join = ["a" b, "exec=list"]"#).contains("'b' after an element"))
+    }
+
+    @Test func anItemThatTheShellHasSplitIsNotRepeated() {
+        #expect(
+            complaint("-retry-join", "exec=list", "CANARY")
+                == "-retry-join: put the whole item into quotes, so that it is one argument")
+    }
+
     @Test(arguments: [("127.0.0.1:8301", true), ("127.0.0.1:8302", false), ("exec=list", false)])
     func aSingleServerIsAloneOnlyWithItsOwnAddress(item: String, isAlone: Bool) throws {
         let made = try load("-server", "-bootstrap", "-data-dir", "/d", "-bind", "127.0.0.1", "-retry-join", item)

@@ -51,9 +51,11 @@ def test_a_program_finds_the_servers_again_when_all_have_moved(folder):
     listed.write_text("127.0.0.1\n127.0.0.2\n127.0.0.3\n")
     program(folder / "list", f"cat {listed}")
     program(folder / "fail", 'echo "no luck with $1" >&2; exit 3')
+    # It never answers. A killed node can't end it, so it ends itself then.
+    program(folder / "hang", "while kill -0 $PPID; do sleep 1; done")
     cluster = Cluster(folder, PRODUCTION.sized(3, 1), {"retry_interval": "2s"})
     for node in cluster.nodes:
-        node.config["retry_join"] = ["exec=sleep 600", f"exec={folder}/fail {SECRET}", f"exec={folder}/list"]
+        node.config["retry_join"] = [f"exec={folder}/hang", f"exec={folder}/fail {SECRET}", f"exec={folder}/list"]
     agent = cluster.agent()
     with cluster:
         eventually(lambda: agent.logged("exit status 3; its standard error: no luck with <hidden>"))
