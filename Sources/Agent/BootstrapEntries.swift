@@ -1,6 +1,8 @@
 import ClusterAPI
+import HTTPAPI
 import Logging
 import MeshPolicy
+import MeshRoutes
 import Synchronization
 import Units
 
@@ -52,18 +54,29 @@ final class BootstrapEntries: Sendable {
     /// - Returns: false if there is one already.
     private func make(_ entry: ConfigEntry) async throws(ClusterError) -> Bool {
         var stored = entry
+        var fault: String?
         if entry.kind == .inlineCertificate, !entry.privateKey.isEmpty {
+            do throws(APIError) { try GatewayCertificates.check(entry) } catch { fault = error.text }
             let sealed = try self.secrets.sealKey(entry.privateKey, ofCertificate: entry.documentName)
             stored = entry.with(privateKey: sealed)
         }
         let document = stored.document
-        var isThere = false
+        var (isThere, isReadable) = (false, false)
         let outcome = try await self.documents.change(entry.kind.rawValue, entry.documentName) {
             existing, registry throws(ClusterError) in
             isThere = existing != nil
+            if let existing, entry.kind == .inlineCertificate {
+                isReadable = ConfigEntry(existing)?.privateKey.contains("-----BEGIN") == true
+            }
             if isThere { return .keep }
+            if let fault { throw .refused(status: 500, text: fault) }
             if let conflict = registry.conflict(writing: entry) { throw .refused(status: 500, text: conflict) }
             return .put(document)
+        }
+        if isReadable {
+            self.logger.warning(
+                "an earlier version has stored the key of this certificate readable, and no gateway can use it; write the entry with a new key",
+                metadata: ["name": "\(entry.name)"])
         }
         switch outcome {
         case .done: return !isThere

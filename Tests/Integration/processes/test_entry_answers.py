@@ -1,4 +1,4 @@
-# takes: 10 s
+# takes: 20 s
 # needs: envoy
 """The API gives a config entry back as it was written. The key of a certificate goes only to those who may write it."""
 
@@ -32,6 +32,15 @@ def test_the_key_of_an_entry_in_a_servers_configuration_is_sealed(folder, certif
         (server,) = cluster.servers
         eventually(lambda: server.get(PATH), lambda shown: shown["PrivateKey"] == entry["PrivateKey"])
         assert files_with(entry["PrivateKey"], server.data) == []
+
+
+def test_a_configured_certificate_with_another_key_is_not_stored(folder, certificate):
+    """It needs the ports of the shared cluster, too."""
+    entry = certificate() | {"PrivateKey": certificate()["PrivateKey"]}
+    with Cluster(folder / "cluster", OPEN, {"config_entries": {"bootstrap": [entry]}}) as cluster:
+        (server,) = cluster.servers
+        eventually(lambda: server.logged("PrivateKey: must be the certificate's key"), seconds=60)
+        assert server.ask(PATH).status == 404
 
 
 def test_only_a_writer_reads_the_key_of_a_certificate(cluster, mesh, node, certificate):
