@@ -13,18 +13,24 @@ struct OldConfigurationKey: Sendable {
 }
 
 extension ConfigurationKeys {
+    private static let turnsNothingOn = "; access control is off unless acl.enabled or acl_datacenter turns it on"
+
     static let old: [OldConfigurationKey] =
         [
             .init(
                 path: "acl_datacenter", newer: "primary_datacenter",
-                note: " and acl.enabled = true; the old name turns access control on", shape: .text),
-            .init(path: "acl_default_policy", newer: "acl.default_policy", shape: .text),
+                note:
+                    " and acl.enabled = true; the old name turns access control on; tokens of another datacenter do not work here",
+                shape: .text),
+            .init(path: "acl_default_policy", newer: "acl.default_policy", note: turnsNothingOn, shape: .text),
             .init(path: "acl_down_policy", newer: "acl.down_policy", shape: .text),
             .init(path: "acl_ttl", newer: "acl.token_ttl", shape: .duration, wasIgnored: true),
             .init(
                 path: "acl_enable_key_list_policy", newer: "acl.enable_key_list_policy", shape: .flag, wasIgnored: true),
-            .init(path: "acl_master_token", newer: "acl.tokens.initial_management", shape: .text),
-            .init(path: "acl_token", newer: "acl.tokens.default", shape: .text, wasIgnored: true),
+            .init(path: "acl_master_token", newer: "acl.tokens.initial_management", note: turnsNothingOn, shape: .text),
+            .init(
+                path: "acl_token", newer: "acl.tokens.default",
+                note: "; every request without a token gets the rights of this one", shape: .text, wasIgnored: true),
             .init(path: "acl_agent_token", newer: "acl.tokens.agent", shape: .text, wasIgnored: true),
             .init(path: "acl_agent_master_token", newer: "acl.tokens.agent_recovery", shape: .text),
             .init(path: "acl_replication_token", newer: "acl.tokens.replication", shape: .text, wasIgnored: true),
