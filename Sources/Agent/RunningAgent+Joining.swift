@@ -8,7 +8,8 @@ extension ServerFinder: JoinSearch {}
 extension RunningAgent {
     /// For each host of `retry_join`: its likely address, and then others.
     private static func joinChoices(_ configuration: AgentConfiguration) -> [[String]] {
-        configuration.joinAddresses.map { configuration.joinPorts.addresses(host: $0.host, port: $0.port) }
+        let ports = JoinPorts(server: configuration.ports.server, gossip: configuration.ports.gossip)
+        return configuration.joinAddresses.map { ports.addresses(host: $0.host, port: $0.port) }
     }
 
     static func addresses(_ configuration: AgentConfiguration) -> [String] {

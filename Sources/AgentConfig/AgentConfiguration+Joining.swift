@@ -14,8 +14,8 @@ extension AgentConfiguration {
     /// The items of `retryJoin` that ask a cloud provider or a program.
     package var joinItems: [JoinItem] { self.retryJoin.filter(JoinItem.isItem).compactMap { try? JoinItem($0) } }
 
-    /// A single server creates its cluster only when each address has turned out to be its own. So it must not wait for an
-    /// answer at its own gossip port.
+    /// A single server creates its cluster only when each found address has turned out to be its own. So an item must not
+    /// add its own gossip port to them.
     package var joinPorts: JoinPorts {
         JoinPorts(server: self.ports.server, gossip: self.ports.gossip, keepsWritten: self.bootstrapExpect != 1)
     }

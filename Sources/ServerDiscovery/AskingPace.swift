@@ -19,8 +19,14 @@ package struct AskingPace: Sendable {
     package func isDue(at now: ContinuousClock.Instant) -> Bool { self.next.map { now >= $0 } ?? true }
 
     /// Call it at the end of a question.
-    /// - Parameter jitter: from 0 to 1.
-    package mutating func asked(at now: ContinuousClock.Instant, jitter: Double) {
+    /// - Parameters:
+    ///   - jitter: from 0 to 1.
+    ///   - isThrottled: the account has sent too many requests. The next pause is 1 to 5 times the longest one.
+    package mutating func asked(at now: ContinuousClock.Instant, jitter: Double, isThrottled: Bool = false) {
+        if isThrottled {
+            (self.pause, self.next) = (self.longest, now + self.longest * (1 + 4 * jitter))
+            return
+        }
         if let next = self.next, now > next + Self.rest { self.pause = Self.shortest }
         self.next = now + self.pause * (1 + jitter / 2)
         self.pause = min(self.pause * 2, self.longest)

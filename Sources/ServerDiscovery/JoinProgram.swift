@@ -70,9 +70,12 @@ struct JoinProgram: Sendable {
 
     /// What the program must not repeat: the values among its arguments. Short ones would match within other words.
     private var secrets: [String] {
-        self.words.dropFirst().flatMap { word -> [String] in
-            let value = word.drop { $0 != "=" }.dropFirst()
-            return word.hasPrefix("-") ? [String(value)] : [word, String(value)]
+        let arguments = self.words.dropFirst()
+        let parts = arguments.flatMap { $0.split(whereSeparator: \.isWhitespace).map(String.init) }
+        return (Array(arguments) + parts).flatMap { word -> [String] in
+            let value = String(word.drop { $0 != "=" }.dropFirst())
+            if word.hasPrefix("--") { return [value] }
+            return [word.hasPrefix("-") ? String(word.dropFirst(2)) : word, value]
         }.filter { $0.utf8.count >= 6 }
     }
 

@@ -10,6 +10,8 @@ public final class ServerFinder: Sendable {
         var pace: AskingPace
         /// Nil before the first answer. An answer stays until the next one, also through failures.
         var addresses: [String]?
+        /// Whether a question has ended, with an answer or without.
+        var wasAsked = false
         /// The last warning, until an answer has addresses.
         var warning: (text: String, at: ContinuousClock.Instant)?
     }
@@ -24,6 +26,8 @@ public final class ServerFinder: Sendable {
     /// A node tries at most so many found addresses in one round. If a tag is on all machines of a cluster, and not
     /// only on its servers, each round gets another random choice of them.
     private static let choice = 32
+    /// The same for a new server, which must not overlook an existing cluster.
+    private static let wideChoice = 1024
 
     /// - Parameters:
     ///   - spare: unlikely addresses. They are worth trying only while the node finds no server.
@@ -47,18 +51,38 @@ public final class ServerFinder: Sendable {
     /// Returns the last answers at once, and asks the items that are due again. Call it at each attempt to find a server.
     /// - Returns: `host:port` of possible servers, and the names of the items that have never answered.
     public func look(logger: Logger) -> (addresses: [String], unanswered: [String]) {
-        let answers: [[String]?] = self.questions.withLock { questions in
+        let questions = self.askDue(logger)
+        return (Self.choose(Self.choice, of: questions) + self.spare, self.names(questions) { $0.addresses == nil })
+    }
+
+    /// Like `look`, with all found addresses. `awaited` names the items whose first question has not ended.
+    public func survey(logger: Logger) -> (found: [String], spare: [String], unanswered: [String], awaited: [String]) {
+        let questions = self.askDue(logger)
+        return (
+            Self.choose(Self.wideChoice, of: questions), self.spare, self.names(questions) { $0.addresses == nil },
+            self.names(questions) { !$0.wasAsked }
+        )
+    }
+
+    private func askDue(_ logger: Logger) -> [Question] {
+        self.questions.withLock { questions in
             for (position, question) in (questions ?? []).enumerated()
             where question.task == nil && question.pace.isDue(at: .now) {
                 questions?[position].task = Task { await self.ask(position, logger) }
             }
-            return questions?.map(\.addresses) ?? self.items.map { _ in nil }
+            return questions ?? self.items.map { _ in Question(pace: AskingPace(longest: .zero)) }
         }
-        let share = max(1, Self.choice / max(1, answers.count { $0?.isEmpty == false }))
-        return (
-            answers.flatMap { ($0 ?? []).shuffled().prefix(share) } + self.spare,
-            zip(self.items, answers).filter { $1 == nil }.map(\.0.name)
-        )
+    }
+
+    /// Each item that has answered gets the same share of `count`.
+    private static func choose(_ count: Int, of questions: [Question]) -> [String] {
+        let answers = questions.compactMap(\.addresses)
+        let share = max(1, count / max(1, answers.count))
+        return answers.flatMap { $0.shuffled().prefix(share) }
+    }
+
+    private func names(_ questions: [Question], where isWanted: (Question) -> Bool) -> [String] {
+        zip(self.items, questions).filter { isWanted($1) }.map(\.0.name)
     }
 
     /// Ends all requests and programs, and waits for that.
@@ -75,11 +99,12 @@ public final class ServerFinder: Sendable {
         let item = self.items[position]
         var found: [String]?
         var trouble: String?
+        var isThrottled = false
         do {
             found = Set(try await item.addresses(self.ports, self.surroundings)).sorted()
-            if found == [] { trouble = "nothing that runs has this tag and an address of this addr_type" }
         } catch {
             trouble = "\(error)"
+            isThrottled = ["RequestLimitExceeded", "Throttling"].contains { "\(error)".contains($0) }
         }
         let now = ContinuousClock.now
         let isNews: Bool = self.questions.withLock { questions in
@@ -87,7 +112,8 @@ public final class ServerFinder: Sendable {
             defer { questions?[position] = question }
             let isChanged = question.warning != nil || question.addresses != found
             question.task = nil
-            question.pace.asked(at: now, jitter: .random(in: 0...1))
+            question.wasAsked = true
+            question.pace.asked(at: now, jitter: .random(in: 0...1), isThrottled: isThrottled)
             question.addresses = found ?? question.addresses
             guard let trouble else {
                 question.warning = nil

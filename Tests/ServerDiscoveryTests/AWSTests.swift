@@ -32,13 +32,13 @@ import WebClient
             item + #"access_key_id=ID secret_access_key=se/cret session_token="t+/=""#, cloud.surroundings())
         let request = try #require(cloud.requests.first)
         #expect(
-            request.text == "Action=DescribeInstances&Version=2016-11-15&MaxResults=200&Filter.1.Name=tag%3Aa%20b"
+            request.text == "Action=DescribeInstances&Version=2016-11-15&MaxResults=200&Filter.1.Name=tag%3Aa+b"
                 + "&Filter.1.Value.1=%C3%A9%2B%2A~&Filter.2.Name=instance-state-name&Filter.2.Value.1=running")
         #expect(
             request.headers.first(name: "Authorization")
                 == "AWS4-HMAC-SHA256 Credential=ID/20150830/eu-west-1/ec2/aws4_request, "
                 + "SignedHeaders=content-type;host;x-amz-date;x-amz-security-token, "
-                + "Signature=1e222b122284e8d1f0f572d50e4560aefa1f06b129ae40196a8b2addd3a3df95")
+                + "Signature=261d5015e60daba1f6392d25e06ac18d0e49efae906474a9dafd70c843998393")
     }
 
     @Test func tasksAreListedByPagesAndDescribedByHundreds() async {

@@ -22,6 +22,9 @@ import Units
             finder.look(logger: self.logger).addresses == ["127.0.0.1:8300", "spare:1"]
         }
         #expect(finder.look(logger: self.logger).unanswered == ["exec=sleep", "exec=false"])
+        try await eventually("only the slow item is awaited") {
+            finder.survey(logger: self.logger).awaited == ["exec=sleep"]
+        }
         await finder.stop()
     }
 
@@ -52,7 +55,24 @@ import Units
         let rounds = (0..<400).map { _ in finder.look(logger: self.logger).addresses }
         #expect(rounds.allSatisfy { $0.count == 18 && $0.contains("127.0.0.1:8300") })
         #expect(Set(rounds.joined()).count == 102)
+        #expect(finder.survey(logger: self.logger).found.count == 101)
         await finder.stop()
+    }
+
+    @Test func anEmptyAnswerIsNone() async throws {
+        let cloud = FakeCloud { _ in (200, instances([])) }
+        #expect(await cloud.find().hasSuffix("in the region eu-west-1"))
+        let finder = try self.finder(["provider=aws tag_key=k"], cloud)
+        try await eventually("the question ends") { finder.survey(logger: self.logger).awaited.isEmpty }
+        #expect(finder.survey(logger: self.logger).unanswered.count == 1)
+        await finder.stop()
+    }
+
+    @Test func aThrottledAccountIsAskedMuchLater() {
+        var pace = AskingPace(longest: .seconds(30))
+        let start = ContinuousClock.now
+        pace.asked(at: start, jitter: 0.5, isThrottled: true)
+        #expect(!pace.isDue(at: start + .seconds(89)) && pace.isDue(at: start + .seconds(90)))
     }
 
     @Test func thePauseDoublesUpToTheIntervalAndBeginsAnewAfterARest() {

@@ -23,6 +23,10 @@ import Units
             #"sh -c 'echo 127.0.0.1; printf "bad:\n%s\n" "$@" >&2; exit 3' sh --key=CANARY CANARY-2"#,
             "has ended with exit status 3; its standard error: bad: --key=<hidden> bad: <hidden>"
         ),
+        (
+            #"sh -c 'echo ${1#-p} ${2#* } >&2; exit 3' sh -pCANARY-1 'Bearer CANARY-2'"#,
+            "has ended with exit status 3; its standard error: <hidden> <hidden>"
+        ),
     ])
     func aFailureSaysWhy(command: String, reason: String) async {
         #expect(await found("exec=" + command) == "the program " + reason)

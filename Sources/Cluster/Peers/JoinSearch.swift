@@ -8,5 +8,9 @@ public protocol JoinSearch: Sendable {
     /// Returns what is known now, without waiting. It limits its own rate, so call it at each attempt.
     /// - Returns: `host:port` of possible servers, and those of `names` that have never answered.
     func look(logger: Logger) -> (addresses: [String], unanswered: [String])
+    /// Like `look`, for a server that may create a cluster. It leaves out no address.
+    /// - Returns: `spare` has unlikely addresses, whose silence means nothing. `awaited` has those of `names` whose first
+    ///   question has not ended.
+    func survey(logger: Logger) -> (found: [String], spare: [String], unanswered: [String], awaited: [String])
     func stop() async
 }

@@ -28,6 +28,8 @@ final class Founding: Sendable {
         var own: Set<String> = []
         /// The other servers' addresses at the last lookup, and the names and searches without an answer.
         var others: [String] = []
+        /// The searches whose first question had not ended at the last lookup.
+        var awaited: [String] = []
     }
 
     /// Used only on the blocking thread, so that each decision is durable before the next one.
@@ -136,14 +138,18 @@ final class Founding: Sendable {
     /// Resolves names again at each call, because a name may stand for several servers, including this one.
     private func places() async -> [String] {
         let (addresses, own) = self.shown.withLock { ($0.addresses, $0.own) }
-        let search = self.settings.search?.look(logger: self.logger)
-        var places = await ResolvedAddresses.of(addresses + (search?.addresses ?? []))
+        let search = self.settings.search?.survey(logger: self.logger)
+        var places = await ResolvedAddresses.of(addresses + (search?.found ?? []))
         places.found.removeAll { own.contains($0) || $0 == self.me.address }
         let others = places.found + places.unknown + (search?.unanswered ?? [])
-        let before = self.shown.withLock { exchange(&$0.others, with: others) }
+        let before = self.shown.withLock { shown in
+            shown.awaited = search?.awaited ?? []
+            return exchange(&shown.others, with: others)
+        }
         // The pool would try these for ever.
         for address in before where !others.contains(address) { self.pool.close(address) }
-        return places.found
+        let spare = await ResolvedAddresses.of(search?.spare ?? []).found
+        return places.found + spare.filter { !own.contains($0) && $0 != self.me.address && !places.found.contains($0) }
     }
 
     // MARK: - Rounds
@@ -179,8 +185,15 @@ final class Founding: Sendable {
     }
 
     private func step(_ answers: [PeerProbeAnswer], asked generation: UInt64) async throws -> Bootstrap.Step {
-        let others = self.shown.withLock { $0.others }
-        if self.settings.expect == 1, !others.isEmpty, !answers.contains(where: \.hasConfiguration_p) {
+        let (listed, awaited) = self.shown.withLock { ($0.others, $0.awaited) }
+        // A spare address counts only if a server answers there.
+        let others = listed.isEmpty ? answers.map(\.address) : listed
+        let seesCluster = answers.contains(where: \.hasConfiguration_p)
+        if self.settings.expect > 1, !awaited.isEmpty, !seesCluster {
+            // New servers that have found each other must not create a cluster beside one that a slower search finds.
+            return .wait("\(awaited.joined(separator: ", ")) may still find an existing cluster")
+        }
+        if self.settings.expect == 1, !others.isEmpty, !seesCluster {
             // This server might have lost its disk while its cluster is temporarily unreachable.
             return .wait(
                 "bootstrap_expect is 1, but the servers at \(others.joined(separator: ", ")) may already have a "

@@ -82,6 +82,11 @@ struct AWSQuery: Sendable {
         guard hosts.allSatisfy({ IPAddress($0) != nil }) else {
             throw DiscoveryError("\(session.url.authority) has named an address that is no IP address")
         }
+        // This proves nothing: new tags take time to show, and stopped servers are left out.
+        if hosts.isEmpty {
+            throw DiscoveryError(
+                "nothing that runs has this tag and an address of this addr_type in the region \(region)")
+        }
         return hosts
     }
 }

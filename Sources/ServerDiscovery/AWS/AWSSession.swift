@@ -26,7 +26,8 @@ struct AWSSession {
     mutating func call(_ action: String, form: [(String, String)]) async throws -> XMLTexts {
         var request = WebRequest("POST", self.url)
         request.headers.add(name: "Content-Type", value: "application/x-www-form-urlencoded; charset=utf-8")
-        let pairs = ([("Action", action)] + form).map { "\($0)=\(PercentEncoding.of($1))" }
+        // A space is a plus, as with AWS's libraries. Some imitations of AWS encode the form again to check its signature.
+        let pairs = ([("Action", action)] + form).map { "\($0)=\(PercentEncoding.of($1).replacing("%20", with: "+"))" }
         request.body = ByteBuffer(string: pairs.joined(separator: "&"))
         guard let answer = XMLTexts(try await self.send(action, request)), answer.root == action + "Response" else {
             throw self.unreadable(action)
@@ -63,7 +64,8 @@ struct AWSSession {
     /// The code and the message of an error, in the forms of EC2, STS and ECS.
     private static func complaint(_ body: [UInt8]) -> [String] {
         if let xml = XMLTexts(body) {
-            return ["Code", "Message"].flatMap { xml["Response/Errors/Error/\($0)"] + xml["ErrorResponse/Error/\($0)"] }
+            let places = ["Response/Errors/Error/", "ErrorResponse/Error/", "ErrorResponse/Errors/Error/"]
+            return places.flatMap { xml[$0 + "Code"] + xml[$0 + "Message"] }
         }
         let fields = (try? JSONValue.parse(body))?.fields ?? [:]
         return ["__type", "message", "Message"].compactMap { fields[$0]?.text }

@@ -19,6 +19,13 @@ from harness import OPEN, PRODUCTION, SERAI, Cluster, Process, Workload, eventua
 
 PAGE = pages.read("docs/guides/joining.md")
 REGION = "eu-west-1"
+# moto gives tasks of ECS addresses in 10.0.0.0/8, whatever their subnet is. Nodes must be sent only to loopback.
+SERVER = """
+import itertools, moto.ecs.models, moto.server
+numbers = itertools.count(1)
+moto.ecs.models.random_private_ip = lambda: f"127.0.2.{next(numbers)}"
+moto.server.main()
+"""
 
 
 class Moto:
@@ -26,7 +33,7 @@ class Moto:
 
     def __init__(self, folder):
         self.url = f"http://127.0.0.1:{free_port()}"
-        words = [sys.executable, "-m", "moto.server", "-H", "127.0.0.1", "-p", self.url.rpartition(":")[2]]
+        words = [sys.executable, "-c", SERVER, "-H", "127.0.0.1", "-p", self.url.rpartition(":")[2]]
         self.process = Process(words, folder / "moto.log", {"MOTO_EC2_LOAD_DEFAULT_AMIS": "false"})
         eventually(lambda: request(self.url + "/moto-api/").ok, seconds=120)
         keys = {"aws_access_key_id": "none", "aws_secret_access_key": "none", "region_name": REGION}

@@ -1,4 +1,4 @@
-# takes: 40 s
+# takes: 50 s
 """Nodes find their servers by Consul's gossip port and by programs. ../platform/test_aws.py has `provider=aws`."""
 
 import pathlib
@@ -46,6 +46,33 @@ def test_a_server_may_listen_on_the_gossip_port(folder):
         eventually(lambda: is_served(cluster.agent()))
 
 
+def test_a_single_server_joins_a_cluster_that_listens_on_the_gossip_port(folder):
+    cluster = Cluster(folder, OPEN, {"retry_join": ["127.0.0.1:8301"]})
+    cluster.servers[0].config["ports"]["server"] = 8301
+    with cluster:
+        second = cluster.add("server")
+        second.config["bootstrap_expect"] = 1
+        second.start(wait=False)
+        eventually(lambda: second.logged("this server was added to the cluster"))
+        assert not second.logged("created the cluster")
+
+
+def test_new_servers_create_no_cluster_while_an_item_may_still_find_one(folder):
+    mark = folder / "mark"
+    slow = program(folder / "slow", f"while kill -0 $PPID && [ ! -e {mark} ]; do sleep 0.2; done; exit 1")
+    cluster = Cluster(folder, OPEN.sized(3), {"retry_join": ["127.0.0.1", "127.0.0.2", "127.0.0.3", f"exec={slow}"]})
+    try:
+        for server in cluster.servers:
+            server.start(wait=False)
+        eventually(lambda: all(server.logged("may still find an existing cluster") for server in cluster.servers))
+        stays(lambda: not any(server.logged("created the cluster") for server in cluster.servers), seconds=2)
+        mark.touch()
+        cluster.servers[0].wait_for_leader()
+    finally:
+        for server in cluster.servers:
+            server.kill()
+
+
 def test_a_program_finds_the_servers_again_when_all_have_moved(folder):
     listed = folder / "listed"
     listed.write_text("127.0.0.1\n127.0.0.2\n127.0.0.3\n")
@@ -55,8 +82,9 @@ def test_a_program_finds_the_servers_again_when_all_have_moved(folder):
     program(folder / "hang", "while kill -0 $PPID; do sleep 1; done")
     cluster = Cluster(folder, PRODUCTION.sized(3, 1), {"retry_interval": "2s"})
     for node in cluster.nodes:
-        node.config["retry_join"] = [f"exec={folder}/hang", f"exec={folder}/fail {SECRET}", f"exec={folder}/list"]
+        node.config["retry_join"] = [f"exec={folder}/fail {SECRET}", f"exec={folder}/list"]
     agent = cluster.agent()
+    agent.config["retry_join"].insert(0, f"exec={folder}/hang")
     with cluster:
         eventually(lambda: agent.logged("exit status 3; its standard error: no luck with <hidden>"))
         for server in cluster.servers:
