@@ -163,6 +163,13 @@ let modules: [Module] = [
         products: [protobuf, nioCore, nioPosix, nioSSL, logging],
         testImports: ["HCL"]),
     Module(
+        name: "AutoConfig",
+        imports: [
+            "Units", "Filter", "Protocol", "Registry", "AccessPolicy", "Certificates", "Transport", "IdentityProviders",
+            "ClusterAPI", "Audit", "Authentication",
+        ],
+        products: [logging], optimized: false),
+    Module(
         name: "SnapshotArchive", imports: ["Units", "Gzip", "Cryptography", "ClusterAPI"],
         products: [nioCore], testImports: ["Processes"], optimized: false),
     // front ends
@@ -250,7 +257,7 @@ let modules: [Module] = [
             "Units", "TextFiles", "JSON", "APIModel", "Pattern", "HCL", "Registry", "MeshPolicy", "AccessPolicy",
             "Replica",
             "Storage", "Certificates", "WebClient", "HealthChecks", "ClusterAPI", "Audit", "LocalAgent", "HTTPAPI",
-            "DNSServer", "ServerDiscovery", "VaultCA",
+            "DNSServer", "ServerDiscovery", "VaultCA", "AutoConfig",
         ], products: [nioCore, nioSSL], tested: false, optimized: false),
     Module(
         name: "Agent",
@@ -261,7 +268,7 @@ let modules: [Module] = [
             "HealthChecks", "IdentityProviders", "ClusterAPI", "Audit", "Authentication", "MeshCA", "Cluster",
             "ServerDiscovery",
             "LocalAgent", "Xds", "SnapshotArchive", "HTTPAPI", "AgentRoutes", "MeshRoutes", "OperatorRoutes",
-            "AllRoutes", "DNSServer", "AgentConfig", "VaultCA",
+            "AllRoutes", "DNSServer", "AgentConfig", "VaultCA", "AutoConfig",
         ],
         products: [nioCore, nioPosix, nioHTTP1, nioSSL, logging],
         testImports: ["APIModel", "Compatibility"], optimized: false),

@@ -11,11 +11,14 @@ import NIOPosix
 struct AccessModeFile: Sendable {
     private let path: String
     private let own: AccessMode
+    /// With `auto_config`, an agent is meant to get its mode from the servers.
+    private let onlyFollows: Bool
     private let logger: Logger
 
     private init(_ configuration: AgentConfiguration, _ logger: Logger) {
         self.path = "\(configuration.dataDirectory)/\(AccessMode.fileName)"
         self.own = AccessMode(configuration.access)
+        self.onlyFollows = configuration.introduction != nil && !configuration.access.isEnabled
         self.logger = logger
     }
 
@@ -57,7 +60,7 @@ struct AccessModeFile: Sendable {
     }
 
     private func compare(_ mode: AccessMode) {
-        if mode == self.own { return }
+        if mode == self.own || self.onlyFollows { return }
         self.logger.warning(
             "acl.enabled or acl.default_policy of this agent differs from the servers: their access control counts here, too",
             metadata: ["servers": "\(mode.rawValue)", "configuration": "\(self.own.rawValue)"])

@@ -34,7 +34,9 @@ extension RunningAgent {
         settings.serverPort = configuration.ports.server
         settings.httpPort = configuration.ports.http ?? 0
         settings.dnsPort = configuration.ports.dns ?? 0
-        settings.servedAddresses = self.servedAddresses(configuration)
+        settings.servedNames = self.servedNames(configuration)
+        settings.reservedNames = configuration.extraNames
+        settings.domains = configuration.domains
         settings.expect = configuration.bootstrapExpect
         settings.hasCoordinates = configuration.hasCoordinates
         settings.join = configuration.joinsOnlyItself ? [] : self.addresses(configuration)
@@ -53,8 +55,8 @@ extension RunningAgent {
         return settings
     }
 
-    /// The addresses for this node's certificate: where other nodes reach it, and where HTTPS listens.
-    static func servedAddresses(_ configuration: AgentConfiguration) -> [IPAddress] {
+    /// For this node's certificate: where other nodes reach it, where HTTPS listens, and what the configuration adds.
+    static func servedNames(_ configuration: AgentConfiguration) -> ServedNames {
         let tagged = configuration.taggedAddresses.sorted { $0.key < $1.key }.map(\.value)
         let all = [configuration.advertiseAddress] + configuration.httpsAddresses + tagged
         var addresses: [IPAddress] = []
@@ -62,7 +64,9 @@ extension RunningAgent {
         where !address.bytes.allSatisfy({ $0 == 0 }) && !addresses.contains(address) {
             addresses.append(address)
         }
-        return Array(addresses.prefix(16))
+        var names = configuration.extraNames
+        names.addresses = addresses.prefix(16) + names.addresses.filter { !addresses.prefix(16).contains($0) }
+        return names
     }
 
     /// FNV-1a hash of the node's name: the same at each start, but different for each node.
@@ -71,7 +75,8 @@ extension RunningAgent {
     }
 
     static func linkSettings(
-        _ configuration: AgentConfiguration, _ token: String?, _ fatal: @escaping @Sendable (String) -> Void
+        _ configuration: AgentConfiguration, _ token: String?, _ fatal: @escaping @Sendable (String) -> Void,
+        _ logger: Logger
     ) -> AgentLinkSettings {
         var settings = AgentLinkSettings(
             dataDirectory: configuration.dataDirectory, nodeName: configuration.nodeName,
@@ -81,8 +86,13 @@ extension RunningAgent {
         settings.serverPort = configuration.ports.server
         settings.httpPort = configuration.ports.http ?? 0
         settings.dnsPort = configuration.ports.dns ?? 0
-        settings.servedAddresses = self.servedAddresses(configuration)
-        settings.joinToken = token
+        settings.servedNames = self.servedNames(configuration)
+        settings.introduction = AgentJoining.introduction(configuration, logger)
+        settings.trustedCluster = { [files = configuration.introduction] in files?.clusterID }
+        if token != nil, settings.introduction != nil {
+            logger.warning("the join token has no effect, because auto_config.enabled is set")
+        }
+        settings.joinToken = settings.introduction == nil ? token : nil
         settings.joinTokenFile = configuration.joinTokenFile
         settings.hasCoordinates = configuration.hasCoordinates
         settings.joinTime = configuration.joinTime

@@ -71,7 +71,8 @@ package final class RunningAgent: Sendable {
             ? .server(
                 try await Server.start(Self.serverSettings(configuration, token, fatal), group: group, logger: logger))
             : .agent(
-                try await AgentLink.start(Self.linkSettings(configuration, token, fatal), group: group, logger: logger))
+                try await AgentLink.start(
+                    Self.linkSettings(configuration, token, fatal, logger), group: group, logger: logger))
         do {
             let agent = try await RunningAgent(configuration, role, reload: reload, logger: logger, end: end)
             do {
@@ -146,6 +147,9 @@ package final class RunningAgent: Sendable {
             try Self.openAudit(configuration, identity.nodeName, logger)
         }
         self.audit = audit
+        if case .server(let server) = role {
+            AgentJoining.admit(at: server, configuration, identities: identities, audit: audit, logger: logger)
+        }
         let meshParts = MeshParts()
         let routes = RouteTable.complete(
             agent: local, snapshot: snapshots, debug: debug,

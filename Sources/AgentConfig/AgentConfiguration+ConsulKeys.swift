@@ -45,17 +45,14 @@ extension ConfigurationKeys {
         .ignored("tls.internal_rpc.use_auto_cert", ownTLS),
         .ignored("tls.grpc.ca_path", grpcTLS), .ignored("tls.grpc.verify_outgoing", grpcTLS),
         .ignored("tls.grpc.verify_server_hostname", grpcTLS), .ignored("tls.grpc.tls_cipher_suites", grpcTLS),
-        .ignored("tls.grpc.tls_min_version", grpcTLS), .ignored("tls.grpc.use_auto_cert", grpcTLS),
+        .ignored("tls.grpc.tls_min_version", grpcTLS),
         .ignored("tls.defaults.verify_outgoing", ownTLS), .ignored("tls.defaults.verify_server_hostname", ownTLS),
         .ignored("tls.defaults.tls_cipher_suites", ownSuites), .ignored("tls.https.tls_cipher_suites", ownSuites),
         .ignored("tls.https.verify_outgoing", ownTLS),
         .ignored("verify_incoming_rpc", ownTLS), .ignored("verify_outgoing", ownTLS),
         .ignored("verify_server_hostname", ownTLS), .ignored("server_name", ownTLS),
         .ignored("tls_cipher_suites", ownSuites), .ignored("tls_prefer_server_cipher_suites", ownSuites),
-        .ignored("auto_encrypt", "tls allow_tls dns_san ip_san", ownTLS),
-        .refused(
-            "auto_config", "enabled intro_token intro_token_file server_addresses dns_sans ip_sans authorization",
-            ownTLS),
+        .ignored("auto_encrypt.tls", ownTLS), .ignored("auto_encrypt.allow_tls", ownTLS),
     ]
     private static let ownSuites =
         "the cipher suites are fixed: those of TLS 1.3, and those of TLS 1.2 without a known weakness"

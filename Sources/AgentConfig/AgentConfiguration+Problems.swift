@@ -83,7 +83,11 @@ extension AgentConfiguration {
     func obstacles(_ reader: ConfigurationReader) -> [String] {
         var found: [String] = []
         let keys = ["server", "bootstrap", "bootstrap_expect", "retry_join", "start_join", "join_token_file"]
-        if !keys.contains(where: reader.mayHaveLost) {
+        let ofJWT = ["enabled", "server_addresses", "intro_token", "intro_token_file"].map { "auto_config.\($0)" }
+        let failed = self.problems.contains {
+            if case .invalid(let key, _, _) = $0 { ofJWT.contains(key) } else { false }
+        }
+        if !failed, !(keys + ofJWT).contains(where: reader.mayHaveLost) {
             if let lack = self.joinLack { found.append("\(lack) (here or by the agent's flags)") }
             if let lack = self.tokenLack { found.append(lack) }
         }
@@ -99,6 +103,12 @@ extension AgentConfiguration {
     private var tokenLack: String? {
         let proof = self.server ? ClusterSecret.fileName : NodeCredentials.certificateFileName
         if !self.dataDirectory.isEmpty, Glibc.access("\(self.dataDirectory)/\(proof)", F_OK) == 0 { return nil }
+        if let introduction {
+            do { _ = try introduction.proof(datacenter: self.datacenter) } catch {
+                return "this node has nothing to join with yet: \(error)"
+            }
+            return nil
+        }
         let key = self.joinToken == nil ? "join_token_file" : "join_token"
         let text: String?
         do { text = try self.readJoinToken() } catch { return "\(error)" }

@@ -13,7 +13,7 @@ extension AgentConfiguration {
         let certificate = text("cert_file")
         let key = text("key_file")
         guard self.ports.https != nil else {
-            if self.checkTLS == nil, certificate != nil || text("ca_file") != nil {
+            if self.checkTLS == nil, certificate != nil || text("ca_file") != nil && self.introduction == nil {
                 self.warnings.append(
                     "tls: certificates have no effect without ports.https: RPC is always mutual TLS under the "
                         + "cluster's own CA")
@@ -118,9 +118,10 @@ extension ConfigurationKeys {
         .live("tls.grpc.ca_file", .text, "PEM file with the CAs of client certificates"),
         .live("tls.grpc.verify_incoming", .flag, default: "false", "clients must present a certificate"),
         .live(
-            "tls.internal_rpc.ca_file", .text, default: "`tls.defaults`", "only for `enable_agent_tls_for_checks`"),
+            "tls.internal_rpc.ca_file", .text, default: "`tls.defaults`",
+            "for `enable_agent_tls_for_checks`; `auto_config` finds the cluster's CA in it"),
         .live(
-            "tls.internal_rpc.ca_path", .text, default: "`tls.defaults`", "only for `enable_agent_tls_for_checks`"),
+            "tls.internal_rpc.ca_path", .text, default: "`tls.defaults`", "folder with such files"),
         .live(
             "tls.internal_rpc.cert_file", .text, default: "`tls.defaults`",
             "only for `enable_agent_tls_for_checks`"),

@@ -91,7 +91,8 @@ extension AgentConfiguration {
     /// The servers to join are often specified by flags, so this is checked separately: files without them are valid.
     var joinLack: AgentConfigurationError? {
         if !self.server, !self.development, self.retryJoin.isEmpty {
-            return self.no("retry_join", "a client agent needs at least one server to join")
+            let key = self.introduction == nil ? "retry_join" : "auto_config.server_addresses"
+            return self.no(key, "a client agent needs at least one server to join")
         }
         if self.server, self.bootstrapExpect == 0, self.retryJoin.isEmpty {
             return self.no(

@@ -1,5 +1,6 @@
 import APIModel
 import Audit
+import AutoConfig
 import Certificates
 import ClusterAPI
 import DNSServer
@@ -55,6 +56,12 @@ public struct AgentConfiguration: Sendable {
     public var joinToken: String?
     /// Read at the start. The content is never logged.
     public var joinTokenFile: String?
+    /// Not nil for a client agent that joins with a JWT.
+    public var introduction: IntroductionFiles?
+    /// Not nil for a server that admits such agents.
+    public var admission: AdmissionRules?
+    /// More names for the node's certificate.
+    public var extraNames = ServedNames.none
     /// The number of intervals without any server after which a starting node gives up. 0 for no limit.
     public var retryMax = 0
     public var retryInterval: Nanoseconds = .seconds(30)

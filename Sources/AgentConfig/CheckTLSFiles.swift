@@ -41,7 +41,7 @@ extension AgentConfiguration {
         guard reader.flag("enable_agent_tls_for_checks") == true else {
             for name in ["ca_file", "ca_path", "cert_file", "key_file"] {
                 let key = "tls.internal_rpc.\(name)"
-                guard reader.text(key) != nil else { continue }
+                guard reader.text(key) != nil, self.introduction == nil || !name.hasPrefix("ca_") else { continue }
                 let place = reader.origins[key].map { "\($0): " } ?? ""
                 self.warnings.append(
                     "\(place)\(key) has no effect without enable_agent_tls_for_checks: \(ConfigurationKeys.ownTLS)")

@@ -1,7 +1,7 @@
 /// A request that changed something or was refused, as the audit file describes it. It contains names, never values,
 /// tokens or bodies.
 public struct AuditEvent: Sendable, Hashable {
-    public enum Interface: String, Sendable { case http, dns, xds }
+    public enum Interface: String, Sendable { case http, dns, xds, rpc }
 
     public enum Outcome: String, Sendable {
         case done

@@ -61,11 +61,13 @@ public struct CertificateAuthority: Sendable {
         self.pin = publicKeyHash(certificate.publicKey)
     }
 
+    /// The common name of the CA is this and the cluster's id.
+    static let namePrefix = "Serai RPC CA "
     private static let lifetime: Int64 = 100 * 365 * UnixSeconds.day
 
     private static func selfSigned(_ secret: ClusterSecret, _ key: PrivateKey) throws -> Certificate {
         let name = DistinguishedName([
-            .organization("Serai"), .commonName("Serai RPC CA \(secret.clusterID)"),
+            .organization("Serai"), .commonName(Self.namePrefix + secret.clusterID),
         ])
         return try Certificate(
             subject: name, publicKey: key.publicKey, serialNumber: [1],
@@ -103,9 +105,9 @@ public struct CertificateAuthority: Sendable {
 
     /// Signs a PKCS #10 request for `identity`. The request proves that the sender has the private key. The caller must
     /// have verified that the sender has this identity. The request's common name must equal the identity's name.
-    /// - Parameter granting: returns the names for the certificate. It gets the addresses that the request asks for.
+    /// - Parameter granting: returns the names for the certificate. It gets those that the request asks for.
     public func sign(
-        csrDER: [UInt8], as identity: NodeIdentity, granting: ([IPAddress]) -> ServedNames = { _ in .none },
+        csrDER: [UInt8], as identity: NodeIdentity, granting: (ServedNames) -> ServedNames = { _ in .none },
         now: UnixSeconds = .now()
     ) throws(CertificatesError) -> [UInt8] {
         guard csrDER.count <= Self.requestBytesMax else { throw .signingRefused("csr_der: too large") }
@@ -119,22 +121,20 @@ public struct CertificateAuthority: Sendable {
         guard request.subject == NodeKey.subject(name: identity.name) else {
             throw .signingRefused("csr_der: the common name is not '\(identity.name)'")
         }
-        let wishes = try Self.addresses(in: request)
+        let wishes = try Self.wishes(in: request)
         return try self.sign(request.publicKey, identity, granting(wishes), now: now)
     }
 
     private static let requestBytesMax = 16 * 1024
-    private static let addressesMax = 32
 
-    private static func addresses(in request: CertificateRequest) throws(CertificatesError) -> [IPAddress] {
+    private static func wishes(in request: CertificateRequest) throws(CertificatesError) -> ServedNames {
         guard let names = try? request.extensions().alternativeNames() ?? [] else {
             throw .signingRefused("csr_der: malformed extensions")
         }
-        let addresses = ServedNames(names).addresses
-        guard addresses.count <= Self.addressesMax else {
-            throw .signingRefused("csr_der: more than \(Self.addressesMax) addresses")
-        }
-        return addresses
+        let (wishes, most) = (ServedNames(names), ServedNames.wishesMax)
+        guard wishes.addresses.count <= most else { throw .signingRefused("csr_der: more than \(most) addresses") }
+        guard wishes.dns.count <= most else { throw .signingRefused("csr_der: more than \(most) names") }
+        return wishes
     }
 
     private func sign(
@@ -169,14 +169,14 @@ public struct CertificateAuthority: Sendable {
     /// A server's answer to `SignCertificate`. There are two kinds of requesters:
     /// - A node without a certificate (`requester` is nil, bootstrap connection). It needs a valid agent token and can
     ///   only get an agent's certificate. Servers issue their own certificates with the secret in their token.
-    /// - A node that renews its certificate (`requester` comes from the old one). It can only request the identity that
-    ///   it already has.
+    /// - A node whose identity is proven (`requester` comes from its old certificate, or from a checked JWT). It can only
+    ///   request this identity.
     ///
     /// The caller must have refused revoked nodes before, and must fill in `server_addresses`.
-    /// - Parameter granting: returns the names for the certificate of this node. It gets the addresses that the node asks for.
+    /// - Parameter granting: returns the names for the certificate of this node. It gets those that the node asks for.
     public func answer(
         _ request: PeerSignCertificate, from requester: NodeIdentity?,
-        granting: (NodeIdentity, [IPAddress]) -> ServedNames = { _, _ in .none }, now: UnixSeconds = .now()
+        granting: (NodeIdentity, ServedNames) -> ServedNames = { _, _ in .none }, now: UnixSeconds = .now()
     ) throws(CertificatesError) -> PeerSignedCertificate {
         guard let role = NodeRole(rawValue: request.role) else { throw .signingRefused("role: unknown") }
         let identity = try NodeIdentity(

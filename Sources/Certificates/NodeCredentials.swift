@@ -39,10 +39,10 @@ public struct NodeKey: Sendable {
     }
 
     /// A PKCS #10 request whose common name is `name`.
-    /// - Parameter addresses: where clients reach the node's HTTP API. The signer decides which of them it grants.
-    public func certificateRequest(name: String, addresses: [IPAddress] = []) throws(CertificatesError) -> [UInt8] {
+    /// - Parameter wishes: where clients reach the node's HTTP API. The signer decides which of them it grants.
+    public func certificateRequest(name: String, wishes: ServedNames = .none) throws(CertificatesError) -> [UInt8] {
         try rethrowing({ .signingRefused($0) }) {
-            let names = ServedNames(dns: [], addresses: addresses).alternativeNames
+            let names = wishes.alternativeNames
             return try CertificateRequest(
                 subject: Self.subject(name: name), key: self.key, extensions: names.isEmpty ? [] : [.names(names)]
             ).der

@@ -21,12 +21,13 @@ public struct RenewalTimes: Sendable {
     /// Returns true once a minute after half of the certificate's life.
     ///
     /// Before that, it returns true while the certificate lacks some of the `names`, with growing pauses. Servers don't grant a
-    /// name while another node has it, and versions up to 0.2.0 grant none.
+    /// name while another node has it, and versions up to 0.2.0 grant none. A name that is no longer wanted counts, too.
     public mutating func attemptIsDue(
         _ credentials: NodeCredentials, names: ServedNames = .none, now: UnixSeconds
     ) -> Bool {
         let isOld = now >= credentials.renewAt
-        guard isOld || !credentials.names.contains(names) else {
+        let hasNames = names == .none || credentials.names.contains(names) && names.contains(credentials.names)
+        guard isOld || !hasNames else {
             self.lastAttempt = nil
             self.namesAttempts = 0
             return false
@@ -52,7 +53,7 @@ public struct RenewalTimes: Sendable {
         self.lastWarning = now
         if left <= 0 {
             return
-                "this node's certificate has expired: other nodes refuse it. Restart it with a new join token"
+                "this node's certificate has expired: other nodes refuse it. Restart it with a new join token or JWT"
         }
         let time = left > UnixSeconds.day ? "\(left / UnixSeconds.day) days" : "\(left / UnixSeconds.hour + 1) hours"
         return "this node's certificate expires in \(time) and has not been renewed"

@@ -4,7 +4,7 @@ import WebClient
 
 extension AuthMethodSettings {
     /// Reads the keys, certificates and addresses as a login does. It asks no provider. The texts begin like Consul's.
-    func checkReadable() throws(IdentityError) {
+    package func checkReadable() throws(IdentityError) {
         for (place, text) in self.publicKeys.enumerated() {
             do throws(CryptographyError) { _ = try KeySet.keys(pem: text) } catch {
                 let reason = Self.reason(error, reading: text, wanted: "its public key")

@@ -241,7 +241,8 @@ final class AcceptorHandler: ChannelInboundHandler {
             return
         }
         let handler = self.surroundings.handler
-        self.start(frame.call, context) { await handler.sign(signing) }
+        let address = context.remoteAddress?.ipAddress ?? ""
+        self.start(frame.call, context) { await handler.sign(signing, from: address) }
     }
 
     // MARK: From a known peer

@@ -14,7 +14,7 @@ import Foundation
 #endif
 
 /// Gets the first certificate of an agent. The agent trusts only a server whose certificate chain ends at the CA that
-/// the join token names.
+/// its `JoinProof` trusts.
 public enum JoinClient {
     public struct Joined: Sendable {
         public let credentials: NodeCredentials
@@ -24,21 +24,22 @@ public enum JoinClient {
 
     /// Asks the servers at `addresses` one after another for a certificate for the agent `name`. Each has `joinTimeout`
     /// to answer. If all fail, this throws the last refusal, or the last error if no server could be reached.
+    /// The refusal of a join token is `joinRefused`. That of a JWT is `refused`, because a later attempt may succeed.
     ///
-    /// The agent wants a certificate with `servedAddresses`.
+    /// The agent wants a certificate with `wishes`.
     public static func join(
-        _ addresses: [String], token tokenText: String, name: String, nodeID: NodeID, key: NodeKey,
-        servedAddresses: [IPAddress] = [], group: any EventLoopGroup, settings: TransportSettings = TransportSettings(),
+        _ addresses: [String], proof: JoinProof, name: String, nodeID: NodeID, key: NodeKey,
+        wishes: ServedNames = .none, group: any EventLoopGroup, settings: TransportSettings = TransportSettings(),
         now: UnixSeconds = .now(),
         logger: Logger
     ) async throws(TransportError) -> Joined {
         let request: Request
         do {
-            let token = try JoinToken.parse(tokenText, expecting: .agent, now: now)
-            let identity = try NodeIdentity(clusterID: token.clusterID, role: .agent, name: name, nodeID: nodeID)
+            let identity = try NodeIdentity(
+                clusterID: proof.verifier.clusterID, role: .agent, name: name, nodeID: nodeID)
             request = Request(
-                token: token, identity: identity, key: key,
-                csr: try key.certificateRequest(name: name, addresses: servedAddresses), now: now)
+                proof: proof, identity: identity, key: key,
+                csr: try key.certificateRequest(name: name, wishes: wishes), now: now)
         } catch {
             throw .joinRefused("\(error)")
         }
@@ -52,6 +53,7 @@ public enum JoinClient {
                 // A refusal by a reachable server is more informative than another server being unreachable.
                 if case .refused = last, case .unreachable = error { continue }
                 if case .joinRefused = last, case .unreachable = error, address != addresses.first { continue }
+                if proof.isIntroduction, Self.worth(of: error) < Self.worth(of: last) { continue }
                 last = error
             }
         }
@@ -59,7 +61,7 @@ public enum JoinClient {
     }
 
     private struct Request: Sendable {
-        let token: JoinToken
+        let proof: JoinProof
         let identity: NodeIdentity
         let key: NodeKey
         let csr: [UInt8]
@@ -68,7 +70,7 @@ public enum JoinClient {
         var wire: PeerRequest {
             var signing = PeerSignCertificate()
             signing.csrDer = Data(self.csr)
-            signing.token = self.token.text
+            signing.token = self.proof.text
             signing.name = self.identity.name
             signing.nodeID = self.identity.nodeID.rawValue
             signing.role = self.identity.role.rawValue
@@ -77,13 +79,12 @@ public enum JoinClient {
             return request
         }
 
-        /// Accepts an answer only if the certificate has the requested identity and comes from the CA that the token names.
+        /// Accepts an answer only if the certificate has the requested identity and comes from the trusted CA.
         func credentials(_ answer: PeerSignedCertificate) throws(CertificatesError) -> NodeCredentials {
             let credentials = try NodeCredentials(
                 certificateDER: Array(answer.certificateDer), key: self.key, caDER: Array(answer.caDer))
             let chain = [credentials.certificateDER, credentials.caDER]
-            guard try CertificateVerifier(token: self.token).verify(chainDER: chain, now: self.now) == self.identity
-            else {
+            guard try self.proof.verifier.verify(chainDER: chain, now: self.now) == self.identity else {
                 throw .untrustedCertificate("it is for \(credentials.identity), not for \(self.identity)")
             }
             return credentials
@@ -96,7 +97,7 @@ public enum JoinClient {
         let parsed = try PeerAddress(address)
         guard let payload = request.wire.encoded() else { throw .joinRefused("the request can't be encoded") }
         let tls = try TransportSecurity.joinContext()
-        let verifier = CertificateVerifier(token: request.token)
+        let verifier = request.proof.verifier
         let eventLoop = group.next()
         let answer = eventLoop.makePromise(of: PeerResponse.self)
         let deadline = eventLoop.scheduleTask(in: settings.joinTimeout.timeAmount) {
@@ -112,8 +113,9 @@ public enum JoinClient {
                     let handler = try NIOSSLClientHandler(context: tls, serverHostname: nil) { certificates, promise in
                         promise.succeed(peer.verify(certificates, with: verifier, now: now))
                     }
+                    let advice = request.proof.isIntroduction ? "; ca_file must contain ca.pem of this cluster" : ""
                     try channel.pipeline.syncOperations.addHandlers(
-                        handler, JoinHandler(payload, verified: peer, answer: answer, address: address))
+                        handler, JoinHandler(payload, verified: peer, answer: answer, address: address, advice: advice))
                 }
             }
         let connected = bootstrap.connect(to: parsed, on: eventLoop)
@@ -123,6 +125,9 @@ public enum JoinClient {
         do {
             let response = try await answer.futureResult.get()
             connected.whenSuccess { $0.close(promise: nil) }
+            if request.proof.isIntroduction, !response.error.isEmpty {
+                throw TransportError.refused(address: address, reason: Self.refusalOfJWT(response.error))
+            }
             return try Self.joined(response, request)
         } catch let error as TransportError {
             connected.whenSuccess { $0.close(promise: nil) }
@@ -130,6 +135,19 @@ public enum JoinClient {
         } catch {
             throw .unreachable(address: address, reason: "\(error)")
         }
+    }
+
+    /// A refusal of the JWT or the name says more than that of a server that can't check them, such as an older one. The
+    /// reasons of the latter begin with `this server`.
+    private static func worth(of error: TransportError) -> Int {
+        guard case .refused(_, let reason) = error else { return 0 }
+        return reason.hasPrefix("this server") ? 1 : 2
+    }
+
+    /// Older servers take a JWT for a join token.
+    private static func refusalOfJWT(_ text: String) -> String {
+        guard text.hasPrefix("\(CertificatesError.malformedToken(""))") else { return text }
+        return "this server's version has no auto_config: upgrade the servers, or join with a join token instead"
     }
 
     private static func joined(_ response: PeerResponse, _ request: Request) throws(TransportError) -> Joined {
@@ -146,6 +164,17 @@ public enum JoinClient {
     }
 }
 
+extension JoinProof {
+    /// Refuses a text that is no valid join token for an agent, before any server is asked.
+    public init(token text: String) throws(TransportError) {
+        do throws(CertificatesError) {
+            self.init(try JoinToken.parse(text, expecting: .agent))
+        } catch {
+            throw .joinRefused("\(error)")
+        }
+    }
+}
+
 /// Sends one request over a bootstrap connection and waits for the answer.
 private final class JoinHandler: ChannelInboundHandler {
     typealias InboundIn = ByteBuffer
@@ -155,13 +184,19 @@ private final class JoinHandler: ChannelInboundHandler {
     private let verified: VerifiedPeer
     private let answer: EventLoopPromise<PeerResponse>
     private let address: String
+    /// Follows the reason why a server is not trusted.
+    private let advice: String
     private var reader = FrameReader(limit: TransportSettings().frameBytesBeforeGreeting.rawValue)
 
-    init(_ payload: [UInt8], verified: VerifiedPeer, answer: EventLoopPromise<PeerResponse>, address: String) {
+    init(
+        _ payload: [UInt8], verified: VerifiedPeer, answer: EventLoopPromise<PeerResponse>, address: String,
+        advice: String
+    ) {
         self.payload = payload
         self.verified = verified
         self.answer = answer
         self.address = address
+        self.advice = advice
     }
 
     func userInboundEventTriggered(context: ChannelHandlerContext, event: Any) {
@@ -171,7 +206,7 @@ private final class JoinHandler: ChannelInboundHandler {
         context.fireUserInboundEventTriggered(event)
     }
 
-    /// Sends the token only to a server of the expected cluster.
+    /// Sends the proof only to a server of the expected cluster.
     private func secured(_ negotiated: String?, _ context: ChannelHandlerContext) {
         guard negotiated == ApplicationProtocol.join, self.verified.identity?.role == .server else {
             self.answer.fail(
@@ -217,7 +252,7 @@ private final class JoinHandler: ChannelInboundHandler {
     /// If the server's certificate was rejected, the server was reachable, so report a refusal.
     private func fail(_ reason: String) {
         self.answer.fail(
-            self.verified.failure.map { TransportError.refused(address: self.address, reason: $0) }
+            self.verified.failure.map { TransportError.refused(address: self.address, reason: $0 + self.advice) }
                 ?? TransportError.unreachable(address: self.address, reason: reason))
     }
 }

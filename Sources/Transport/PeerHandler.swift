@@ -53,8 +53,9 @@ public protocol PeerHandler: Sendable {
     func handle(_ request: PeerRequest, from peer: NodeIdentity) async -> PeerResponse
 
     /// Handles a certificate request from a node that has no certificate yet. The token in the request is the only
-    /// thing that is known about the sender.
-    func sign(_ request: PeerSignCertificate) async -> PeerResponse
+    /// proof of the sender.
+    /// - Parameter address: the sender's IP address.
+    func sign(_ request: PeerSignCertificate, from address: String) async -> PeerResponse
 
     /// Each accepted connection causes one `peerUp` and one `peerDown`. Connections of one peer may overlap, so count
     /// them or keep the newest.

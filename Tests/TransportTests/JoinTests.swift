@@ -10,7 +10,8 @@ import Units
         _ server: TestServer, token: String, name: String = "web-1", key: NodeKey = .generate()
     ) async throws -> JoinClient.Joined {
         try await JoinClient.join(
-            ["127.0.0.1:1", server.address, "127.0.0.1:2"], token: token, name: name, nodeID: NodeID(9), key: key,
+            ["127.0.0.1:1", server.address, "127.0.0.1:2"], proof: JoinProof(token: token), name: name,
+            nodeID: NodeID(9), key: key,
             group: group,
             settings: patient, logger: silent)
     }
@@ -61,6 +62,46 @@ import Units
         #expect(error == .refused(address: impostor.address, reason: "the other side is not a server of this cluster"))
         #expect(impostor.handler.seen.signings == 0)
         await impostor.stop()
+    }
+
+    private func refusalOfJWT(by server: TestServer, then next: String = "127.0.0.1:1", trusting cluster: TestCluster)
+        async -> String
+    {
+        let error = await self.refusal {
+            let proof = try JoinProof(
+                Introduction(datacenter: "dc1", jwt: "a.b.c"), trusting: [cluster.authority.certificateDER])
+            _ = try await JoinClient.join(
+                [server.address, next], proof: proof, name: "web-1", nodeID: NodeID(9), key: .generate(),
+                group: group, settings: patient, logger: silent)
+        }
+        await server.stop()
+        return error?.description ?? "joined"
+    }
+
+    @Test func aJWTIsShownNeitherToAnotherClusterNorToAnAgent() async throws {
+        let (cluster, theirs) = (try TestCluster(), try TestCluster())
+        let foreign = try await TestServer(theirs, handler: Recorder(authority: theirs.authority))
+        #expect(await self.refusalOfJWT(by: foreign, trusting: cluster).contains("ca_file must contain ca.pem"))
+        let agent = try await TestServer(
+            cluster, handler: Recorder(authority: cluster.authority),
+            credentials: cluster.credentials(.agent, "web-2", 8))
+        #expect(await self.refusalOfJWT(by: agent, trusting: cluster).contains("not a server of this cluster"))
+        #expect(foreign.handler.seen.signings == 0 && agent.handler.seen.signings == 0)
+    }
+
+    /// Like older servers, the recorder reads every proof as a join token.
+    @Test func aServerThatKnowsNoJWTIsNamedAsOlder() async throws {
+        let cluster = try TestCluster()
+        let server = try await TestServer(cluster, handler: Recorder(authority: cluster.authority))
+        #expect(await self.refusalOfJWT(by: server, trusting: cluster).contains("version has no auto_config"))
+    }
+
+    @Test func anOlderServerDoesNotHideTheReasonOfAnother() async throws {
+        let cluster = try TestCluster()
+        let refusing = try await TestServer(cluster, handler: Recorder(authority: nil))
+        let older = try await TestServer(cluster, handler: Recorder(authority: cluster.authority))
+        #expect(await self.refusalOfJWT(by: refusing, then: older.address, trusting: cluster).hasSuffix("not here"))
+        await older.stop()
     }
 
     @Test func aTokenThatIsNoGoodIsRefusedBeforeAnyServerIsAsked() async throws {

@@ -171,7 +171,7 @@ final class Recorder: PeerHandler {
         return response
     }
 
-    func sign(_ request: PeerSignCertificate) async -> PeerResponse {
+    func sign(_ request: PeerSignCertificate, from address: String) async -> PeerResponse {
         self.box.withLockedValue { $0.signings += 1 }
         guard let authority = self.authority else { return .failure(403, "not here") }
         do {

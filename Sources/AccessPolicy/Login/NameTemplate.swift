@@ -1,5 +1,5 @@
 /// Text with variables, such as `web-${value.team}`. `$${` stands for `${`.
-struct NameTemplate {
+package struct NameTemplate {
     private enum Part {
         case text(String)
         /// The column is that of the name's first character, from 1.
@@ -8,7 +8,7 @@ struct NameTemplate {
 
     private var parts: [Part] = []
 
-    init(_ text: String) throws(AccessRecordError) {
+    package init(_ text: String) throws(AccessRecordError) {
         let characters = Array(text)
         var plain = ""
         var place = 0
@@ -44,7 +44,7 @@ struct NameTemplate {
     }
 
     /// Throws if there is no value for a variable.
-    func filled(_ value: (String) -> String?) throws(AccessRecordError) -> String {
+    package func filled(_ value: (String) -> String?) throws(AccessRecordError) -> String {
         var text = ""
         for part in self.parts {
             switch part {

@@ -26,7 +26,7 @@ struct AgentFiles: Sendable {
         let files = PosixFileSystem()
         let directory = settings.dataDirectory
         let lock: HeldLock
-        let nodeID: NodeID
+        var nodeID: NodeID
         do throws(StorageError) {
             try files.createDirectory(directory)
             lock = HeldLock(lock: try files.lock("\(directory)/lock"))
@@ -42,6 +42,11 @@ struct AgentFiles: Sendable {
                 if let token, token.clusterID != found.identity.clusterID {
                     throw StartError.otherCluster(directory: found.identity.clusterID, key: token.clusterID)
                 }
+                if let trusted = settings.trustedCluster(), trusted != found.identity.clusterID {
+                    throw StartError.setting(
+                        "the data directory belongs to cluster \(found.identity.clusterID), but ca_file has the CA of cluster "
+                            + "\(trusted): to join that one, empty \(directory); otherwise use the right ca.pem")
+                }
                 // If the node has a new name or was away too long, the token admits it again.
                 let skew = CertificatePolicy().clockSkew
                 if found.identity.name != settings.nodeName || found.identity.role != .agent
@@ -51,6 +56,11 @@ struct AgentFiles: Sendable {
                 }
             }
             if credentials == nil, let text = settings.joinToken { _ = try JoinToken.parse(text, expecting: .agent) }
+            if credentials == nil, settings.introduction != nil, nodeID != key.nodeID {
+                nodeID = key.nodeID
+                try Self.replace("\(directory)/node-id", by: "\(nodeID.uuid)\n", files)
+                try files.syncDirectory(directory)
+            }
             // An agent with a certificate and without this file counts as one that an older version has joined.
             let mode = "\(directory)/\(AccessMode.fileName)"
             if credentials == nil, try files.size(mode) == nil {

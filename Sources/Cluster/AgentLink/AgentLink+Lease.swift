@@ -138,8 +138,7 @@ extension AgentLink {
             if learnsServers { await self.learnServers(wire, from: server) }
             let credentials: NodeCredentials = wire.security.credentials
             let names: ServedNames = ServedNames(
-                of: credentials.identity, datacenter: self.settings.datacenter, addresses: self.settings.servedAddresses
-            )
+                of: credentials.identity, datacenter: self.settings.datacenter, wishes: self.settings.servedNames)
             if self.state.withLock({ $0.renewalTimes.attemptIsDue(credentials, names: names, now: .now()) }) {
                 await self.renew(wire, at: server)
             }

@@ -46,6 +46,8 @@ public final class AgentLink: Sendable {
         /// True if the agent is about to stop and has found no server. Calls fail at once then.
         var hasGivenUp: Bool = false
         var renewalTimes: RenewalTimes = RenewalTimes()
+        /// The wishes that the last renewal did not bring.
+        var missingNames: [String] = []
         /// The addresses in the file of known servers.
         var written: [String] = []
 
@@ -165,12 +167,14 @@ public final class AgentLink: Sendable {
         }
     }
 
-    /// Requests the first certificate until a server issues one. If a server refuses the request, the process ends,
-    /// because a retry would change nothing.
+    /// Requests the first certificate until a server issues one. If a server refuses a join token, the process ends,
+    /// because a retry would change nothing. A JWT may be replaced, and a name may become free.
     private func joinCluster() async {
         var (told, attempts) = ("", 0)
         while !Task.isCancelled, self.state.withLock({ $0.wire == nil }) {
-            guard self.settings.joinToken != nil else { return self.settings.fatal(self.settings.tokenLack) }
+            guard self.settings.joinToken != nil || self.settings.introduction != nil else {
+                return self.settings.fatal(self.settings.tokenLack)
+            }
             self.findCandidates()
             let candidates = self.state.withLock { $0.core.candidates.addresses }
             // The search has no answer yet, and logs why.
@@ -192,6 +196,8 @@ public final class AgentLink: Sendable {
                     self.logger.warning("could not join yet", metadata: ["reason": "\(error)"])
                 }
                 (told, attempts) = ("\(error)", attempts + 1)
+                // Servers count the refusals of each address.
+                if case TransportError.refused = error { try? await Task.sleep(nanoseconds: 1_000_000_000) }
             }
             try? await Task.sleep(nanoseconds: 1_000_000_000)
         }
@@ -199,10 +205,10 @@ public final class AgentLink: Sendable {
 
     /// Gets the first certificate from one of these servers.
     func enter(at addresses: [String]) async throws {
-        guard let token = self.settings.joinToken else { throw TransportError.joinRefused(self.settings.tokenLack) }
         let joined = try await JoinClient.join(
-            addresses, token: token, name: self.settings.nodeName, nodeID: self.nodeID, key: self.key,
-            servedAddresses: self.settings.servedAddresses, group: self.group, settings: self.settings.transport,
+            addresses, proof: try await self.settings.proof(), name: self.settings.nodeName, nodeID: self.nodeID,
+            key: self.key,
+            wishes: self.settings.servedNames, group: self.group, settings: self.settings.transport,
             logger: self.logger)
         let directory = self.settings.dataDirectory
         try await self.files.run { try joined.credentials.save(in: directory) }
@@ -215,8 +221,7 @@ public final class AgentLink: Sendable {
         do {
             var request = PeerRequest()
             request.signCertificate.csrDer = .init(
-                try self.key.certificateRequest(
-                    name: self.settings.nodeName, addresses: self.settings.servedAddresses))
+                try self.key.certificateRequest(name: self.settings.nodeName, wishes: self.settings.servedNames))
             request.signCertificate.name = self.settings.nodeName
             request.signCertificate.nodeID = self.nodeID.rawValue
             request.signCertificate.role = NodeRole.agent.rawValue
@@ -230,9 +235,26 @@ public final class AgentLink: Sendable {
             try await self.files.run { try renewed.save(in: directory) }
             try self.use(renewed)
             self.logger.info("certificate renewed", metadata: ["until": "\(renewed.expiry)"])
+            self.warnOfMissingNames(in: renewed)
         } catch {
             self.logger.warning("the certificate could not be renewed", metadata: ["error": "\(error)"])
         }
+    }
+
+    private func warnOfMissingNames(in credentials: NodeCredentials) {
+        let (wishes, granted) = (self.settings.servedNames, credentials.names)
+        let addresses = wishes.addresses.filter { !granted.addresses.contains($0) }.compactMap {
+            (try? SocketAddress(packedIPAddress: ByteBuffer(bytes: $0.bytes), port: 0))?.ipAddress
+        }
+        let missing = wishes.dns.filter { !granted.dns.contains($0) } + addresses
+        let before = self.state.withLock { state in
+            defer { state.missingNames = missing }
+            return state.missingNames
+        }
+        if missing.isEmpty || missing == before { return }
+        self.logger.warning(
+            "the certificate lacks names: they belong to another node, or the server's version does not know dns_san",
+            metadata: ["names": "\(missing.joined(separator: ","))"])
     }
 
     /// Returns as soon as a server was found for the first time.

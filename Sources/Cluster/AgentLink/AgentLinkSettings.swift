@@ -1,3 +1,4 @@
+import Certificates
 import Transport
 import Units
 
@@ -9,7 +10,7 @@ public struct AgentLinkSettings: Sendable {
     public var advertiseAddress: String
     public var serverPort = 8300
     /// Where clients reach the HTTP API of this agent, for its certificate.
-    public var servedAddresses: [IPAddress] = []
+    public var servedNames = ServedNames.none
     public var httpPort = 8500
     public var dnsPort = 8600
     /// The servers' RPC addresses, `host:port`.
@@ -21,6 +22,10 @@ public struct AgentLinkSettings: Sendable {
     public var joinToken: String?
     /// The file from which the token was read. It is part of the error if the file was missing.
     public var joinTokenFile: String?
+    /// Returns the JWT that replaces the join token. It is called for each attempt to get the first certificate.
+    public var introduction: (@Sendable () async throws -> JoinProof)?
+    /// Returns the id of the cluster whose CA goes with the JWT, or nil if that is unknown. It may block.
+    public var trustedCluster: @Sendable () -> String? = { nil }
     /// False to disable this node's network coordinates.
     public var hasCoordinates = true
     public var transport = TransportSettings()
@@ -37,6 +42,12 @@ public struct AgentLinkSettings: Sendable {
         self.advertiseAddress = advertiseAddress
         self.join = join
         self.fatal = fatal
+    }
+
+    func proof() async throws -> JoinProof {
+        if let introduction { return try await introduction() }
+        guard let joinToken else { throw TransportError.joinRefused(self.tokenLack) }
+        return try JoinProof(token: joinToken)
     }
 
     var tokenLack: String {

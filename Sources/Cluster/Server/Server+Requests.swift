@@ -49,7 +49,11 @@ struct ServerPeerHandler: PeerHandler {
         await self.server.handle(request, from: peer)
     }
 
-    func sign(_ request: PeerSignCertificate) async -> PeerResponse { self.server.sign(request, for: nil) }
+    func sign(_ request: PeerSignCertificate, from address: String) async -> PeerResponse {
+        guard let introduction = Introduction(request.token) else { return self.server.sign(request, for: nil) }
+        let answer = self.server.handlers.withLock { $0.introductions }
+        return await answer?(request, introduction, address) ?? .failure(503, "this server is starting")
+    }
 
     func peerUp(_ peer: RemotePeer) { self.server.introduce(peer) }
 }
@@ -235,8 +239,8 @@ extension Server {
         return response
     }
 
-    /// `peer` is nil for an agent that has no certificate yet.
-    func sign(_ request: PeerSignCertificate, for peer: NodeIdentity?) -> PeerResponse {
+    /// `peer` is nil for an agent that shows a join token.
+    package func sign(_ request: PeerSignCertificate, for peer: NodeIdentity?) -> PeerResponse {
         if self.loop.published.withLock({ $0.registry.isRevoked(NodeID(request.nodeID)) }) {
             return .failure(403, "node \(NodeID(request.nodeID)) was removed from the cluster")
         }

@@ -10,18 +10,33 @@ extension Server {
     public var credentials: NodeCredentials { self.security.credentials }
 
     /// The names for the certificate of a client agent that wants to be reached at `wishes`.
-    func servedNames(of identity: NodeIdentity, at wishes: [IPAddress]) -> ServedNames {
+    func servedNames(of identity: NodeIdentity, at wishes: ServedNames) -> ServedNames {
         let registry = self.loop.published.withLock { $0.registry }
         let servers = self.currentConfiguration.allMembers.filter { $0.id != identity.nodeID }
-        var taken = Set(servers.compactMap { (try? PeerAddress($0.address))?.host }.compactMap { IPAddress($0) })
-        var isNameTaken = servers.contains { $0.name.lowercased() == identity.name.lowercased() }
+        let (own, reserved) = (identity.name.lowercased(), self.settings.reservedNames)
+        var addresses = Set(servers.compactMap { (try? PeerAddress($0.address))?.host }.compactMap { IPAddress($0) })
+        addresses.formUnion(reserved.addresses.map(\.unmapped))
+        var names = Set(servers.map { $0.name.lowercased() })
+        // An agent that has lost its disk replaces the failed node of its name.
+        let replaces = registry.check(Registry.agentCheckID, onNode: own)?.status == .critical
         for node in registry.allNodes().value where node.id != identity.nodeID.uuid {
-            if let address = IPAddress(node.address) { taken.insert(address) }
-            if node.name.lowercased() == identity.name.lowercased() { isNameTaken = true }
+            if replaces, node.name.lowercased() == own { continue }
+            if let address = IPAddress(node.address) { addresses.insert(address) }
+            names.insert(node.name.lowercased())
         }
-        var names = ServedNames(
-            of: identity, datacenter: self.settings.datacenter, addresses: wishes.filter { !taken.contains($0) })
-        if isNameTaken { names.dns.removeAll { $0 == identity.name.lowercased() } }
-        return names
+        let dns = wishes.dns.filter { name in
+            let complaint = ServedNames.complaint(
+                about: name, of: own, role: identity.role, datacenter: self.settings.datacenter,
+                domains: self.settings.domains)
+            // `web-1.example.com` and `web-1.node.consul` are names of `web-1`.
+            let ends = name.indices.filter { name[$0] == "." } + [name.endIndex]
+            let isOfOther = ends.contains { names.contains(String(name[..<$0])) }
+            let isReserved = reserved.dns.contains(name) || reserved.dns.contains("*\(name[ends[0]...])")
+            return complaint == nil && !isOfOther && !isReserved
+        }
+        let granted = ServedNames(dns: dns, addresses: wishes.addresses.filter { !addresses.contains($0.unmapped) })
+        var served = ServedNames(of: identity, datacenter: self.settings.datacenter, wishes: granted)
+        if names.contains(own) { served.dns.removeAll { $0 == own } }
+        return served
     }
 }

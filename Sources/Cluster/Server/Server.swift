@@ -56,6 +56,7 @@ public final class Server: Sendable {
         var http: (@Sendable (PeerHTTPRequest, _ agent: String) async -> PeerHTTPResponse)?
         var httpOnLoop: HTTPOnLoop?
         var dns: DNSHandler?
+        var introductions: IntroductionHandler?
         /// Nil while access control is off.
         var callers: (any CallerDirectory)?
     }
@@ -140,6 +141,14 @@ public final class Server: Sendable {
             $0.httpOnLoop = httpOnLoop
             $0.dns = dns
         }
+    }
+
+    /// Answers a client agent that asks for its first certificate with a JWT.
+    package typealias IntroductionHandler =
+        @Sendable (PeerSignCertificate, Introduction, _ address: String) async -> PeerResponse
+
+    package func takeIntroductions(_ handler: @escaping IntroductionHandler) {
+        self.handlers.withLock { $0.introductions = handler }
     }
 
     /// From now on, client agents need the rights of a token to register services.

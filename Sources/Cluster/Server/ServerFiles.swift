@@ -211,8 +211,7 @@ struct ServerFiles: Sendable {
         _ authority: CertificateAuthority, _ identity: NodeIdentity, _ key: NodeKey, _ settings: ServerSettings,
         now: UnixSeconds = .now()
     ) throws(CertificatesError) -> NodeCredentials {
-        let names = ServedNames(
-            of: identity, datacenter: settings.datacenter, addresses: settings.servedAddresses)
+        let names = ServedNames(of: identity, datacenter: settings.datacenter, wishes: settings.servedNames)
         return try authority.issue(identity, key: key, names: names, now: now)
     }
 }

@@ -16,7 +16,11 @@ public struct ServerSettings: Sendable {
     public var advertiseAddress: String
     public var serverPort = 8300
     /// Where clients reach the HTTP API of this server, for its certificate.
-    public var servedAddresses: [IPAddress] = []
+    public var servedNames = ServedNames.none
+    /// Those of them that the operator has added. No client agent gets them.
+    public var reservedNames = ServedNames.none
+    /// The domains of DNS. Client agents get only the names of their own nodes in them.
+    public var domains: [String] = []
     /// 0 means that there is no listener.
     public var httpPort = 8500
     public var dnsPort = 8600

@@ -93,7 +93,8 @@ private struct Port {
         }
         for request in requests {
             let issued = try? self.authority.sign(
-                csrDER: request.der, as: self.identity, granting: { ServedNames(dns: [], addresses: $0) }, now: self.now
+                csrDER: request.der, as: self.identity, granting: { ServedNames(dns: [], addresses: $0.addresses) },
+                now: self.now
             )
             guard let issued else { continue }
             let found = try self.verifiers[0].verify(chainDER: [issued], now: self.now)

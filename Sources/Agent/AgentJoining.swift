@@ -1,0 +1,46 @@
+import AccessPolicy
+import AgentConfig
+import Audit
+import AutoConfig
+import Certificates
+import Cluster
+import Logging
+import NIOPosix
+import Protocol
+import Raft
+import Transport
+import Units
+
+/// Connects both sides of `auto_config` to their node.
+enum AgentJoining {
+    /// Returns the function that reads a client agent's JWT and CA, anew for each attempt. Nil without `auto_config`.
+    static func introduction(
+        _ configuration: AgentConfiguration, _ logger: Logger
+    ) -> (@Sendable () async throws -> JoinProof)? {
+        guard let files = configuration.introduction else { return nil }
+        if let name = IntroductionFiles.variable?.name, files.token != nil || files.tokenFile != nil {
+            logger.warning("\(name) is set, so auto_config.intro_token and intro_token_file have no effect")
+        }
+        return { [datacenter = configuration.datacenter] in
+            try await NIOThreadPool.singleton.runIfActive { try files.proof(datacenter: datacenter) }
+        }
+    }
+
+    /// From now on, the server answers client agents that show a JWT.
+    static func admit(
+        at server: Server, _ configuration: AgentConfiguration, identities: any IdentityProviders, audit: AuditTrail?,
+        logger: Logger
+    ) {
+        let signer = NodeAdmission.Signer(
+            clusterID: server.clusterID, datacenter: configuration.datacenter,
+            nodes: { [weak server] in
+                guard let server, let view = try? await server.view(.default, timeout: .seconds(3)) else { return nil }
+                let members = server.currentConfiguration.allMembers.map { ($0.id, $0.name) }
+                return KnownNodes(view.registry, servers: Dictionary(members) { $1 })
+            },
+            sign: { [weak server] in server?.sign($0, for: $1) ?? .failure(503, "this server is stopping") })
+        let admission = NodeAdmission(
+            configuration.admission, signer: signer, identities: identities, audit: audit, logger: logger)
+        server.takeIntroductions { await admission.answer($0, $1, from: $2) }
+    }
+}

@@ -1,0 +1,144 @@
+import AccessPolicy
+import Audit
+import Authentication
+import Certificates
+import ClusterAPI
+import Logging
+import Protocol
+import Synchronization
+import Transport
+import Units
+
+/// A server's answer to a client agent that asks for its first certificate with a JWT. It signs for this one name, and only
+/// as a client agent. No text that it logs or returns contains a part of the JWT.
+public final class NodeAdmission: Sendable {
+    /// What this needs of its server.
+    public struct Signer: Sendable {
+        var clusterID: String
+        var datacenter: String
+        var nodes: @Sendable () async -> KnownNodes?
+        var sign: @Sendable (PeerSignCertificate, NodeIdentity) -> PeerResponse
+
+        /// - Parameters:
+        ///   - nodes: reads them linearizably. Returns nil without a leader.
+        ///   - sign: answers the request as one of this node.
+        public init(
+            clusterID: String, datacenter: String, nodes: @escaping @Sendable () async -> KnownNodes?,
+            sign: @escaping @Sendable (PeerSignCertificate, NodeIdentity) -> PeerResponse
+        ) {
+            self.clusterID = clusterID
+            self.datacenter = datacenter
+            self.nodes = nodes
+            self.sign = sign
+        }
+    }
+
+    private struct Refusal: Error {
+        var status: UInt32 = 403
+        var text: String
+    }
+
+    /// No auth method can have this name, so the provider's keys are kept apart.
+    private static let method = "auto_config.authorization"
+
+    private let rules: AdmissionRules?
+    private let signer: Signer
+    private let identities: any IdentityProviders
+    private let audit: AuditTrail?
+    private let logger: Logger
+    private let refusals = Mutex(WrongTokens())
+    private let logged = LogThrottle()
+
+    /// - Parameter rules: nil to refuse every JWT.
+    public init(
+        _ rules: AdmissionRules?, signer: Signer, identities: any IdentityProviders, audit: AuditTrail?, logger: Logger
+    ) {
+        self.rules = rules
+        self.signer = signer
+        self.identities = identities
+        self.audit = audit
+        self.logger = logger
+    }
+
+    /// - Parameter address: the IP address of the sender.
+    public func answer(
+        _ request: PeerSignCertificate, _ introduction: Introduction, from address: String
+    ) async -> PeerResponse {
+        // The name goes into selectors and logs, so its characters are checked first.
+        let node = try? NodeIdentity(
+            clusterID: self.signer.clusterID, role: .agent, name: request.name, nodeID: NodeID(request.nodeID))
+        var event = AuditEvent(.rpc, .done, action: "auto_config", resource: node?.name ?? "")
+        event.address = address
+        do throws(Refusal) {
+            guard let node else { throw Refusal(text: "the node's name or id is not valid") }
+            guard request.role == node.role.rawValue else { throw Refusal(text: "a JWT admits only client agents") }
+            try await self.check(introduction, of: node)
+            guard NodeKey.nodeID(inRequest: Array(request.csrDer)) == node.nodeID else {
+                throw Refusal(text: "the node's id does not belong to its key")
+            }
+            let response = try await self.sign(request, for: node, event)
+            self.logger.info(
+                "admitted a client agent by its JWT", metadata: ["name": "\(node.name)", "address": "\(address)"])
+            return response
+        } catch {
+            event.outcome = .refused
+            return self.refuse(error, event)
+        }
+    }
+
+    private func check(_ introduction: Introduction, of node: NodeIdentity) async throws(Refusal) {
+        guard let rules else {
+            throw Refusal(text: "this server takes no JWT: set auto_config.authorization on all servers")
+        }
+        let identity: ProvenIdentity
+        do throws(LoginFailure) {
+            identity = try await self.identities.identity(of: introduction.jwt, by: rules.method, method: Self.method)
+        } catch {
+            throw Refusal(text: "the JWT is not accepted: \(error.text)")
+        }
+        if let text = rules.refusal(of: identity, as: node.name) { throw Refusal(text: text) }
+        // Only the holder of a valid JWT learns anything about the cluster.
+        guard introduction.datacenter == self.signer.datacenter else {
+            throw Refusal(text: "the node is in another datacenter: set datacenter = \"\(self.signer.datacenter)\"")
+        }
+        guard let nodes = await self.signer.nodes() else {
+            throw Refusal(status: 503, text: "this server has no leader")
+        }
+        if let text = nodes.conflict(with: node) { throw Refusal(text: text) }
+    }
+
+    /// With an enforced audit file, the certificate leaves only when its line is on the disk.
+    private func sign(
+        _ request: PeerSignCertificate, for node: NodeIdentity, _ event: AuditEvent
+    ) async throws(Refusal) -> PeerResponse {
+        let response = self.signer.sign(request, node)
+        guard response.error.isEmpty else { throw Refusal(text: response.error) }
+        guard let audit, audit.isEnforced else {
+            self.audit?.write(event)
+            return response
+        }
+        do throws(AuditFailure) { try audit.admit() } catch { throw Refusal(status: 503, text: "\(error)") }
+        let isWritten = await withCheckedContinuation { continuation in
+            audit.write(event, isAdmitted: true) { continuation.resume(returning: $0) }
+        }
+        guard isWritten else { throw Refusal(status: 503, text: "the server's audit file can't be written") }
+        return response
+    }
+
+    /// An address that was refused too often gets no reason and no line in the log. A valid JWT from there still works.
+    private func refuse(_ refusal: Refusal, _ event: AuditEvent) -> PeerResponse {
+        var event = event
+        let sender = TokenSender(address: event.address, agent: "")
+        let isFlood = self.refusals.withLock { $0.note(sender, at: SystemClock.now()) }
+        // The audit file counts equal events in one line.
+        if isFlood { event.resource = "" }
+        self.audit?.write(event)
+        if isFlood { return .failure(429, "too many JWTs from this address were refused: see the server's log") }
+        if self.logged.isNew(refusal.text, of: "\(event.address) \(event.resource)") {
+            self.logger.warning(
+                "refused a client agent with a JWT",
+                metadata: ["name": "\(event.resource)", "address": "\(event.address)", "reason": "\(refusal.text)"])
+        }
+        return .failure(refusal.status, refusal.text)
+    }
+}

@@ -1,0 +1,84 @@
+import Cryptography
+import Units
+
+/// The JWT with which a client agent asks for its first certificate (`auto_config`). It travels in place of a join token,
+/// so older servers refuse it as a malformed one.
+public struct Introduction: Sendable, CustomStringConvertible {
+    /// The one in the agent's configuration.
+    public let datacenter: String
+    /// Secret.
+    public let jwt: String
+
+    /// A request of a node without a certificate has at most 64 KiB.
+    public static let bytesMax = 32 * 1024
+    private static let prefix = "serai-jwt-1."
+
+    public init(datacenter: String, jwt: String) {
+        self.datacenter = datacenter
+        self.jwt = jwt
+    }
+
+    /// Nil for a join token, and for any other text.
+    public init?(_ text: String) {
+        guard text.hasPrefix(Self.prefix) else { return nil }
+        let rest = text.dropFirst(Self.prefix.count)
+        let datacenter = rest.prefix { $0 != "." }
+        self.init(datacenter: String(datacenter), jwt: String(rest.dropFirst(datacenter.count + 1)))
+    }
+
+    var text: String { "\(Self.prefix)\(self.datacenter).\(self.jwt)" }
+
+    public var description: String { "a JWT" }
+}
+
+/// What a client agent without a certificate shows to a server, and how it recognizes the servers first.
+public struct JoinProof: Sendable, CustomStringConvertible {
+    /// Secret.
+    public let text: String
+    public let verifier: CertificateVerifier
+    public let isIntroduction: Bool
+
+    public init(_ token: JoinToken) {
+        self.text = token.text
+        self.verifier = CertificateVerifier(token: token)
+        self.isIntroduction = false
+    }
+
+    /// - Parameter authorities: certificates in DER. One of them must be the CA of a cluster. All others are ignored, so
+    ///   that no other CA can vouch for a server.
+    public init(_ introduction: Introduction, trusting authorities: [[UInt8]]) throws(CertificatesError) {
+        var clusters: [String: [UInt8]] = [:]
+        for der in authorities {
+            guard let name = (try? CertificateVerifier.parse(der))?.subject.commonName,
+                name.hasPrefix(CertificateAuthority.namePrefix)
+            else { continue }
+            clusters[String(name.dropFirst(CertificateAuthority.namePrefix.count))] = der
+        }
+        guard let cluster = clusters.first, clusters.count == 1 else {
+            throw .invalidSetting(
+                "it has the CAs of \(clusters.count) clusters, but needs one: ca.pem from the data directory of a server"
+            )
+        }
+        self.text = introduction.text
+        self.verifier = try CertificateVerifier(clusterID: cluster.key, caDER: cluster.value)
+        self.isIntroduction = true
+    }
+
+    public var description: String { self.isIntroduction ? "a JWT" : "a join token" }
+}
+
+// An agent that joins with a JWT can't choose its id. With the id of another node it could take over that node's services, or
+// make the catalog remove that node.
+extension NodeKey {
+    /// The id of an agent that joins with a JWT and this key.
+    public var nodeID: NodeID { Self.nodeID(of: self.key.publicKey) }
+
+    /// The same for the key in a PKCS #10 request. Nil if that is malformed. Its signature is not checked.
+    public static func nodeID(inRequest der: [UInt8]) -> NodeID? {
+        (try? CertificateRequest(der: der)).map { Self.nodeID(of: $0.publicKey) }
+    }
+
+    private static func nodeID(of key: PublicKey) -> NodeID {
+        NodeID(random: publicKeyHash(key).prefix(8).reduce(UInt64(0)) { $0 << 8 | UInt64($1) })
+    }
+}
