@@ -3,10 +3,10 @@ import HTTPAPI
 // The settings for HTTPS, xDS over TLS, and Unix sockets. RPC has its own certificates and uses none of these keys.
 extension AgentConfiguration {
     mutating func takeHTTPS(_ reader: ConfigurationReader) throws(AgentConfigurationError) {
-        func text(_ key: String) -> String? {
-            let all = ["tls.https.\(key)", "tls.defaults.\(key)", key].lazy.compactMap { reader.text($0) }
-            return all.first { !$0.isEmpty }
+        func path(_ key: String) -> String? {
+            ["tls.https.\(key)", "tls.defaults.\(key)", key].first { reader.text($0)?.isEmpty == false }
         }
+        func text(_ key: String) -> String? { path(key).flatMap { reader.text($0) } }
         let verifies =
             reader.flag("tls.https.verify_incoming") ?? reader.flag("tls.defaults.verify_incoming")
             ?? reader.flag("verify_incoming_https") ?? reader.flag("verify_incoming") ?? false
@@ -29,7 +29,9 @@ extension AgentConfiguration {
             self.problems.append(.invalid(key: "verify_incoming", why: why, place: nil))
             settings.verifiesClients = false
         }
-        if let version = text("tls_min_version") { settings.minimumVersion = try Self.version(version) }
+        if let key = path("tls_min_version"), let version = reader.text(key) {
+            settings.minimumVersion = try Self.version(version, of: key)
+        }
         self.https = settings
     }
 
@@ -66,12 +68,14 @@ extension AgentConfiguration {
     }
 
     /// Accepts both of Consul's spellings. Versions before 1.2 are accepted but mean 1.2.
-    private static func version(_ text: String) throws(AgentConfigurationError) -> TLSListenerSettings.Version {
+    private static func version(_ text: String, of key: String) throws(AgentConfigurationError)
+        -> TLSListenerSettings.Version
+    {
         switch text.lowercased() {
         case "tlsv1_3", "tls13": .tls13
         case "tlsv1_2", "tls12", "tlsv1_1", "tls11", "tlsv1_0", "tls10", "tls_auto": .tls12
         default:
-            throw .invalid(key: "tls_min_version", why: "must be TLSv1_2 or TLSv1_3, not \(text)", place: nil)
+            throw .invalid(key: key, why: "must be TLSv1_2 or TLSv1_3, not \(text)", place: nil)
         }
     }
 

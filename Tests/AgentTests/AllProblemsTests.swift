@@ -47,6 +47,12 @@ struct AllProblemsTests {
         #expect(found.count == expected.count && zip(found, expected).allSatisfy { $0.hasPrefix($1) }, "\(found)")
     }
 
+    @Test func aWrongVersionOfTLSIsNamedWhereItStands() throws {
+        let keys = "ports { https = 8501 }\ntls { defaults { tls_min_version = \"x\" } }\n"
+        let found = try self.examined(["a.hcl": Self.alone, "b.hcl": keys]).problems
+        #expect(found == ["b.hcl:2:18: tls.defaults.tls_min_version: must be TLSv1_2 or TLSv1_3, not x"])
+    }
+
     @Test func aFileThatCantBeParsedHidesNoOther() throws {
         let found = try self.examined(["a.hcl": "data_dir = ", "b.json": "{", "c.hcl": "node_name = \"a b\""])
         #expect(found.problems.map { $0.prefix(5) } == ["a.hcl", "b.jso", "c.hcl"])
