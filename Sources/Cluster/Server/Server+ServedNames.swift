@@ -24,6 +24,9 @@ extension Server {
             if let address = IPAddress(node.address) { addresses.insert(address) }
             names.insert(node.name.lowercased())
         }
+        func isReserved(_ name: String) -> Bool {
+            reserved.dns.contains(name) || reserved.dns.contains("*\(name.drop { $0 != "." })")
+        }
         let dns = wishes.dns.filter { name in
             let complaint = ServedNames.complaint(
                 about: name, of: own, role: identity.role, datacenter: self.settings.datacenter,
@@ -31,12 +34,12 @@ extension Server {
             // `web-1.example.com` and `web-1.node.consul` are names of `web-1`.
             let ends = name.indices.filter { name[$0] == "." } + [name.endIndex]
             let isOfOther = ends.contains { names.contains(String(name[..<$0])) }
-            let isReserved = reserved.dns.contains(name) || reserved.dns.contains("*\(name[ends[0]...])")
-            return complaint == nil && !isOfOther && !isReserved
+            return complaint == nil && !isOfOther && !isReserved(name)
         }
         let granted = ServedNames(dns: dns, addresses: wishes.addresses.filter { !addresses.contains($0.unmapped) })
         var served = ServedNames(of: identity, datacenter: self.settings.datacenter, wishes: granted)
-        if names.contains(own) { served.dns.removeAll { $0 == own } }
+        // An agent chooses its node name, too.
+        if names.contains(own) || isReserved(own) { served.dns.removeAll { $0 == own } }
         return served
     }
 }

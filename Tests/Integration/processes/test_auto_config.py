@@ -262,6 +262,15 @@ def test_further_names_are_served_and_follow_the_configuration(cluster, issuer, 
     assert own - {"192.0.2.7"} <= served_names(agent, "grpc_tls", "api.example")
 
 
+@pytest.mark.parametrize("name", ["servers.example", "b.all.example"])
+def test_a_node_name_brings_no_name_of_the_servers(issuer, new_agent, name):
+    agent = new_agent(name)
+    introduce(agent, issuer, name)
+    agent.start()
+    names = served_names(agent)
+    assert "client.dc1.consul" in names and name not in names
+
+
 def test_validate_says_what_an_agent_lacks(issuer, new_agent):
     agent = new_agent()
     done = run(SERAI, "validate", agent.write_config())
