@@ -94,7 +94,7 @@ enum ConfigurationKeys {
             "port for xDS with TLS, usually 8503; without a certificate in `tls.grpc`, the cluster's CA signs one",
             flags: ["grpc-tls-port": "xDS port with TLS; off by default"]),
         ConfigurationKey(
-            path: "ports.serf_lan", shape: .count, support: .ignored,
+            path: "ports.serf_lan", shape: .any, support: .ignored,
             about: "there is no gossip; only in `retry_join` this port stands for `ports.server`",
             setting: .count(\.ports.gossip)),
         .ignored("ports.serf_wan", noGossip),

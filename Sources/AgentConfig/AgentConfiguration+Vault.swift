@@ -60,7 +60,8 @@ extension ConfigurationKeys {
         .used(
             "connect.ca_config.private_key_type", .text, default: "`ec`",
             "`ec` or `rsa`, for a root that Vault creates. All other keys are P-256"),
-        .used("connect.ca_config.private_key_bits", .count, default: "256; 2048 for `rsa`", "its size"),
+        // Consul takes the number and the flag as text, too. `VaultSettings` checks them.
+        .used("connect.ca_config.private_key_bits", .any, default: "256; 2048 for `rsa`", "its size"),
         .used(
             "connect.ca_config.ca_file", .text, default: "the system's",
             "the CAs that Vault's certificate is checked with"),
@@ -70,7 +71,7 @@ extension ConfigurationKeys {
         .used(
             "connect.ca_config.tls_server_name", .text, default: "the host of `address`",
             "the name that Vault's certificate must have"),
-        .used("connect.ca_config.tls_skip_verify", .flag, default: "false", "accepts any certificate of Vault"),
+        .used("connect.ca_config.tls_skip_verify", .any, default: "false", "accepts any certificate of Vault"),
         .ignored("connect.ca_config.intermediate_pki_path", VaultSettings.noIntermediateMount),
         .ignored("connect.ca_config.intermediate_pki_namespace", VaultSettings.noIntermediateMount),
     ]

@@ -22,6 +22,16 @@ import VaultCA
         #expect(made.meshAuthority.leafLife == 7200 && made.warnings.isEmpty)
     }
 
+    @Test func aNumberAndAFlagMayBeText() throws {
+        let keys = #"address = "http://v", token = "t", root_pki_path = "r", tls_skip_verify = "true""#
+        #expect(try load("-dev", "-hcl", self.block(keys + #", private_key_bits = "384""#)).meshVault != nil)
+        let wrong = self.block(keys + #", private_key_bits = "7""#)
+        #expect(complaint("-dev", "-hcl", wrong).contains("PrivateKeyBits: must be one of"))
+        // Released versions have ignored these keys with any value.
+        let released = self.block(#"private_key_bits = "256""#, provider: "consul") + #" ports { serf_lan = "8301" }"#
+        #expect(try load("-dev", "-hcl", released).warnings.count == 2)
+    }
+
     @Test func aLoginIsReadFromItsBlocks() throws {
         let login = #"auth_method { type = "jwt", params { role = "serai", path = "/jwt" } }"#
         let made = try load("-dev", "-hcl", self.block(#"address = "http://v", root_pki_path = "r", \#(login)"#))
