@@ -191,8 +191,8 @@ let modules: [Module] = [
     Module(
         name: "ACLRoutes",
         imports: [
-            "Units", "JSON", "Protocol", "Registry", "AccessPolicy", "Cryptography", "WebClient", "ClusterAPI",
-            "Authentication", "LocalAgent", "HTTPAPI",
+            "Units", "TextFiles", "JSON", "Protocol", "Registry", "AccessPolicy", "Cryptography", "WebClient",
+            "ClusterAPI", "Authentication", "LocalAgent", "HTTPAPI",
         ],
         products: [nioCore, logging], tested: false, optimized: false),
     Module(

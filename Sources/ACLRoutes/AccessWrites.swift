@@ -3,9 +3,15 @@ import ClusterAPI
 import HTTPAPI
 import Logging
 import Registry
+import TextFiles
+
+extension AccessRecordError {
+    /// Terraform sends the rules of a file as they are, also with spaces that only look like plain ones.
+    fileprivate var shown: String { PlainText.showingSpaces(in: self.text) }
+}
 
 extension APIError {
-    init(_ error: AccessRecordError) { self.init(500, error.text) }
+    init(_ error: AccessRecordError) { self.init(500, error.shown) }
 
     /// Consul has another status here than for policies and roles, and clients count on it.
     static let noToken = APIError(403, "token does not exist: ACL not found")
@@ -47,7 +53,7 @@ extension HTTPAPI {
                     return .put(try body(registry))
                 } catch {
                     request.auditNote?.keep()
-                    throw .refused(status: 500, text: error.text)
+                    throw .refused(status: 500, text: error.shown)
                 }
             }
         }

@@ -28,6 +28,16 @@ import Units
         #expect(await self.access.ask("GET", path, as: root).body.contains(#""Rules":"""#))
     }
 
+    @Test("A no-break space in the rules of a request is named")
+    func noBreakSpace() async {
+        let root = await self.access.bootstrap()
+        let id = await self.access.ask("PUT", "acl/policy", #"{"Name":"p"}"#, as: root).text("ID")
+        for path in ["acl/policy", "acl/policy/" + id] {
+            let answer = await self.access.ask("PUT", path, #"{"Name":"q","Rules":"acl\u00a0= \"read\""}"#, as: root)
+            #expect(answer.status == 500 && answer.body.contains("<no-break space>"), "\(answer.body)")
+        }
+    }
+
     @Test("An answer repeats the namespace and the partition only if the request names them")
     func defaults() async {
         let root = await self.access.bootstrap()
