@@ -305,6 +305,13 @@ def is_removed() -> bool:
 
 def test_down_removes_all_of_it(platform):
     assert len(processes()) > 30
+    # A socket in the user's /tmp would stay.
+    tables = [pathlib.Path(f"/proc/{pid}/net/unix") for pid, line in processes().items() if "nomad" in line]
+    sockets = ""
+    for table in tables:
+        with contextlib.suppress(OSError):
+            sockets += table.read_text()
+    assert "/run/tmp/plugin" in sockets and " /tmp/" not in sockets
     platform.follow(PAGE.block("make platform-down"))
     assert is_removed()
     assert own_network() == platform.network
@@ -356,6 +363,7 @@ def test_a_taken_port_is_named_with_a_way_out():
 
 def test_down_keeps_a_folder_that_is_not_its_own(folder):
     (folder / "notes").write_text("mine")
+    (folder / "platform.log").write_text("mine, too")
     done = run(RUN, "down", env={"PLATFORM_DIR": str(folder)}, check=False)
     assert done.returncode == 1
     assert "PLATFORM_DIR" in done.stderr

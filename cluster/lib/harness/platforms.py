@@ -29,6 +29,8 @@ from .web import request
 
 SOURCE = ROOT / "cluster/platform"
 SECRETS = pathlib.Path("/run/secrets")
+#: For the sockets of Nomad and OpenTofu. In the real /tmp, they would stay when the platform is killed.
+TEMPORARY = pathlib.Path("/run/tmp")
 #: Has the network namespace of each machine under its name.
 NAMESPACES = pathlib.Path("/run/machines")
 #: Within the platform. The user has a tunnel to each.
@@ -87,7 +89,7 @@ class Platform(Machines):
         self.first = self.servers[0]
         config = (SOURCE / "machines/vault.hcl").read_text()
         self.vault = Vault(self, self.first.folder / "vault", config, port=PORTS["Vault"], inside=self.first.inside)
-        for folder in (SECRETS, NAMESPACES):
+        for folder in (SECRETS, TEMPORARY, NAMESPACES):
             folder.mkdir(mode=0o700)
         for node in self.nodes:
             assert isinstance(node, Machine)
@@ -144,7 +146,8 @@ class Platform(Machines):
             (folder / file.name).symlink_to(file)
         if variables:
             (folder / "terraform.tfvars.json").write_text(json.dumps(variables))
-        tofu = Tofu(folder, {**addresses(PORTS), **self.tokens, "PATH": PATH}, ["consul", "vault"])
+        environment = {**addresses(PORTS), **self.tokens, "PATH": PATH, "TMPDIR": str(TEMPORARY)}
+        tofu = Tofu(folder, environment, ["consul", "vault"])
         with self.first.inside():
             tofu.init()
             (folder / "apply.log").write_text(tofu.apply())
@@ -199,8 +202,9 @@ class Platform(Machines):
         config = merged(nomads.machine_config(node, node.folder / "nomad"), {"consul": {"token": self.issue("nomad")}})
         (node.folder / "nomad.json").write_text(json.dumps(config, indent=1))
         flags = [f"-config={SOURCE}/machines/{file}", f"-config={node.folder}/nomad.json"]
+        command = [*with_only({"TMPDIR": TEMPORARY}), "nomad", "agent", *flags]
         with node.inside():
-            self.units.append((node, self.spawn(f"{node}/nomad", [*with_only({}), "nomad", "agent", *flags])))
+            self.units.append((node, self.spawn(f"{node}/nomad", command)))
 
     def nomad(self, path: str, method: str = "GET") -> Any:
         headers = {"X-Nomad-Token": self.tokens.get("NOMAD_TOKEN", "")}
