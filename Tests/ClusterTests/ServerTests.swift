@@ -77,6 +77,21 @@ import Units
         }
     }
 
+    @Test func aServerThatAsksToLeaveAfterItsRemovalHearsThatItHasLeft() async throws {
+        try await self.withServer { server in
+            _ = try await self.firstSettings(server)
+            var request = PeerRaftAdmin()
+            request.kind = .remove
+            request.nodeID = 77
+            let foreign = await server.administer(request, askedBy: NodeID(78), named: "other")
+            #expect(foreign.error.hasSuffix("was not found in the Raft configuration"))
+            #expect(try await !server.view(.default, timeout: .seconds(20)).registry.isRevoked(NodeID(77)))
+            let own = await server.administer(request, askedBy: NodeID(77), named: "gone")
+            #expect(own.error == "")
+            #expect(try await server.view(.default, timeout: .seconds(20)).registry.isRevoked(NodeID(77)))
+        }
+    }
+
     @Test func whatWasProposedIsReadAndBacksUpAndRestores() async throws {
         try await self.withServer { server in
             _ = try await server.propose(self.put("a", "1"), identity: "", timeout: .seconds(20))

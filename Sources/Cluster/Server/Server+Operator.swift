@@ -33,20 +33,37 @@ extension Server {
         return status
     }
 
+    private static let changeInProgress = "another membership change is in progress: try again"
+
     public func raftAdmin(_ request: PeerRaftAdmin) async throws(ClusterError) {
         var attempts = Attempts(now: SystemClock.now(), timeout: .seconds(15))
+        let isLeaving = request.kind == .remove && request.nodeID == self.nodeID.rawValue
         while true {
             if let leader = self.leader {
                 let response =
                     leader.isSelf
                     ? await self.administer(request) : await self.askLeader(request, at: leader.member.address)
                 if let response, response.error.isEmpty { return }
-                if let response, response.errorCode >= 400 {
+                // The change in progress may be this very one, which a new leader has inherited.
+                let mustWait = isLeaving && response?.error == Self.changeInProgress
+                if let response, response.errorCode >= 400, !mustWait {
                     throw .refused(status: Int(response.errorCode), text: response.error)
                 }
             }
+            if isLeaving, await self.isGrantedByAnotherVoter(request) { return }
             try await attempts.pause(at: SystemClock.now())
         }
+    }
+
+    /// A server that is out of the configuration hears of no new leader, so it asks all that it knows.
+    private func isGrantedByAnotherVoter(_ admin: PeerRaftAdmin) async -> Bool {
+        var request = PeerRequest()
+        request.raftAdmin = admin
+        for voter in self.currentConfiguration.voters where voter.id != self.nodeID {
+            let response = await self.pool.ask(request, of: voter.address, timeout: .seconds(2))
+            if response?.error.isEmpty == true { return true }
+        }
+        return false
     }
 
     private func askLeader(_ admin: PeerRaftAdmin, at address: String) async -> PeerResponse? {
@@ -80,6 +97,19 @@ extension Server {
         }
     }
 
+    /// A server that leaves asks again if the leader changes meanwhile, and may be out of the configuration by then. It must
+    /// hear that it has left: with its old log, it would never ask to join again.
+    package func administer(_ admin: PeerRaftAdmin, askedBy id: NodeID, named name: String) async -> PeerResponse {
+        guard admin.kind == .remove, admin.nodeID == id.rawValue, !self.currentConfiguration.contains(id) else {
+            return await self.administer(admin)
+        }
+        // The commit of this entry also proves that of the configuration before it.
+        guard self.isLeader, await self.revoke(Member(id: id, name: name, address: ""), by: "operator") else {
+            return RefusalWire.response(to: .notLeader(nil), mayApply: false)
+        }
+        return Self.acknowledged
+    }
+
     /// - Parameter identity: the user who requested it, for the log.
     func remove(_ admin: PeerRaftAdmin, by identity: String) async -> PeerResponse {
         let members = self.loop.published.withLock { $0.configuration.allMembers }
@@ -102,15 +132,19 @@ extension Server {
     }
 
     /// Revokes a removed server's certificate.
-    private func revoke(_ member: Member, by identity: String) async {
+    /// - Returns: true if that is committed.
+    @discardableResult
+    private func revoke(_ member: Member, by identity: String) async -> Bool {
         var command = LogCommand()
         command.revokeNode.nodeID = member.id.rawValue
         command.revokeNode.name = member.name
         do throws(ClusterError) {
             _ = try await self.propose(command, identity: identity, timeout: .seconds(10))
+            return true
         } catch {
             self.logger.error(
                 "the certificate of a removed server could not be revoked", metadata: ["name": "\(member.name)"])
+            return false
         }
     }
 
@@ -118,7 +152,7 @@ extension Server {
         switch reason {
         case nil: return Self.acknowledged
         case .invalid(let text): return .failure(500, text)
-        case .membershipChangeInProgress: return .failure(500, "another membership change is in progress: try again")
+        case .membershipChangeInProgress: return .failure(500, Self.changeInProgress)
         case .timedOut:
             return .failure(500, "the change was not confirmed in time: check it with serai operator raft list-peers")
         case .some(let reason): return RefusalWire.response(to: reason, mayApply: false)

@@ -181,7 +181,7 @@ extension Server {
             self.agentService.take(leasesOf: report.names)
             return Self.acknowledged
         case .joinCluster(let join): return await self.admit(join.member.member, from: peer)
-        case .raftAdmin(let admin): return await self.administer(admin)
+        case .raftAdmin(let admin): return await self.administer(admin, askedBy: peer.nodeID, named: peer.name)
         case .propose, .http, .dns, .leaseKeep, .status, .signCertificate, .nodeCatalog, .view, .outputs, .probe,
             .prepare, nil:
             return .failure(400, Self.unknownRequest)
