@@ -31,7 +31,8 @@ package struct KeySet: Sendable, Equatable {
         let blocks = try PEM.all(in: text)
         if blocks.isEmpty { throw .malformed("no public key or certificate in PEM") }
         return try blocks.map { block throws(CryptographyError) in
-            let isCertificate = block.label == Certificate.pemLabel
+            // Consul ignores the label, and its tutorial has a public key under that of a certificate.
+            let isCertificate = block.label == Certificate.pemLabel && (try? PublicKey(der: block.bytes)) == nil
             return Key(key: try isCertificate ? Certificate(der: block.bytes).publicKey : PublicKey(der: block.bytes))
         }
     }

@@ -76,6 +76,10 @@ import Testing
         var stored = AuthMethodSettings()
         stored.algorithms = ["ES256"]
         let token = try signer.token(Self.claims)
+        let mislabelled = PEM(label: "CERTIFICATE", bytes: try PEM(key).bytes).text
+        #expect(self.problem { $0.publicKeys = [mislabelled] } == "")
+        stored.publicKeys = [mislabelled]
+        #expect(await Outside().verifier().refusal(token, stored) == "")
         for text in try spoiled(key) + ["", folder.privateKey("root")] {
             #expect(self.problem { $0.publicKeys = [key, text] }.hasPrefix("error parsing public key 2 "))
             // An earlier version may have stored it.
