@@ -29,14 +29,15 @@ extension AgentConfiguration {
 
 extension ConfigurationRule<[String]> {
     static let hosts = Self { items in
+        var complaints: [String] = []
         for text in items {
             if JoinItem.isItem(text) {
-                do throws(DiscoveryError) { _ = try JoinItem(text) } catch { return error.description }
+                do throws(DiscoveryError) { _ = try JoinItem(text) } catch { complaints.append(error.description) }
             } else if HostAndPort.parse(text, defaultPort: 0) == nil {
-                return "\"\(text)\" is not a host, host:port or [address]:port"
+                complaints.append("\"\(text)\" is not a host, host:port or [address]:port")
             }
         }
-        return nil
+        return complaints.isEmpty ? nil : complaints.joined(separator: "; ")
     }
 }
 

@@ -13,6 +13,11 @@ struct JoiningTests {
         #expect(made.warnings == ["retry_join: zone has no effect with provider=aws"])
     }
 
+    @Test func allWrongItemsAreNamed() {
+        let message = complaint("-data-dir", "/d", "-retry-join", "provider=gce", "-retry-join", "a:b")
+        #expect(message.contains("the provider gce") && message.contains("\"a:b\" is not a host"), "\(message)")
+    }
+
     @Test func anotherProviderIsRefusedWithAdvice() {
         #expect(
             complaint("-data-dir", "/d", "-retry-join", "provider=gce tag_value=CANARY")
