@@ -68,3 +68,11 @@ extension PlainText {
         return word.isEmpty || word.contains { $0 == UInt8(ascii: "\"") || $0 == UInt8(ascii: " ") } ? nil : word
     }
 }
+
+extension StringProtocol {
+    /// Without white space at both ends. Files with a token often end with a line break.
+    package var trimmed: String {
+        guard let last = self.lastIndex(where: { !$0.isWhitespace }) else { return "" }
+        return String(self[...last].drop(while: \.isWhitespace))
+    }
+}

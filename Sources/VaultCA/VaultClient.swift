@@ -33,7 +33,7 @@ struct VaultClient: Sendable {
             var words = errors.joined(separator: "; ").split(whereSeparator: \.isWhitespace).joined(separator: " ")
             for secret in self.secrets { words = words.replacing(secret, with: "<hidden>") }
             let advice = self.status == 403 ? ". Check that the token is valid, and that its policy has this path" : ""
-            return "\(self.request): \(self.status) \(words.prefix(300))".stripped + advice
+            return "\(self.request): \(self.status) \(words.prefix(300))".trimmed + advice
         }
 
         @discardableResult
@@ -104,7 +104,7 @@ struct VaultClient: Sendable {
 
     /// The content of a file with one credential.
     static func credential(in path: String) async throws(ClusterError) -> String {
-        try await self.blocking { try Self.text(of: path, "AuthMethod").stripped }
+        try await self.blocking { try Self.text(of: path, "AuthMethod").trimmed }
     }
 
     private static func blocking<Value: Sendable>(

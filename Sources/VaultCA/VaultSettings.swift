@@ -1,4 +1,5 @@
 import JSON
+import TextFiles
 import Units
 import WebClient
 
@@ -54,7 +55,7 @@ package struct VaultSettings: Sendable, Equatable {
         guard let url = try? WebURL(self.address), url.host != nil, url.user == nil, !url.target.contains("?") else {
             throw JSONError("Address: must be the URL of Vault, such as https://vault.example.com:8200")
         }
-        self.token = try fields.string("Token").stripped
+        self.token = try fields.string("Token").trimmed
         self.login = try fields.block("AuthMethod").map { block throws(JSONError) in try VaultLogin(block) }
         guard self.token.isEmpty != (self.login == nil) else {
             throw JSONError("Token: set either it or AuthMethod" + (self.token.isEmpty ? "" : ", not both"))
@@ -163,9 +164,4 @@ extension JSONFields {
         }
         return parts.joined(separator: "/")
     }
-}
-
-extension String {
-    /// Without white space at its ends. Files with a token often end with a line break.
-    var stripped: String { String(self.drop(while: \.isWhitespace).reversed().drop(while: \.isWhitespace).reversed()) }
 }

@@ -1,4 +1,5 @@
 import JSON
+import TextFiles
 import Units
 import WebClient
 
@@ -137,13 +138,5 @@ extension AWSHosts {
         guard let address = IPAddress(host) else { return host == "localhost" }
         let known = ["::1", "169.254.170.2", "169.254.170.23", "fd00:ec2::23"]
         return address.bytes.count == 4 && address.bytes[0] == 127 || known.contains { IPAddress($0) == address }
-    }
-}
-
-extension StringProtocol {
-    /// Without white space at both ends.
-    var trimmed: String {
-        guard let last = self.lastIndex(where: { !$0.isWhitespace }) else { return "" }
-        return String(self[...last].drop(while: \.isWhitespace))
     }
 }

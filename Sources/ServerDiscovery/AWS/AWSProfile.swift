@@ -1,4 +1,5 @@
 import Glibc
+import TextFiles
 import Units
 
 /// One profile of the shared files `~/.aws/config` and `~/.aws/credentials`.

@@ -1,3 +1,4 @@
+import TextFiles
 import Units
 import WebClient
 

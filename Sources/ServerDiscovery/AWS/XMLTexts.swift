@@ -1,3 +1,5 @@
+import TextFiles
+
 /// The texts of an XML document by the paths of their elements, such as `Response/Errors/Error/Code`. It reads as much of
 /// XML as the answers of AWS have: no entities of their own, no CDATA, and no `>` in attributes or comments.
 struct XMLTexts {
