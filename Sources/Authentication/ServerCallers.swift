@@ -32,8 +32,8 @@ public final class ServerCallers: CallerDirectory {
 
     private struct State {
         var callers = RecentTable<TokenMark, Entry>(limit: 8_192)
-        /// Parsed policies by their ids, each with its modify index.
-        var policies = RecentTable<String, (index: UInt64, rules: AccessRules)>(limit: 8_192)
+        /// Parsed policies by their ids, each with its text. A backup may bring other rules with the same modify index.
+        var policies = RecentTable<String, (text: String, rules: AccessRules)>(limit: 8_192)
         /// The newest change of access lists in the state with this applied index.
         var newest: (applied: LogIndex, index: UInt64) = (.zero, 0)
 
@@ -184,9 +184,9 @@ public final class ServerCallers: CallerDirectory {
 
     private func rules(of policy: StoredAccessPolicy) -> AccessRules {
         let kept = self.state.withLock { $0.policies[policy.id] }
-        if let kept, kept.index == policy.modifyIndex { return kept.rules }
+        if let kept, kept.text.utf8.elementsEqual(policy.rules.utf8) { return kept.rules }
         let rules = policy.parsedRules
-        self.state.withLock { $0.policies[policy.id] = (policy.modifyIndex, rules) }
+        self.state.withLock { $0.policies[policy.id] = (policy.rules, rules) }
         return rules
     }
 }

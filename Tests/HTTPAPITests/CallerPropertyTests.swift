@@ -89,6 +89,31 @@ import Units
         #expect(allowed > 20, "the tokens may do something")
     }
 
+    @Test("A backup of another cluster has other rules with the same id and index")
+    func restoredPolicy() throws {
+        var settings = AccessSettings()
+        (settings.isEnabled, settings.defaultPolicy) = (true, .deny)
+        let callers = ServerCallers(cluster: self.cluster, settings: settings, slots: AccessTokenSlots(), clock: { 0 })
+        func store(policy number: Int, _ level: String, in cluster: FakeCluster) {
+            var policy = StoredAccessPolicy()
+            (policy.id, policy.name) = (Self.id(number), "policy-\(number)")
+            policy.rules = "key \"a\" { policy = \"\(level)\" }"
+            cluster.apply(DocumentStore.putting(policy.document))
+        }
+        var token = AccessToken()
+        (token.id, token.secretHash) = (Self.id(1), self.cluster.tokenSecrets.hash("secret"))
+        token.grants.policies = [Self.id(1)]
+        let other = FakeCluster()
+        for (cluster, level) in [(self.cluster, "write"), (other, "deny")] {
+            store(policy: 1, level, in: cluster)
+            cluster.apply(DocumentStore.putting(token.document))
+        }
+        store(policy: 2, "read", in: other)
+        #expect(Self.permitted(callers.known("secret")?.rights)?.isEmpty == false)
+        self.cluster.replace(try #require(other.currentView).registry)
+        #expect(Self.permitted(callers.known("secret")?.rights) == [])
+    }
+
     @Test("A new token is no reason to look again at those who are known")
     func otherTokens() throws {
         var settings = AccessSettings()
