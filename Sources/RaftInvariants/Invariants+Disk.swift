@@ -89,7 +89,7 @@ extension Invariants {
         }
         if let from = batch.truncateFrom {
             // The status is the one after the whole step. What matters is which entries were committed anywhere before it.
-            self.checkLoss(slot: slot, subject.log, droppedFrom: from.rawValue, why: "truncates")
+            self.checkTruncation(slot: slot, subject.log, from: from.rawValue, by: self.subjects[slot].hard)
             self.subjects[slot].log.truncate(from: from.rawValue)
             self.subjects[slot].configurations.removeAll { $0.index >= from.rawValue }
         }
@@ -140,7 +140,8 @@ extension Invariants {
     func settleFirstBatch(slot: Int) {
         let batch = self.subjects[slot].pending.removeFirst()
         if let from = batch.truncateFrom {
-            self.checkLoss(slot: slot, self.subjects[slot].durable, droppedFrom: from.rawValue, why: "truncates")
+            let hard: HardState = batch.hardState ?? self.subjects[slot].durableHard
+            self.checkTruncation(slot: slot, self.subjects[slot].durable, from: from.rawValue, by: hard)
             self.subjects[slot].durable.truncate(from: from.rawValue)
         }
         for entry in batch.entries {
@@ -151,6 +152,13 @@ extension Invariants {
             self.subjects[slot].durable.append(term: entry.term.rawValue, chain: chain)
         }
         if let hard = batch.hardState { self.subjects[slot].durableHard = hard }
+    }
+
+    /// The order of an earlier leader may arrive, or reach the disk, after a later leader has committed the entry. That
+    /// leader has not counted this server, because a server confirms nothing before the leader's term is on its disk.
+    private func checkTruncation(slot: Int, _ log: LogMirror, from: UInt64, by hard: HardState) {
+        if from > log.baseIndex, from <= self.committed, hard.term.rawValue < self.committingTerms[Int(from)] { return }
+        self.checkLoss(slot: slot, log, droppedFrom: from, why: "truncates")
     }
 
     func checkLoss(slot: Int, _ log: LogMirror, droppedFrom: UInt64, why: String) {

@@ -47,7 +47,7 @@ package final class Invariants {
     // The single history of the cluster: the committed entries by index, starting with 1, and the state after each of them.
     package private(set) var committedTerms: [UInt64] = [0]
     private(set) var committedChains: [UInt64] = [0]
-    private var committingTerms: [UInt64] = [0]
+    private(set) var committingTerms: [UInt64] = [0]
     private var stateHashes: [UInt64?] = [0]
     /// All hash chains seen at each index, with their terms. Equal terms must have equal chains.
     private var seen: [[(term: UInt64, chain: UInt64)]] = [[]]

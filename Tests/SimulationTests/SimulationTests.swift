@@ -12,6 +12,10 @@ import Testing
         }
     }
 
+    @Test func aStalledDiskMayCutOffWhatALaterLeaderHasCommittedWithoutIt() {
+        #expect(Simulation.run(seed: 112_527, level: 0).outcome == .pass)
+    }
+
     @Test func aSeedPlaysTheSameTwice() {
         for seed in 1_000..<1_020 as Range<UInt64> {
             let first = Simulation.run(seed: seed, level: 0)
