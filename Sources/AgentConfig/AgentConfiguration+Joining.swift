@@ -1,7 +1,7 @@
 import HCL
 import ServerDiscovery
 
-// What the items of `retry_join` mean. Only the configuration has such items: no request can make a node run a program, or
+// This file reads the items of `retry_join`. Only the configuration has such items: no request can make a node run a program, or
 // send its credentials somewhere.
 extension AgentConfiguration {
     /// The hosts of `retryJoin` with their ports as written. The default is the server port.

@@ -12,7 +12,7 @@ import Units
 /// A server's answer to a client agent that asks for its first certificate with a JWT. It signs for this one name, and only
 /// as a client agent. No text that it logs or returns contains a part of the JWT.
 public final class NodeAdmission: Sendable {
-    /// What this needs of its server.
+    /// The server's identity, and its functions to read nodes and to sign.
     public struct Signer: Sendable {
         var clusterID: String
         var datacenter: String
