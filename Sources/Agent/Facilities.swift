@@ -73,7 +73,7 @@ final class Facilities: AgentFacilities {
             if wide { return [] }
             let identity = link.identity
             let node = (identity.nodeName, identity.advertiseAddress, identity.datacenter, identity.nodeUUID)
-            return [self.member(node, isAlive: true, serverPort: nil, wide: false)]
+            return [self.member(node, version: SeraiVersion.number, isAlive: true, serverPort: nil, wide: false)]
         }
     }
 
@@ -90,7 +90,7 @@ final class Facilities: AgentFacilities {
             if wide, service == nil { continue }
             members.append(
                 self.member(
-                    (node.name, node.address, node.datacenter, node.id),
+                    (node.name, node.address, node.datacenter, node.id), version: node.meta[SeraiVersion.metaKey],
                     isAlive: health.status != .critical && !lost.contains(node.id),
                     serverPort: service?.port, wide: wide))
         }
@@ -105,8 +105,8 @@ final class Facilities: AgentFacilities {
     }
 
     private func member(
-        _ node: (name: String, address: String, datacenter: String, id: String), isAlive: Bool, serverPort: UInt32?,
-        wide: Bool
+        _ node: (name: String, address: String, datacenter: String, id: String), version: String?, isAlive: Bool,
+        serverPort: UInt32?, wide: Bool
     ) -> Member {
         var tags: [(name: String, value: String)] = [
             ("acls", self.hasAccessControl ? "1" : "0"), ("build", "\(ReplicaVersion.reported):serai"),
@@ -121,7 +121,9 @@ final class Facilities: AgentFacilities {
         } else {
             tags.append(("role", "node"))
         }
-        tags += [("segment", ""), ("vsn", "2"), ("vsn_max", "3"), ("vsn_min", "2")]
+        tags.append(("segment", ""))
+        if let version { tags.append((SeraiVersion.memberTag, version)) }
+        tags += [("vsn", "2"), ("vsn_max", "3"), ("vsn_min", "2")]
         let name = wide ? "\(node.name).\(node.datacenter)" : node.name
         let port = serverPort.map(Int.init) ?? self.configuration.ports.server
         return Member(
@@ -136,8 +138,11 @@ final class Facilities: AgentFacilities {
         var agent: [(name: String, value: String)] = [("out_of_sync", "\(behind)")]
         agent.append(("uptime_s", "\(SystemClock.now().since(self.startedAt).rawValue / 1_000_000_000)"))
         var stats: [(section: String, values: [(name: String, value: String)])] = [("agent", agent)]
-        stats.append(
-            ("build", [("prerelease", ""), ("revision", "serai"), ("version", ReplicaVersion.reported)]))
+        let build: [(name: String, value: String)] = [
+            ("prerelease", ""), ("revision", "serai"), ("serai_version", SeraiVersion.number),
+            ("version", ReplicaVersion.reported),
+        ]
+        stats.append(("build", build))
         switch self.role {
         case .agent(let link):
             stats.append(

@@ -129,11 +129,12 @@ extension RunningAgent {
         return settings
     }
 
-    /// Adds the keys that Consul sets itself.
+    /// Adds the keys that Consul sets itself, and our version.
     static func nodeMeta(_ configuration: AgentConfiguration) -> [String: String] {
         var meta = configuration.nodeMeta
         meta["consul-network-segment"] = ""
         meta["consul-version"] = ReplicaVersion.reported
+        meta[SeraiVersion.metaKey] = SeraiVersion.number
         return meta
     }
 

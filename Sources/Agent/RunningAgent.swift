@@ -315,7 +315,8 @@ package final class RunningAgent: Sendable {
         self.logger.info(
             "Serai agent running",
             metadata: [
-                "version": "\(ReplicaVersion.reported)", "node": "\(identity.nodeName)", "id": "\(identity.nodeUUID)",
+                "version": "\(ReplicaVersion.reported)", "serai_version": "\(SeraiVersion.number)",
+                "node": "\(identity.nodeName)", "id": "\(identity.nodeUUID)",
                 "datacenter": "\(identity.datacenter)", "server": "\(self.configuration.server)",
                 "http": "\(http ?? "-")",
                 "https": "\(https ?? "-")",

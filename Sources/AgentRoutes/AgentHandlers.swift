@@ -70,6 +70,7 @@ struct AgentHandlers {
             writer.key("Server")
             writer.bool(identity.role == .server)
             writer.field("Version", description.version)
+            writer.field("SeraiVersion", SeraiVersion.number)
             writer.field("BuildDate", description.buildDate)
             if let minimum = description.sessionTTLMinimum {
                 writer.key("SessionTTLMin")
@@ -156,6 +157,7 @@ struct AgentHandlers {
                 $0.field("BuildDate", description.buildDate)
                 $0.field("HumanVersion", description.version)
                 $0.field("FIPS", "")
+                $0.field("SeraiVersion", SeraiVersion.number)
             }
         }
     }

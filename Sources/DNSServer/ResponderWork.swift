@@ -149,9 +149,10 @@ struct ResponderWork {
         }
     }
 
-    /// A node's metadata as `key=value`. If the key begins with `rfc1035-`, only the value is used.
+    /// A node's metadata as `key=value`. If the key begins with `rfc1035-`, only the value is used. Serai's version
+    /// is left out: it would take room from the instances in each answer.
     func metaRecords(_ node: Node, name: DNSName) -> [DNSRecord] {
-        node.meta.pairs.map { pair in
+        node.meta.pairs.filter { $0.key != SeraiVersion.metaKey }.map { pair in
             let text = pair.key.hasPrefix("rfc1035-") ? pair.value : "\(pair.key)=\(pair.value)"
             return DNSRecord(
                 name: name, timeToLive: self.settings.nodeTimeToLive, data: .txt(ResponderWork.strings(text)))

@@ -27,7 +27,7 @@ struct ServerHealthHandlers {
                         writer.field("Name", server.member.name)
                         writer.field("Address", server.member.address)
                         writer.field("SerfStatus", found.nodeStatus(server))
-                        writer.field("Version", found.version)
+                        writer.versions(server, found)
                         writer.key("Leader")
                         writer.bool(server.isLeader)
                         writer.progress(server, found)
@@ -109,6 +109,11 @@ extension ServerHealth {
 }
 
 extension JSONWriter {
+    fileprivate mutating func versions(_ server: ServerHealth, _ found: ServersHealth) {
+        self.field("Version", found.version)
+        if let own: String = found.meta(of: server)[SeraiVersion.metaKey] { self.field("SeraiVersion", own) }
+    }
+
     fileprivate mutating func progress(_ server: ServerHealth, _ found: ServersHealth) {
         self.field("LastContact", GoDuration.format(server.lastContact))
         self.key("LastTerm")
@@ -125,7 +130,7 @@ extension JSONWriter {
             writer.field("Name", server.member.name)
             writer.field("Address", server.member.address)
             writer.field("NodeStatus", found.nodeStatus(server))
-            writer.field("Version", found.version)
+            writer.versions(server, found)
             writer.progress(server, found)
             writer.field("StableSince", server.stableSinceText)
             writer.field("Status", server.isLeader ? "leader" : server.isVoter ? "voter" : "non-voter")

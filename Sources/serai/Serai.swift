@@ -4,6 +4,7 @@ import Glibc
 import MeshCommands
 import Replica
 import Terminal
+import Units
 
 /// The command line. It also works when the file is called `consul`. Called `consul-cni`, the program is `NetworkPlugin`.
 @main
@@ -34,7 +35,7 @@ package struct Serai: AsyncParsableCommand {
 
     static func main() async {
         if Invocation.fileName == NetworkPlugin.name {
-            leave(Output.ending(await NetworkPlugin.run(seraiVersion: Version.number)))
+            leave(Output.ending(await NetworkPlugin.run(seraiVersion: SeraiVersion.number)))
         }
         let arguments = Array(CommandLine.arguments.dropFirst())
         leave(Output.ending(await invoke(arguments)))
@@ -141,12 +142,12 @@ package struct Serai: AsyncParsableCommand {
 }
 
 enum Version {
-    static let number = "0.3.0"
     /// When called as `consul`, the program reports a Consul version, because other programs compare it with Consul's releases.
-    private static let isConsul = Invocation.programName == "consul"
-    static var shown: String { self.isConsul ? ReplicaVersion.reported : self.number }
+    static let isConsul = Invocation.programName == "consul"
+    static var shown: String { self.isConsul ? ReplicaVersion.reported : SeraiVersion.number }
     static var text: String {
-        self.isConsul ? "Consul v\(ReplicaVersion.reported)\nSerai v\(self.number)" : "Serai v\(self.number)"
+        self.isConsul
+            ? "Consul v\(ReplicaVersion.reported)\nSerai v\(SeraiVersion.number)" : "Serai v\(SeraiVersion.number)"
     }
 }
 

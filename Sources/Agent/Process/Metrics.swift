@@ -23,6 +23,9 @@ struct Metrics {
         var metrics = Metrics()
         metrics.found.append(Metric(name: "consul.dns.domain_query", names))
         metrics.found += await ProcessMetrics.collect()
+        var build: Metric = Metric(kind: .gauge, name: "serai.build_info", value: 1)
+        build.labels = [Metric.Label("version", SeraiVersion.number)]
+        metrics.found.append(build)
         switch role {
         case .agent(let link): metrics.agent(link)
         case .server(let server):

@@ -82,10 +82,13 @@ struct MembersCommand: AsyncParsableCommand {
             [
                 member.name, member.place, member.statusText, member.isServer ? "server" : "client",
                 String((member.tags["build"] ?? "").prefix { $0 != ":" }), "\(member.protocolVersion ?? 2)",
-                member.tags["dc"] ?? "", member.segment,
+                member.tags["dc"] ?? "", member.segment, member.tags[SeraiVersion.memberTag] ?? "unknown",
             ]
         }
-        Output.print(table: [["Node", "Address", "Status", "Type", "Build", "Protocol", "DC", "Segment"]] + rows)
+        let table: [[String]] =
+            [["Node", "Address", "Status", "Type", "Build", "Protocol", "DC", "Segment", "Serai"]] + rows
+        // Scripts that call `consul` get its columns and no more.
+        Output.print(table: Version.isConsul ? table.map { $0.dropLast() } : table)
     }
 
     /// Prints only the selected members, exactly as the API returned them.

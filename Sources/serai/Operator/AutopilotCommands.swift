@@ -154,6 +154,7 @@ struct AutopilotState: AsyncParsableCommand {
         var Name: String
         var Address: String
         var Version: String?
+        var SeraiVersion: String?
         var Status: String?
         var NodeType: String?
         var NodeStatus: String?
@@ -188,6 +189,7 @@ struct AutopilotState: AsyncParsableCommand {
               Name:            \(server.Name)
               Address:         \(server.Address)
               Version:         \(server.Version ?? "")
+              Serai Version:   \(server.SeraiVersion ?? "unknown")
               Status:          \(server.Status ?? "")
               Node Type:       \(server.NodeType ?? "")
               Node Status:     \(server.NodeStatus ?? "")

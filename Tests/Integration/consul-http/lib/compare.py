@@ -27,6 +27,8 @@ VARYING = {
     "ValidBefore", "Hash", "RootCert", "CertPEM", "PrivateKeyPEM", "SerialNumber", "SigningKeyID", "TrustDomain",
     "Timestamp", "ContentHash", "LTime", "Vec", "Error", "Adjustment", "Height", "ActiveRootID", "raft_version",
 }
+# Serai's own version, wherever it stands beside Consul's.
+OWN_VERSION = {"SeraiVersion", "serai-version", "serai_version"}
 WIDTH = 36
 
 
@@ -94,6 +96,8 @@ class Comparison:
 
     def add_key(self, kind, where, name):
         """Keys that one object has and the other has not are told together."""
+        if kind == "extra key" and name in OWN_VERSION:
+            return
         names = self.found.setdefault((kind, where), ([], []))[kind == "extra key"]
         if name not in names:
             names.append(name)
