@@ -22,7 +22,7 @@ struct FieldRule: Sendable {
     }
 
     static let noPeers = FieldRule.notOffered("there are no peers yet")
-    static let noLocality = FieldRule.notOffered("services have no locality yet")
+    static let noLocality = FieldRule.notOffered("Serai does not choose instances by their locality")
     static let noReplacementByText = FieldRule.notOffered("what proxies are sent can't be replaced by text")
 }
 
