@@ -69,6 +69,10 @@ let modules: [Module] = [
     Module(
         name: "Replica", imports: ["Units", "PersistentMap", "Protocol", "Raft", "Registry"],
         products: [deque, protobuf], testsCompute: true),
+    Module(
+        name: "Diagnosis",
+        imports: ["Units", "JSON", "APIModel", "Filter", "Registry", "CatalogFilters", "MeshPolicy", "AccessPolicy"],
+        testImports: ["Protocol", "HCL"], optimized: false),
     // I/O
     Module(name: "Processes", imports: ["Units"], optimized: false),
     Module(name: "Threads", imports: ["Units"], products: [nioCore], testProducts: [nioPosix]),
@@ -141,6 +145,7 @@ let modules: [Module] = [
     Module(
         name: "Cluster",
         imports: [
+            "Diagnosis",
             "Cryptography", "Units", "Protocol", "Raft", "Registry", "AccessPolicy", "Replica", "Threads", "Storage",
             "Certificates", "Transport", "ClusterAPI", "Journal", "Authentication",
         ],
@@ -149,10 +154,17 @@ let modules: [Module] = [
         name: "LocalAgent",
         imports: [
             "Units", "JSON", "APIModel", "PersistentMap", "Protocol", "Registry", "Storage", "Certificates",
-            "HealthChecks", "AccessPolicy", "Threads", "ClusterAPI",
+            "HealthChecks", "AccessPolicy", "Diagnosis", "Threads", "ClusterAPI",
         ],
         products: [logging, protobuf],
         testImports: ["Compatibility"], testProducts: [nioCore, nioPosix]),
+    Module(
+        name: "Doctor",
+        imports: [
+            "Units", "Protocol", "Registry", "AccessPolicy", "Diagnosis", "Threads", "Certificates", "Transport",
+            "ClusterAPI", "Authentication", "MeshCA", "LocalAgent",
+        ],
+        products: [nioPosix], tested: false, optimized: false),
     Module(
         name: "Xds",
         imports: [
@@ -212,6 +224,7 @@ let modules: [Module] = [
     Module(
         name: "OperatorRoutes",
         imports: [
+            "Diagnosis", "Certificates", "Doctor",
             "Units", "JSON", "Protocol", "Registry", "AccessPolicy", "ClusterAPI", "MeshCA", "LocalAgent", "HTTPAPI",
         ],
         products: [nioCore], tested: false, optimized: false),
@@ -235,7 +248,7 @@ let modules: [Module] = [
         name: "AllRoutes",
         imports: [
             "AccessPolicy", "LocalAgent", "HTTPAPI", "ACLRoutes", "AgentRoutes", "MeshRoutes", "OperatorRoutes",
-            "QueryRoutes", "UIRoutes",
+            "QueryRoutes", "UIRoutes", "Doctor",
         ],
         tested: false, optimized: false),
     Module(
@@ -266,7 +279,7 @@ let modules: [Module] = [
             "AccessPolicy",
             "Replica", "Processes", "Threads", "Storage", "Certificates", "Transport", "WebClient", "APIClient",
             "HealthChecks", "IdentityProviders", "ClusterAPI", "Audit", "Authentication", "MeshCA", "Cluster",
-            "ServerDiscovery",
+            "ServerDiscovery", "Diagnosis", "Doctor",
             "LocalAgent", "Xds", "SnapshotArchive", "HTTPAPI", "AgentRoutes", "MeshRoutes", "OperatorRoutes",
             "AllRoutes", "DNSServer", "AgentConfig", "VaultCA", "AutoConfig",
         ],
@@ -287,7 +300,7 @@ let modules: [Module] = [
         name: "serai",
         imports: [
             "Units", "TextFiles", "JSON", "Pattern", "HCL", "Protocol", "Raft", "Registry", "MeshPolicy",
-            "AccessPolicy", "Replica",
+            "AccessPolicy", "Replica", "Diagnosis", "Doctor",
             "Processes", "Allocator", "Gzip", "Storage", "Certificates", "WebClient", "APIClient", "ClusterAPI",
             "Audit", "Cluster", "LocalAgent", "SnapshotArchive", "SidecarProxy", "AgentConfig", "Agent", "Terminal",
             "MeshCommands",

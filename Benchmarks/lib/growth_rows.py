@@ -471,5 +471,6 @@ WITHOUT_ROW = {
     r"GET /v1/(event/list|internal/events)|\S+ /v1/internal/(traffic|acl/(uses|dry-run))": "from bounded tables",
     r"\S+ /v1/(agent/connect/(authorize|rules/\*)|acl/oidc/.*|internal/acl/(authorize|explain|outdated))"
     r"|GET /v1/internal/ui/(login|oidc-auth)-methods|POST /v1/discovery-chain/\*": "the same queries as other rows",
+    r"\S+ /v1/(operator|internal)/doctor": "measures servers and links for a fixed time",
     r"PUT /v1/snapshot": "replaces the state of the other rows; Benchmarks/discovery measures large states",
 }

@@ -32,6 +32,7 @@ package final class RunningAgent: Sendable {
     private let mesh: AgentMesh
     private let proxies: AgentProxies
     private let traffic: TrafficReporter
+    private let doctor: AgentDoctor
     private let access: AgentAccess
     /// Nil without an audit file.
     private let audit: AuditTrail?
@@ -85,6 +86,7 @@ package final class RunningAgent: Sendable {
                 await agent.mesh.start()
                 try await agent.proxies.start { [role = agent.role] in role.credentials }
                 agent.traffic.start()
+                agent.doctor.start()
                 agent.watches.set(configuration.watches)
                 agent.entries?.write(configuration.configEntries)
             } catch {
@@ -151,16 +153,18 @@ package final class RunningAgent: Sendable {
             AgentJoining.admit(at: server, configuration, identities: identities, audit: audit, logger: logger)
         }
         let meshParts = MeshParts()
-        let routes = RouteTable.complete(
-            agent: local, snapshot: snapshots, debug: debug,
-            process: ThisProcess(dataDirectory: configuration.dataDirectory), identities: identities, mesh: meshParts)
-        let http = HTTPAPI(
-            cluster: role.cluster, routes: routes, settings: settings, callers: access.callers, audit: audit,
-            logger: logger)
         let mesh = AgentMesh(
             role, local, meshParts, configuration, callers: access.callers, readTimeout: settings.readTimeout,
             logger: logger)
         self.mesh = mesh
+        self.doctor = AgentDoctor(role, configuration, local: local, mesh: meshParts, callers: access.callers)
+        let routes = RouteTable.complete(
+            agent: local, snapshot: snapshots, debug: debug,
+            process: ThisProcess(dataDirectory: configuration.dataDirectory), identities: identities, mesh: meshParts,
+            doctor: self.doctor.gatherer)
+        let http = HTTPAPI(
+            cluster: role.cluster, routes: routes, settings: settings, callers: access.callers, audit: audit,
+            logger: logger)
         let traffic = TrafficReporter(role, configuration, logger)
         meshParts.take(traffic: traffic.store)
         self.traffic = traffic
@@ -420,6 +424,7 @@ package final class RunningAgent: Sendable {
         self.entries?.stop()
         await self.proxies.letGo()
         await self.traffic.stop()
+        self.doctor.stop()
         await self.access.stop()
         await self.local.stop()
         if leaving { await self.leave(outage) } else if case .server(let server) = self.role { await server.handOver() }

@@ -1,6 +1,7 @@
 import ACLRoutes
 import AccessPolicy
 import AgentRoutes
+import Doctor
 import HTTPAPI
 import LocalAgent
 import MeshRoutes
@@ -13,7 +14,7 @@ extension RouteTable {
     package static func complete(
         agent: any LocalAgentAccess, snapshot: any SnapshotAccess, debug: any DebugAccess = NoDebugAccess(),
         process: any ProcessAccess = NoProcessAccess(), identities: any IdentityProviders = NoIdentityProviders(),
-        mesh: MeshParts = MeshParts()
+        mesh: MeshParts = MeshParts(), doctor: any DoctorAccess = NoDoctor()
     ) -> RouteTable {
         let operators = OperatorRoutes(
             agent: agent, snapshot: snapshot, debug: debug, host: { await process.host() },
@@ -25,6 +26,7 @@ extension RouteTable {
             AgentRoutes(agent: agent, process: process).all,
             MeshRoutes(agent: agent, mesh: mesh).all,
             operators.all,
+            DoctorRoutes(doctor).all,
             UIRoutes(mesh: mesh).all,
         ]
         return RouteTable(lists.flatMap { $0 }, pages: UIRoutes.pages)

@@ -101,6 +101,11 @@ public final class ServerCallers: CallerDirectory {
         }
     }
 
+    /// The clients that keep sending unknown tokens, with the number of their requests.
+    package var refusedSenders: [(sender: TokenSender, count: Int)] {
+        self.wrongTokens.withLock { $0.recent.all(at: self.now()) }
+    }
+
     public func nextChange(after version: UInt64, timeout: Nanoseconds) async -> UInt64 {
         do {
             try await self.cluster.waitForChange(of: Registry.accessWatch, after: LogIndex(version), timeout: timeout)

@@ -24,6 +24,7 @@ package struct WrongTokens {
 
     /// When each source may again send `most` unknown tokens at once. A time in the past means the same as no entry.
     private var free: RecentTable<Source, Instant>
+    package private(set) var recent: RefusedSenders = RefusedSenders()
 
     package init(limit: Int = 8_192) { self.free = RecentTable(limit: limit) }
 
@@ -31,6 +32,7 @@ package struct WrongTokens {
     /// - Returns: true if its sender has sent too many.
     package mutating func note(_ sender: TokenSender, at now: Instant) -> Bool {
         guard let source = Source(sender) else { return false }
+        self.recent.note(sender, at: now)
         let free = max(self.free[source] ?? now, now)
         if free.since(now).rawValue > Self.pause.rawValue * (Self.most - 1) { return true }
         self.free[source] = free + Self.pause

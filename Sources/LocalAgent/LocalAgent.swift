@@ -1,5 +1,6 @@
 import APIModel
 import ClusterAPI
+import Diagnosis
 import HealthChecks
 import Logging
 import Protocol
@@ -265,6 +266,9 @@ public actor LocalAgent: LocalAgentAccess {
 
     /// See `AgentCore.outOfSync`.
     public func outOfSync() -> Int { self.core.outOfSync }
+
+    /// See `AgentCore.syncTroubles`.
+    package func syncTroubles() -> [Trouble] { self.core.syncTroubles(self.refusals) }
 
     /// See `AgentCore.isSettled`.
     public func isSettled() -> Bool { self.core.isSettled }

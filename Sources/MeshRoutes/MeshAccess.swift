@@ -48,7 +48,7 @@ public final class MeshParts: Sendable {
 
     package var access: MeshAccess { self.state.withLock { $0.access } }
     var traffic: TrafficStore? { self.state.withLock { $0.traffic } }
-    var proxies: @Sendable () async -> [ProxyStream] { self.state.withLock { $0.proxies } }
+    package var proxies: @Sendable () async -> [ProxyStream] { self.state.withLock { $0.proxies } }
 
     /// Throws with Consul's text when there is no mesh.
     func authority() throws(APIError) -> MeshAuthorityService {

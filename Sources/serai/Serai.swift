@@ -25,7 +25,8 @@ package struct Serai: AsyncParsableCommand {
 
     private static let ownCommands: [any ParsableCommand.Type] = [
         ACLCommand.self, AgentCommand.self, AuditCommand.self, CatalogCommand.self, ClusterCommand.self,
-        CompletionCommand.self, DebugCommand.self, EventCommand.self, ExecCommand.self, ForceLeaveCommand.self,
+        CompletionCommand.self, DebugCommand.self, DoctorCommand.self, EventCommand.self, ExecCommand.self,
+        ForceLeaveCommand.self,
         InfoCommand.self, JoinCommand.self, JournalCommand.self, KeygenCommand.self, KeyringCommand.self,
         KVCommand.self, LeaveCommand.self, LockCommand.self, LoginCommand.self, LogoutCommand.self, MaintCommand.self,
         MembersCommand.self, MonitorCommand.self, OperatorCommand.self, ReloadCommand.self, RTTCommand.self,
@@ -83,8 +84,10 @@ package struct Serai: AsyncParsableCommand {
             return 1
         } catch {
             let code = tell(error)
-            // These commands use exit code 1 for a denied connection, so errors must use another code.
-            let isQuestion = [["intention", "check"], ["connect", "explain"]].contains { arguments.starts(with: $0) }
+            // These commands use exit code 1 for a denied connection or a warning, so errors must use another code.
+            let isQuestion = [["intention", "check"], ["connect", "explain"], ["doctor"]].contains {
+                arguments.starts(with: $0)
+            }
             return code != 0 && isQuestion ? 2 : code
         }
     }

@@ -55,6 +55,8 @@ enum HiddenRowsException: CaseIterable {
         "POST /v1/agent/connect/authorize", "GET /v1/internal/ui/metrics-proxy/*",
         // `AccessTableTests` shows each with and without its right. Their rows don't change.
         "GET /v1/agent/members", "GET /v1/session/info/*", "GET /v1/connect/intentions/*", "POST /v1/discovery-chain/*",
+        // They need `operator:read`, or a node's certificate. `DiagnosisTests` hides the services in their facts.
+        "GET /v1/operator/doctor", "GET /v1/internal/doctor",
         // They write.
         "POST /v1/query", "POST /v1/connect/intentions", "POST /v1/acl/login", "POST /v1/acl/logout",
         "POST /v1/acl/oidc/auth-url", "POST /v1/acl/oidc/callback",

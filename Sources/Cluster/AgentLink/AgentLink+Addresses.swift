@@ -57,7 +57,7 @@ extension AgentLink {
     }
 
     private func meet(_ place: String) async throws(TransportError) {
-        guard let wire = self.state.withLock({ $0.wire }) else {
+        guard self.state.withLock({ $0.wire != nil }) else {
             do {
                 return try await self.enter(at: [place])
             } catch let error as TransportError {
@@ -66,12 +66,40 @@ extension AgentLink {
                 throw .joinRefused("\(error)")
             }
         }
-        let isInUse = wire.pool.addresses.contains(place)
-        defer { if !isInUse, self.state.withLock({ $0.server != place }) { wire.pool.close(place) } }
         var request = PeerRequest()
         request.status = PeerStatus()
-        let response = try await wire.pool.call(request, to: place, timeout: JoinTimes.answer)
+        let response = try await self.call(request, at: place, timeout: JoinTimes.answer)
         if case .status(let status) = response.kind { self.learn(Array(status.peers.prefix(32))) }
+    }
+
+    /// The servers that the cluster last reported, and the one in use. Before that, those of the configuration.
+    package var otherServers: [String] {
+        self.state.withLock { state in
+            let inUse: [String] = state.server.map { [$0] } ?? []
+            return Set((state.written.isEmpty ? state.core.candidates.addresses : state.written) + inUse).sorted()
+        }
+    }
+
+    /// Calls any server. A connection that is opened for this is closed after the last such call.
+    package func call(
+        _ request: PeerRequest, at address: String, timeout: Nanoseconds
+    ) async throws(TransportError) -> PeerResponse {
+        guard let wire = self.state.withLock({ $0.wire }) else {
+            throw .refused(address: address, reason: "this agent has not joined the cluster yet")
+        }
+        let isExtra: Bool = self.state.withLock { state in
+            if state.extraCalls[address] == nil, wire.pool.addresses.contains(address) { return false }
+            state.extraCalls[address, default: 0] += 1
+            return true
+        }
+        defer {
+            let isLast: Bool = self.state.withLock { state in
+                if isExtra { state.extraCalls[address] = state.extraCalls[address].flatMap { $0 > 1 ? $0 - 1 : nil } }
+                return isExtra && state.extraCalls[address] == nil && state.server != address
+            }
+            if isLast { wire.pool.close(address) }
+        }
+        return try await wire.pool.call(request, to: address, timeout: timeout)
     }
 }
 

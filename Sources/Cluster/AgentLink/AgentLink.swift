@@ -50,6 +50,8 @@ public final class AgentLink: Sendable {
         var missingNames: [String] = []
         /// The addresses in the file of known servers.
         var written: [String] = []
+        /// By address: the calls under way on a connection that was opened only for them.
+        var extraCalls: [String: Int] = [:]
 
         /// The server in use.
         var server: String? { self.isStopping || self.hasGivenUp ? nil : self.core.server }

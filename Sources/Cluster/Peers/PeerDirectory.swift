@@ -19,6 +19,8 @@ package final class PeerDirectory: Sendable {
         var configured: [NodeID: String] = [:]
         /// The time of the last connection to each server.
         var reached: [NodeID: Instant] = [:]
+        /// The time of the last call from each server.
+        var called: [NodeID: Instant] = [:]
     }
 
     private let state = Mutex(State())
@@ -71,6 +73,10 @@ package final class PeerDirectory: Sendable {
     package func address(of id: NodeID) -> String? { self.state.withLock { $0.moved[id] } }
 
     func reached(_ id: NodeID, at now: Instant) { self.state.withLock { $0.reached[id] = now } }
+
+    func called(by id: NodeID, at now: Instant) { self.state.withLock { $0.called[id] = now } }
+
+    func lastCall(from id: NodeID) -> Instant? { self.state.withLock { $0.called[id] } }
 
     /// The time since this process last had a connection to the server, or since its start.
     func silence(of id: NodeID, at now: Instant) -> Nanoseconds {

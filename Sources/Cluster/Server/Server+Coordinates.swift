@@ -22,7 +22,8 @@ extension Server {
         }
     }
 
-    private var otherServers: [String] {
+    /// Their addresses.
+    package var otherServers: [String] {
         let members = self.loop.published.withLock { $0.configuration.allMembers }
         return members.filter { $0.id != self.nodeID }.compactMap { self.address(of: $0.id) }
     }

@@ -46,7 +46,8 @@ struct ServerPeerHandler: PeerHandler {
     }
 
     func handle(_ request: PeerRequest, from peer: NodeIdentity) async -> PeerResponse {
-        await self.server.handle(request, from: peer)
+        if peer.role == .server { self.server.peers.called(by: peer.nodeID, at: SystemClock.now()) }
+        return await self.server.handle(request, from: peer)
     }
 
     func sign(_ request: PeerSignCertificate, from address: String) async -> PeerResponse {

@@ -49,6 +49,8 @@ public final class Server: Sendable {
     /// Addresses given by the operator. The server searches there at the start and whenever other servers can't be reached.
     let joinAddresses: Mutex<[String]>
     let lookForFullDisks = Mutex<(began: Instant, task: Task<[FullDisk], Never>)?>(nil)
+    /// What was wrong with the files in the data directory.
+    let damageAtStart: String?
     let life = Mutex(Life())
 
     /// Answers HTTP and DNS requests that agents forward whole. Set as soon as this server's own HTTP and DNS services exist.
@@ -106,6 +108,7 @@ public final class Server: Sendable {
         self.joinAddresses = Mutex(settings.join)
         self.requests = RequestTracker(client: .random(in: 1 ... .max))
         self.logger = logger
+        self.damageAtStart = files.log.recovery.findings.first
         if let error = files.unsaved {
             logger.warning(
                 "the certificate could not be saved, but it is in use", metadata: ["error": "\(error)"])

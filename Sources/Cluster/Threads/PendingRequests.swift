@@ -45,6 +45,7 @@ package struct Published: Sendable {
     package var configuration = Configuration.empty
     var lastLeaderContact = Instant.start
     var caughtUpAt: Instant = .start
+    var isQuarantined: Bool = false
     /// Why the server stopped. Nil while it runs.
     var halted: String?
 
@@ -79,6 +80,7 @@ package struct Published: Sendable {
         self.configuration = replica.raft.configuration
         self.lastLeaderContact = replica.raft.lastLeaderContact
         self.caughtUpAt = replica.raft.caughtUpAt
+        self.isQuarantined = replica.raft.isQuarantined
     }
 }
 

@@ -14,6 +14,9 @@ public enum NodePath {
     // The user events of all nodes, for `/v1/event/list`
     public static let events: StaticString = "/v1/internal/events"
 
+    // `DoctorQuestions`
+    public static let doctor: StaticString = "/v1/internal/doctor"
+
     // `NodeReport`
     public static let accessUses: StaticString = "/v1/internal/acl/uses"
     public static let traffic: StaticString = "/v1/internal/traffic"

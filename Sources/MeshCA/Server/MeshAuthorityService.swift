@@ -112,6 +112,9 @@ public final class MeshAuthorityService: Sendable {
         return (root, signer)
     }
 
+    /// When this CA can sign no more, unless it is renewed. The leader does that long before, if it has the key.
+    package var endWithoutOperator: UnixSeconds? { self.current.flatMap { $0.vaultIssuer?.end ?? $0.signerExpiry } }
+
     // MARK: - Signing
 
     /// Signs a certificate request. The caller must have checked that the requester is entitled to it. This needs no leader.
@@ -341,9 +344,7 @@ public final class MeshAuthorityService: Sendable {
     private func warn(_ last: inout Instant?) {
         let now = self.surroundings.now()
         if let last, now.since(last) < .seconds(86_400) { return }
-        guard let authority = self.current, let expiry = authority.vaultIssuer?.end ?? authority.signerExpiry else {
-            return
-        }
+        guard let authority = self.current, let expiry = self.endWithoutOperator else { return }
         let left = expiry.rawValue - self.clock().rawValue
         if left > Self.warningTime { return }
         last = now

@@ -1,0 +1,48 @@
+import AgentConfig
+import Cluster
+import ClusterAPI
+import Diagnosis
+import Doctor
+import LocalAgent
+import MeshCA
+import MeshRoutes
+import Synchronization
+
+extension Server: ExaminedServer {}
+extension AgentLink: ServerCalling {}
+
+/// Connects `serai doctor` with the parts of this node.
+final class AgentDoctor: Sendable {
+    let gatherer: Gatherer
+    private let work: @Sendable () async -> Void
+    private let run: Mutex<Task<Void, Never>?> = Mutex(nil)
+
+    /// - Parameter mesh: must have its CA and its certificates already.
+    init(
+        _ role: Facilities.Role, _ configuration: AgentConfiguration, local: LocalAgent, mesh: MeshParts,
+        callers: any CallerDirectory
+    ) {
+        let access: MeshAccess = mesh.access
+        let check: SelfCheck = SelfCheck(
+            folder: configuration.dataDirectory, agent: local, proxies: { await mesh.proxies() },
+            certificates: { await access.otherCertificates() + (access.credentials?.certificates() ?? []) })
+        switch role {
+        case .server(let server):
+            // The rules of the server's features, one on each line.
+            let checks: [Examiner.Check] = []
+            let examiner: Examiner = Examiner(
+                server, callers: callers, check: check, authority: access.authority, checks: checks)
+            self.gatherer = Gatherer(server, check: check, examiner: examiner)
+            self.work = { await examiner.run() }
+        case .agent(let link):
+            let sender: NoticeSender = NoticeSender(link, check: check, slots: callers.slots)
+            link.observe { [weak sender] in sender?.take($0) }
+            self.gatherer = Gatherer(link, check: check, examiner: nil)
+            self.work = { await sender.run() }
+        }
+    }
+
+    func start() { self.run.withLock { $0 = Task { [work = self.work] in await work() } } }
+
+    func stop() { self.run.withLock { $0 }?.cancel() }
+}

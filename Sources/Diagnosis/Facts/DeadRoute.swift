@@ -1,0 +1,154 @@
+import APIModel
+import AccessPolicy
+import CatalogFilters
+import Filter
+import JSON
+import MeshPolicy
+import Registry
+import Units
+
+/// A way through the mesh on which calls fail, because there is nothing at its end.
+package struct DeadRoute: Sendable, Equatable, Codable {
+    /// The service that is called, or the route of a gateway.
+    package var name: String
+    package var text: String
+    /// The kind of the config entry of this name that decides the way. Nil if there is none.
+    package var entry: String?
+    /// The services that the text tells of. None for the route of a gateway.
+    package var services: [String]
+
+    package init(name: String, text: String, entry: String?, services: [String]) {
+        self.name = name
+        self.text = text
+        self.entry = entry
+        self.services = services
+    }
+
+    func isVisible(to caller: Caller) -> Bool {
+        self.services.isEmpty
+            ? caller.permits(.read(.mesh)) : self.services.allSatisfy { caller.permits(.read(.service, $0)) }
+    }
+
+    static func all(in registry: Registry, datacenter: String) -> [DeadRoute] {
+        var search: Search = Search(registry, datacenter: datacenter)
+        let callers: [String: String] = search.callers
+        let routed: [String] = Search.kinds.flatMap { registry.documents($0.rawValue).value.map(\.name) }
+        let names: [String] = Set(routed).union(callers.keys).sorted()
+        return names.flatMap { search.deadEnds(of: $0, caller: callers[$0]) } + search.unboundRoutes
+    }
+}
+
+private struct Search {
+    static let kinds: [ConfigEntry.Kind] = [.serviceRouter, .serviceSplitter, .serviceResolver]
+
+    private let registry: Registry
+    private let datacenter: String
+    private var chains: DiscoveryChains
+
+    init(_ registry: Registry, datacenter: String) {
+        self.registry = registry
+        self.datacenter = datacenter
+        self.chains = DiscoveryChains(registry, ChainView(datacenter: datacenter, trustDomain: "consul"))
+    }
+
+    /// One caller of each service that a sidecar or a gateway names, by the service's name in lower case.
+    var callers: [String: String] {
+        var callers: [String: String] = [:]
+        var sidecars: Set<String> = []
+        // The sidecars of one service nearly always have the same upstreams, so only the first is parsed.
+        self.registry.forEachSidecar { sidecar in
+            guard sidecars.insert(sidecar.name).inserted else { return }
+            let block: ProxyBlock = ProxyBlock(stored: sidecar.proxyJSON)
+            for upstream in block.upstreams where !upstream.isPreparedQuery && upstream.destinationPeer.isEmpty {
+                guard ["", self.datacenter].contains(upstream.datacenter) else { continue }
+                callers[upstream.destinationName.asciiLowercased] = block.destinationServiceName
+            }
+        }
+        for gateway in self.registry.documents(ConfigEntry.Kind.ingressGateway.rawValue).value.map(\.name) {
+            for behind in self.registry.services(behindIngressGateway: gateway, among: []) {
+                callers[behind.service.asciiLowercased] = gateway
+            }
+        }
+        for gateway in self.registry.documents(ConfigEntry.Kind.apiGateway.rawValue).value.map(\.name) {
+            for service in self.registry.apiGateway(gateway)?.services ?? [] {
+                callers[service.asciiLowercased] = gateway
+            }
+        }
+        return callers.filter { !$0.key.isEmpty && $0.key != Intention.anyone }
+    }
+
+    /// The routes of API gateways whose status says that they don't work.
+    var unboundRoutes: [DeadRoute] {
+        let routes: [ConfigEntry] = [.httpRoute, .tcpRoute].flatMap { self.registry.configEntries($0).value }
+        return self.registry.withStatus(routes).compactMap { route in
+            let status: JSONValue? = (try? JSONValue.parse(route.shown()))?.fields["Status"]
+            let conditions: [[String: JSONValue]] = status?.fields["Conditions"]?.elements.map(\.fields) ?? []
+            return conditions.first { $0["Status"]?.text == "False" }.map {
+                DeadRoute(
+                    name: route.name, text: "\(route.kind.rawValue) \(route.name): \($0["Message"]?.text ?? "")",
+                    entry: route.kind.rawValue, services: [])
+            }
+        }
+    }
+
+    mutating func deadEnds(of service: String, caller: String?) -> [DeadRoute] {
+        let entry: String? = Self.kinds.first { self.registry.configEntry($0, service).value != nil }?.rawValue
+        // Entries are checked when they are written, so each chain can be built.
+        guard case .success(let chain) = self.chains.chain(of: service).value else { return [] }
+        let isRegistered: Bool = !self.registry.instances(ofService: service).value.isEmpty
+        return self.resolvers(of: chain, from: chain.start, takesRest: isRegistered).compactMap { resolver in
+            guard let target = chain.targets[resolver.target] else { return nil }
+            let targets: [DiscoveryChain.Target] = [target] + resolver.failover.compactMap { chain.targets[$0] }
+            if targets.contains(where: { self.isServed($0, needsMesh: caller != nil) }) { return nil }
+            let isItself: Bool = target.service.asciiLowercased == service
+            // Settings may be written before their service is deployed.
+            if case .resolver = chain.start, isItself, !isRegistered, caller == nil { return nil }
+            let end: String = target.subset.isEmpty ? target.service : "subset \(target.subset) of \(target.service)"
+            let calls: String = "calls \(caller.map { "from \($0) " } ?? "")to \(service)"
+            let text: String =
+                isItself && target.subset.isEmpty
+                ? "\(calls) find no healthy instance in the mesh"
+                : "\(calls) go to \(end), which has no healthy instance in the mesh"
+            return DeadRoute(
+                name: service, text: text, entry: entry, services: [service, target.service, caller ?? service])
+        }
+    }
+
+    /// Those that get some calls, each once.
+    /// - Parameter takesRest: false to skip the route that a router has for all other requests. A name that only exists for
+    ///   its router has no instances for it.
+    private func resolvers(
+        of chain: DiscoveryChain, from name: DiscoveryChain.NodeName, takesRest: Bool
+    ) -> [DiscoveryChain.Resolver] {
+        let next: [DiscoveryChain.NodeName]
+        switch chain.nodes[name] {
+        case .resolver(let resolver): return [resolver]
+        case .router(let routes): next = routes.filter { takesRest || $0.definition != nil }.map(\.next)
+        case .splitter(let splits): next = splits.filter { $0.weight > 0 }.map(\.next)
+        case nil: next = []
+        }
+        var targets: Set<String> = []
+        return next.flatMap { self.resolvers(of: chain, from: $0, takesRest: takesRest) }
+            .filter { targets.insert($0.target).inserted }
+    }
+
+    /// - Parameter needsMesh: false if nobody is known to call the target. Then its sidecars may be still to come.
+    private func isServed(_ target: DiscoveryChain.Target, needsMesh: Bool) -> Bool {
+        if target.isExternal { return true }
+        guard target.datacenter.asciiLowercased == self.datacenter.asciiLowercased else { return false }
+        let filter: RowFilter<ServiceHealth>? = try? FilterSchema.health.filter(FilterExpression(target.filter))
+        func fits(_ instance: ServiceHealth) -> Bool {
+            (target.takesOnlyPassing ? instance.status == .passing : instance.status != .critical)
+                && (target.filter.isEmpty || filter?.admits(instance) == true)
+        }
+        func isGateway(_ instance: ServiceHealth) -> Bool {
+            instance.service.kind == ConfigEntry.Kind.terminatingGateway.rawValue
+        }
+        let endpoints: [ServiceHealth] = self.registry.meshEndpoints(of: target.service).value
+        if endpoints.contains(where: { !isGateway($0) && fits($0) }) { return true }
+        let hasGateway: Bool = endpoints.contains { isGateway($0) && $0.status != .critical }
+        guard hasGateway || !needsMesh && endpoints.isEmpty else { return false }
+        return self.registry.health(ofService: target.service).value.contains(where: fits)
+            || self.registry.serviceSettings(target.service).value.destination != nil
+    }
+}

@@ -1,0 +1,67 @@
+// Facts travel between nodes as JSON. A new field must be optional, because older nodes don't send it.
+// All times are in milliseconds.
+
+/// A server's place in the cluster. It costs nothing to find out, and each node of the cluster may know it.
+package struct ServerStanding: Sendable, Equatable, Codable {
+    package struct Member: Sendable, Equatable, Codable {
+        package var id: String
+        package var name: String
+        /// `host:port`.
+        package var address: String
+        package var isVoter: Bool
+
+        package init(id: String, name: String, address: String, isVoter: Bool) {
+            self.id = id
+            self.name = name
+            self.address = address
+            self.isVoter = isVoter
+        }
+    }
+
+    package var id: String
+    package var name: String
+    package var version: String = ""
+    /// Raft's configuration. Empty until the server has joined a cluster.
+    package var members: [Member] = []
+    /// `bootstrap_expect`.
+    package var expectedVoters: Int = 0
+    /// The id of the leader, if the server has heard from it in the last seconds.
+    package var leader: String?
+    /// The names of the servers that have taken the lead from another one in the last `memory`.
+    package var newLeaders: [String] = []
+    package var term: UInt64 = 0
+    package var applied: UInt64 = 0
+    /// Since the server last had all that a leader had committed.
+    package var behind: UInt64 = 0
+    package var isQuarantined: Bool = false
+    /// What the server found wrong with its files at its start.
+    package var damage: String?
+    package var folder: String = ""
+    /// True while the log waits for free space.
+    package var isFull: Bool = false
+    /// The ids of the servers to which this one has opened a connection.
+    package var connected: [String] = []
+    package var uptime: UInt64 = 0
+    /// Since 1970.
+    package var wallTime: Int64 = 0
+
+    /// For this long, a report tells of things that are over, such as an election.
+    package static let memory: UInt64 = 12_000
+
+    package init(id: String, name: String) {
+        self.id = id
+        self.name = name
+    }
+}
+
+/// Why a call to a server has failed.
+package struct CallFailure: Error, Sendable, Equatable, Codable {
+    package var reason: String
+    /// True if the machine answers that nothing listens at the port.
+    package var isClosed: Bool
+
+    package init(_ reason: String, isClosed: Bool = false) {
+        self.reason = reason
+        self.isClosed = isClosed
+    }
+}

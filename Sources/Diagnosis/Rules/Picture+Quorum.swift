@@ -1,0 +1,136 @@
+// Which servers are there, and whether one of them leads.
+extension Picture {
+    var quorumFindings: [Finding] {
+        if let finding = self.noServer(subjects: [self.seen.node]) { return [finding] }
+        guard self.hasLeader else { return [self.noLeader(naming: \.name)] }
+        return [self.unreachableServers, self.fewVoters, self.unstableLeader].compactMap { $0 }
+    }
+
+    /// The same without the names of nodes.
+    var publicFinding: Finding? {
+        self.noServer(subjects: []) ?? (self.hasLeader ? nil : self.noLeader(naming: \.member.address))
+    }
+
+    private func noServer(subjects: [String]) -> Finding? {
+        let failed: [(address: String, failure: CallFailure)] = self.failedCalls
+        guard failed.count == self.seen.outcomes.count else { return nil }
+        let reasons: String = Words.examples(failed.map { "\($0.address): \($0.failure.reason)" })
+        let closed: [String] = failed.filter(\.failure.isClosed).map { Words.host(of: $0.address) }
+        return Finding(
+            "no-server", .critical, subjects: subjects,
+            summary: "\(subjects.first ?? "This agent") reaches no server, so it can't write, and its answers grow old"
+                + (failed.isEmpty ? ": it knows no address of one." : " (\(reasons))."),
+            remedy: closed.isEmpty
+                ? "Check the network and the firewall of this machine, and its log. Then run serai doctor on a server."
+                : "Start the servers. If they run, they have other addresses: tell this agent one with serai join.",
+            command: closed.isEmpty ? Words.showLog : Words.command(Words.start, on: closed))
+    }
+
+    private func noLeader(naming name: (Server) -> String) -> Finding {
+        let start: String = "There is no leader, so writes and default reads fail."
+        let voters: [Server] = self.voters
+        if voters.isEmpty {
+            return Finding(
+                "no-leader", .critical, subjects: [], summary: "\(start) No server that answers has joined a cluster.",
+                remedy: "Start as many servers as bootstrap_expect says. A server's log says what it waits for.",
+                command: Words.showLog)
+        }
+        let silent: [Server] = voters.filter { !$0.isAlive }
+        let unfit: [Server] = voters.filter { $0.standing?.isQuarantined == true || $0.standing?.isFull == true }
+        let (able, majority): (Int, Int) = (voters.count - silent.count - unfit.count, voters.count / 2 + 1)
+        var summary: String = "\(start) \(able) of \(Words.count(voters.count, "server")) can vote"
+        summary += able < majority ? ", and a quorum needs \(majority)." : "."
+        if !silent.isEmpty { summary += " \(self.silence(of: silent, naming: name))." }
+        if !unfit.isEmpty { summary += " \(Words.list(unfit.map(name), "has", "have")) a full or damaged disk." }
+        let advice: (remedy: String, command: String)
+        if able >= majority {
+            advice = (
+                "An election takes seconds. If this stays, the servers can't call each other, or are too slow.",
+                "serai operator raft list-peers"
+            )
+        } else if silent.isEmpty {
+            advice = ("Mend these disks first.", Words.command(Words.showLog, on: unfit.map(\.host)))
+        } else {
+            advice = (
+                "Start the missing servers with their disks, or mend the network to them. Don't restart the others. "
+                    + "Only if a majority is gone for good, use serai operator raft recover.",
+                Words.command(Words.start, on: silent.map(\.host))
+            )
+        }
+        return Finding(
+            "no-leader", .critical, subjects: (silent + unfit).map(name), summary: summary, remedy: advice.remedy,
+            command: advice.command)
+    }
+
+    private func silence(of servers: [Server], naming name: (Server) -> String) -> String {
+        let reasons: [String] = servers.compactMap(\.failure?.reason).unique
+        return Words.list(servers.map(name), "does", "do") + " not answer"
+            + (reasons.isEmpty ? "" : " (\(Words.examples(reasons)))")
+    }
+
+    private var unreachableServers: Finding? {
+        let silent: [Server] = self.servers.filter { !$0.isAlive }
+        guard let first = silent.first else { return nil }
+        let spare: Int = self.voters.count(where: \.isAlive) - (self.voters.count / 2 + 1)
+        let isClosed: Bool = silent.allSatisfy { $0.failure?.isClosed == true }
+        let remedy: String =
+            isClosed ? "Start Serai there." : "Check the machine and its network. If Serai hangs, restart it."
+        return Finding(
+            "server-unreachable", .warning, subjects: silent.map(\.name),
+            summary: "\(silent.count == 1 ? "The server" : "The servers") \(self.silence(of: silent, naming: \.name)). "
+                + (spare > 0 ? "\(spare) more may fail." : "If one more fails, the cluster loses its quorum."),
+            remedy:
+                "\(remedy) If \(first.name) is gone for good: serai operator raft remove-peer -id \(first.member.id)",
+            command: Words.command(isClosed ? Words.start : Words.restart, on: silent.map(\.host)))
+    }
+
+    /// One server is a choice if its configuration says so.
+    private var fewVoters: Finding? {
+        let (voters, expected): ([Server], Int) = (self.voters, self.leader?.standing?.expectedVoters ?? 0)
+        guard voters.count == 2 || voters.count == 1 && expected >= 3, self.servers.count < 3 else { return nil }
+        let key: String = "\(self.leader?.standing?.folder ?? "/var/lib/serai")/cluster.key"
+        return Finding(
+            "few-voters", .warning, subjects: voters.map(\.name),
+            summary:
+                "Only \(Words.list(voters.map(\.name), "votes", "vote")), so the failure of any server stops the cluster.",
+            remedy: "Add servers until there are three. Each needs a join token.",
+            command: Words.command(
+                "sudo serai cluster token -role server -key \(Words.quoted(key))",
+                on: [(self.leader ?? voters[0]).host]))
+    }
+
+    private var unstableLeader: Finding? {
+        let lists: [[String]] = self.servers.compactMap(\.standing?.newLeaders)
+        guard let leaders = lists.max(by: { $0.count < $1.count }), leaders.count >= 3 else { return nil }
+        return Finding(
+            "leader-unstable", .warning, subjects: leaders,
+            summary:
+                "The leader has changed \(leaders.count) times in \(Words.time(milliseconds: ServerStanding.memory)) "
+                + "(\(leaders.joined(separator: ", "))). Writes wait each time.",
+            remedy: "The log of a former leader says why it stepped down.",
+            command: self.command(Words.showLog, on: [leaders[leaders.count - 2]]))
+    }
+
+    /// - Parameter explained: the servers with another finding, which is the likely cause.
+    func lagFindings(besides explained: Set<String>) -> [Finding] {
+        guard self.hasLeader else { return [] }
+        let late: [(server: Server, text: String)] = self.servers.compactMap { server in
+            guard let standing = server.standing, !explained.contains(server.name) else { return nil }
+            if standing.behind >= 3_000 {
+                let newest: UInt64 = max(self.leader?.standing?.applied ?? 0, standing.applied)
+                let entries: String = newest > standing.applied ? " and \(newest - standing.applied) entries" : ""
+                return (server, "\(server.name) is \(Words.time(milliseconds: standing.behind))\(entries) behind")
+            }
+            return server.member.isVoter ? nil : (server, "\(server.name) is new and does not vote yet")
+        }
+        if late.isEmpty { return [] }
+        return [
+            Finding(
+                "server-lagging", .warning, subjects: late.map(\.server.name),
+                summary: "Not all servers keep up with the leader: \(Words.examples(late.map(\.text))).",
+                remedy: "A server catches up by itself. If its log says \"snapshot installed\" again and again, raise "
+                    + "raft.trailing_logs on all servers.",
+                command: Words.command(Words.showLog, on: late.map(\.server.host)))
+        ]
+    }
+}

@@ -1,0 +1,55 @@
+// What the features of the servers add, and what nobody could see.
+extension Picture {
+    /// The leader's first.
+    private var remarks: [Remarks] {
+        let others: [Server] = self.servers.filter { $0.member.id != self.leader?.member.id }
+        return ([self.leader].compactMap { $0 } + others).compactMap(\.examination?.remarks)
+    }
+
+    /// One for each code, with the texts of the worst.
+    var featureFindings: [Finding] {
+        let all: [Finding] = self.remarks.flatMap(\.findings)
+        return all.map(\.code).unique.compactMap { code in
+            let same: [Finding] = all.filter { $0.code == code }
+            var worst: Finding? = same.max { $0.severity < $1.severity }
+            worst?.subjects = Array(same.flatMap(\.subjects).unique.prefix(Finding.mostSubjects))
+            return worst
+        }
+    }
+
+    var notes: [String] {
+        let remarks: [Remarks] = self.remarks
+        return remarks.first?.notes.filter { note in remarks.allSatisfy { $0.notes.contains(note) } } ?? []
+    }
+
+    var unseen: [Unseen] {
+        let old: String = "versions up to 0.3.0 don't tell"
+        if self.servers.isEmpty {
+            let isOld: Bool = self.seen.outcomes.values.contains { if case .tooOld = $0 { true } else { false } }
+            return [Unseen("the rest of the cluster", why: isOld ? "servers of \(old)" : "no server has told it")]
+        }
+        var unseen: [Unseen] = []
+        let missing: [Server] = self.servers.filter { $0.examination == nil }
+        let groups: [(servers: [Server], why: String)] = [
+            (missing.filter(\.isOld), old),
+            (missing.filter { !$0.isOld && !self.hasAnswered($0) }, "no answer came to \(self.seen.node) in time"),
+            (missing.filter(self.hasAnswered), "your token could not be checked there in time"),
+        ]
+        for (servers, why) in groups where !servers.isEmpty {
+            unseen.append(Unseen("the disk, links and client agents of \(Words.list(servers.map(\.name)))", why: why))
+        }
+        guard self.catalog != nil else {
+            return unseen + [Unseen("client agents and the mesh", why: "no server could show its state")]
+        }
+        let agents: [String] = self.agents.filter { $0.version == nil && !$0.isFailed }.map(\.name)
+        if !agents.isEmpty { unseen.append(Unseen("the disk, clock and proxies of \(Words.list(agents))", why: old)) }
+        if !self.seen.answers.contains(where: \.seesServices) {
+            unseen.append(Unseen("proxies and routes", why: "your token lacks service:read for all or some services"))
+        }
+        return unseen
+    }
+
+    private func hasAnswered(_ server: Server) -> Bool {
+        self.seen.answers.contains { $0.standing.id == server.member.id }
+    }
+}

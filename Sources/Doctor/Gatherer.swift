@@ -1,0 +1,105 @@
+import AccessPolicy
+import Certificates
+import ClusterAPI
+import Diagnosis
+import Protocol
+import Transport
+import Units
+
+/// The doctor of one node, for its routes.
+package protocol DoctorAccess: Sendable {
+    /// Nil on a client agent.
+    var examiner: Examiner? { get }
+
+    /// Asks all servers at once. Takes at most 3.2 s.
+    /// - Parameter caller: nil if this node could not check the token.
+    func observe(token: String, from sender: TokenSender, caller: Caller?) async -> Observations
+}
+
+/// For a process that is no whole node.
+package struct NoDoctor: DoctorAccess {
+    package init() {}
+
+    package var examiner: Examiner? { nil }
+
+    package func observe(token: String, from sender: TokenSender, caller: Caller?) async -> Observations {
+        Observations(node: "")
+    }
+}
+
+/// Collects the facts for a report. It calls each server itself, so it needs neither a leader nor one server in use.
+package struct Gatherer: DoctorAccess {
+    private let node: any ServerCalling
+    private let check: SelfCheck
+    package let examiner: Examiner?
+
+    private static let time: Nanoseconds = .milliseconds(3_200)
+    /// A server that has not even told its standing by then is not waited for.
+    private static let shortTime: Nanoseconds = .seconds(2)
+
+    package init(_ node: any ServerCalling, check: SelfCheck, examiner: Examiner?) {
+        self.node = node
+        self.check = check
+        self.examiner = examiner
+    }
+
+    package func observe(token: String, from sender: TokenSender, caller: Caller?) async -> Observations {
+        async let troubles: [Trouble]? = self.ownTroubles(caller)
+        var seen: Observations = Observations(node: self.node.identity.nodeName)
+        await withTaskGroup(of: (String, Observations.Outcome).self) { group in
+            for address in self.node.otherServers { group.addTask { (address, await self.ask(address, token: token)) } }
+            if let examiner = self.examiner {
+                group.addTask {
+                    let answer: ServerAnswer? = await within(Self.time) {
+                        await examiner.answer(token: token, from: sender)
+                    }
+                    return ("", .answered(answer ?? ServerAnswer(examiner.standing)))
+                }
+            }
+            for await (address, outcome) in group { seen.outcomes[address] = outcome }
+        }
+        seen.troubles = await troubles
+        return seen
+    }
+
+    private func ownTroubles(_ caller: Caller?) async -> [Trouble]? {
+        guard let caller else { return nil }
+        return await within(Self.shortTime) { await self.check.troubles().seen(by: caller) }
+    }
+
+    /// The short question tells a server that can't be reached from one whose examination takes too long.
+    private func ask(_ address: String, token: String) async -> Observations.Outcome {
+        let began: Instant = SystemClock.now()
+        async let whole: Result<PeerResponse, CallFailure> = self.call(
+            DoctorQuestions.examination(token: token), at: address, until: began + Self.time)
+        let first: PeerResponse
+        switch await self.call(DoctorQuestions.standing, at: address, until: began + Self.shortTime) {
+        case .success(let response): first = response
+        case .failure(let failure): return .failed(failure)
+        }
+        if first.http.status == 404 {
+            let status: PeerResponse? = try? await self.call(
+                DoctorQuestions.status, at: address, until: began + Self.time
+            ).get()
+            return .tooOld(knowsLeader: status?.status.leaderAddress.isEmpty == false)
+        }
+        let answers: [PeerResponse?] = [try? await whole.get(), first]
+        guard
+            let answer = answers.lazy.compactMap({ MeshWire.decode(ServerAnswer.self, $0?.http.body ?? .init()) }).first
+        else { return .failed(CallFailure(first.error.isEmpty ? "its answer can't be read" : first.error)) }
+        return .answered(answer)
+    }
+
+    /// Tries again if the connection is closed meanwhile, as a client agent does when it searches for a server.
+    private func call(
+        _ request: PeerRequest, at address: String, until end: Instant, retries: Int = 2
+    ) async -> Result<PeerResponse, CallFailure> {
+        do throws(TransportError) {
+            return .success(try await self.node.call(request, at: address, timeout: end.since(SystemClock.now())))
+        } catch {
+            let isClosed: Bool = if case .connectionLost = error { true } else { error == .shutDown }
+            guard isClosed, retries > 0 else { return .failure(CallFailure(error)) }
+            return await self.call(request, at: address, until: end, retries: retries - 1)
+        }
+    }
+}

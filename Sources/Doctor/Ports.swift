@@ -1,0 +1,77 @@
+import ClusterAPI
+import Diagnosis
+import Protocol
+import Transport
+import Units
+
+/// A node's own connections to the servers. They need no leader.
+package protocol ServerCalling: ClusterAccess {
+    /// The addresses of the servers, without this node's own.
+    var otherServers: [String] { get }
+
+    func call(_ request: PeerRequest, at address: String, timeout: Nanoseconds) async throws(TransportError)
+        -> PeerResponse
+}
+
+/// What the doctor needs of the server in this process.
+package protocol ExaminedServer: ServerCalling, ServerAccess {
+    /// Without the version, the times, and the history of leaders.
+    var raftStanding: ServerStanding { get }
+    /// Nil while there is no leader. It is cheap enough for each second.
+    var leaderInTerm: (name: String, term: UInt64)? { get }
+    /// The client agents that have renewed their lease here in the last seconds.
+    var leasedAgents: [String] { get }
+
+    func connection(to address: String) throws(TransportError) -> PeerConnection
+    /// When the server with this UUID last made a call to this one. Messages of Raft don't count.
+    func lastCall(from id: String) -> Instant?
+}
+
+/// The requests between nodes, below `NodePath.doctor`.
+package enum DoctorQuestions {
+    /// The parameter that asks for an examination.
+    package static let examine: String = "examine"
+
+    /// For a `ServerAnswer` with only the standing.
+    static var standing: PeerRequest { self.request("GET", NodePath.doctor.description) }
+
+    /// For a whole `ServerAnswer`.
+    static func examination(token: String) -> PeerRequest {
+        var request: PeerRequest = self.request("GET", "\(NodePath.doctor)?\(self.examine)")
+        if !token.isEmpty { request.http.headers = [PeerHeader("X-Consul-Token", token)] }
+        return request
+    }
+
+    static func telling(_ notice: AgentNotice) -> PeerRequest {
+        var request: PeerRequest = self.request("PUT", NodePath.doctor.description)
+        request.http.body = .init(notice.bytes)
+        return request
+    }
+
+    /// Servers of all versions answer this at once.
+    static var status: PeerRequest {
+        var request: PeerRequest = PeerRequest()
+        request.status = PeerStatus()
+        return request
+    }
+
+    private static func request(_ method: String, _ target: String) -> PeerRequest {
+        var request: PeerRequest = PeerRequest()
+        request.http.method = method
+        request.http.target = target
+        return request
+    }
+}
+
+extension CallFailure {
+    init(_ error: TransportError) {
+        switch error {
+        case .unreachable(_, let reason): self.init(reason, isClosed: reason == "connection refused")
+        case .refused(_, let reason), .connectionLost(let reason, _): self.init(reason)
+        case .timedOut, .cancelled: self.init("no answer in time")
+        case .invalidAddress, .invalidSetting, .unknownHost, .thisNode, .overloaded, .requestTooLarge, .shutDown, .tls,
+            .bind, .joinRefused:
+            self.init("\(error)")
+        }
+    }
+}

@@ -1,0 +1,96 @@
+import Certificates
+import Diagnosis
+import Glibc
+import LocalAgent
+import MeshCA
+import NIOPosix
+import Protocol
+
+/// Finds what is wrong on this node, be it a server or a client agent. It asks no other node.
+package struct SelfCheck: Sendable {
+    let folder: String
+    private let agent: LocalAgent
+    private let proxies: @Sendable () async -> [ProxyStream]
+    private let certificates: @Sendable () async -> [CertificateTimes]
+
+    /// - Parameters:
+    ///   - folder: the data directory.
+    ///   - certificates: those of the node and of its services.
+    package init(
+        folder: String, agent: LocalAgent, proxies: @escaping @Sendable () async -> [ProxyStream],
+        certificates: @escaping @Sendable () async -> [CertificateTimes]
+    ) {
+        self.folder = folder
+        self.agent = agent
+        self.proxies = proxies
+        self.certificates = certificates
+    }
+
+    func troubles() async -> [Trouble] {
+        let state: LocalState = await self.agent.state()
+        let folder: String = self.folder
+        let disk: Trouble? = try? await NIOThreadPool.singleton.runIfActive { Self.trouble(ofDisk: folder) }
+        let certificates: [Trouble] = await self.certificates().compactMap { Self.trouble(of: $0, state) }
+        let sync: [Trouble] = await self.agent.syncTroubles()
+        let proxies: [Trouble] = Self.troubles(of: await self.proxies(), state)
+        return ([disk].compactMap { $0 } + certificates + sync + proxies).bounded
+    }
+
+    private static func trouble(ofDisk folder: String) -> Trouble? {
+        var facts: statvfs = statvfs()
+        guard statvfs(folder, &facts) == 0, facts.f_blocks > 0 else { return nil }
+        func bytes(_ blocks: some BinaryInteger) -> UInt64 {
+            let (product, overflow): (UInt64, Bool) = UInt64(blocks).multipliedReportingOverflow(
+                by: UInt64(facts.f_frsize))
+            return overflow ? .max : product
+        }
+        if facts.f_files > 0, facts.f_favail == 0 {
+            return Trouble(.diskFull, folder, "no inode is left for \(folder)")
+        }
+        return Trouble(disk: folder, free: bytes(facts.f_bavail), of: bytes(facts.f_blocks))
+    }
+
+    /// Nodes renew their certificates after half of the time, and those of services after 70 % at the latest.
+    private static func trouble(of certificate: CertificateTimes, _ state: LocalState) -> Trouble? {
+        let left: Int64 = certificate.notAfter.rawValue - UnixSeconds.now().rawValue
+        let life: Int64 = certificate.notAfter.rawValue - certificate.notBefore.rawValue
+        let end: String = left > 0 ? "expires in \(Words.time(milliseconds: UInt64(left) * 1_000))" : "has expired"
+        switch certificate.kind {
+        case .node where left <= life / 4:
+            return Trouble(left <= UnixSeconds.day ? .certificateEnding : .certificateExpiring, "", "it \(end)")
+        case .leaf where left <= life / 10 && !state.services(named: certificate.name).isEmpty:
+            return Trouble(
+                .leafExpiring, certificate.name, "that of \(certificate.name) \(end)", services: [certificate.name])
+        case .node, .leaf, .root: return nil
+        }
+    }
+
+    private static func troubles(of streams: [ProxyStream], _ state: LocalState) -> [Trouble] {
+        var troubles: [Trouble] = []
+        for stream in streams {
+            let (id, service): (String, String) = (stream.proxyID, state.service(stream.proxyID)?.name ?? "")
+            let name: String = id.isEmpty ? "a proxy without an id" : id
+            troubles += stream.problems.map {
+                Trouble(
+                    stream.isConnected ? .proxyIncomplete : .proxyRefused, id, "\(name): \($0.text)",
+                    services: [service, $0.service])
+            }
+            // Envoy's own reason may name any service.
+            troubles += stream.resources.filter { !$0.refusals.isEmpty }.map {
+                Trouble(.proxyIncomplete, id, "\(name) rejects its \($0.type)", services: [service])
+            }
+        }
+        // The built-in proxy has no stream either. So a sidecar counts only if its own check fails.
+        let known: Set<String> = Set(streams.map(\.proxyID))
+        for proxy in state.services where !proxy.kind.isEmpty && !known.contains(proxy.id) {
+            let isFailing: Bool = state.checks(of: proxy).contains {
+                $0.serviceID == proxy.id && $0.status == "critical" && !["alias", "maintenance"].contains($0.type)
+            }
+            if isFailing {
+                troubles.append(
+                    Trouble(.proxyAbsent, proxy.id, "no Envoy runs for \(proxy.id)", services: [proxy.name]))
+            }
+        }
+        return troubles
+    }
+}

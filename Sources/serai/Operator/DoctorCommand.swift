@@ -1,0 +1,93 @@
+import APIClient
+import ArgumentParser
+import Diagnosis
+import Doctor
+import JSON
+import Terminal
+import Units
+
+struct DoctorCommand: AsyncParsableCommand {
+    static let configuration: CommandConfiguration = CommandConfiguration(
+        commandName: "doctor", abstract: "Says what is wrong in the cluster, and what mends it",
+        discussion: """
+            Looks at the quorum, lag, disks, clocks, certificates, versions, links, client agents, tokens, proxies, routes and \
+            backups. It works on any node, also without a leader, and answers within 5 s.
+
+            The token needs operator:read. It sees the proxies and routes of the services that it may read.
+
+            Exit status: 0 if all is well, 1 for warnings, 2 if something is critical or the cluster can't be examined.
+            """)
+    @OptionGroup(title: "HTTP API") var api: APIOptions
+
+    /// The agent needs at most 4 s.
+    private static let patience: Nanoseconds = .milliseconds(4_400)
+
+    func run() async throws {
+        let report: Report = await self.report()
+        if self.api.format == .json {
+            var writer: JSONWriter = JSONWriter(pretty: true)
+            report.write(to: &writer)
+            Output.line(writer.text().trimmed)
+        } else {
+            Output.line(report.text(emphasize: Output.head))
+        }
+        if let worst = report.worst { throw CommandFailure("", code: worst == .critical ? 2 : 1) }
+    }
+
+    private func report() async -> Report {
+        let client: APIClient
+        do {
+            client = try self.api.client()
+        } catch {
+            return Self.failure(
+                nil, "\(error)", remedy: "Mend the flag or the variable.", command: "serai doctor -help")
+        }
+        let reply: Result<AgentReply, any Error>? = await within(Self.patience) {
+            do { return .success(try await client.send(.GET, "/v1/operator/doctor")) } catch { return .failure(error) }
+        }
+        switch reply {
+        case nil:
+            return Self.failure(
+                client, "The agent at \(client.base) does not answer in time.",
+                remedy: "Ask another node with -http-addr. If this one hangs, restart it on its machine.",
+                command: "sudo systemctl restart serai")
+        case .failure(let error):
+            let reason: Substring = "\(error)".prefix { $0 != "\n" }
+            return Self.failure(
+                client, "\(reason).",
+                remedy:
+                    "Start Serai on that machine, or ask another node with -http-addr. For HTTPS, -ca-file names the CA.",
+                command: "sudo systemctl start serai")
+        case .success(let reply):
+            return (reply.status == 200 ? try? reply.decoded(Report.self) : nil) ?? Self.refusal(reply, client)
+        }
+    }
+
+    private static func refusal(_ reply: AgentReply, _ client: APIClient) -> Report {
+        let text: String = "The agent at \(client.base) answers \(reply.status): \(reply.text.prefix(400))"
+        return switch reply.status {
+        case 403:
+            self.failure(
+                client, text, remedy: "Use a token with operator:read.",
+                command: "serai doctor -token-file operator.token")
+        case 404:
+            self.failure(
+                client, "The agent at \(client.base) runs a version without the doctor.",
+                remedy: "Ask a newer node with -http-addr. If the new package is installed here, restart the agent.",
+                command: "sudo systemctl restart serai")
+        default:
+            self.failure(
+                client, text, remedy: "Try again, or ask another node with -http-addr.", command: "serai doctor")
+        }
+    }
+
+    /// Programs get a report whatever happens.
+    private static func failure(_ client: APIClient?, _ summary: String, remedy: String, command: String) -> Report {
+        let finding: Finding = Finding(
+            "doctor-failed", .critical, subjects: client.map { [CommandFailure($0.base).text] } ?? [],
+            summary: CommandFailure(summary).text, remedy: remedy, command: command)
+        var report: Report = Report([finding])
+        report.unseen = [Unseen("the whole cluster", why: "the agent has sent no report")]
+        return report
+    }
+}

@@ -1,0 +1,105 @@
+# takes: 70 s
+"""`serai doctor` when processes die or hang, with the smallest token. The guide's commands come from its text."""
+
+import functools
+import signal
+import uuid
+
+import doctor
+import pages
+import pytest
+from harness import Token, eventually
+from terminal import Terminal
+
+PAGE = pages.read("docs/guides/doctor.md")
+RECOVERY = Token(str(uuid.uuid4()))
+
+
+@pytest.fixture(scope="module")
+def node_config():
+    return {"acl": {"tokens": {"agent_recovery": RECOVERY.secret}}}
+
+
+@pytest.fixture(scope="module")
+def reader(cluster):
+    return cluster.token('operator = "read"')
+
+
+@pytest.fixture(autouse=True)
+def whole(cluster):
+    yield
+    for node in cluster.nodes:
+        node.send(signal.SIGCONT)
+    cluster.start()
+
+
+def test_a_healthy_cluster_gets_one_line(node, reader):
+    report = doctor.is_well(node, reader)
+    assert (report["Servers"], report["Agents"]) == (3, 2)
+    assert "proxies and routes" in [unseen["What"] for unseen in report["Unseen"]]
+    done = eventually(lambda: node.serai("doctor", token=reader))
+    assert done.stdout.startswith("All is well: 3 servers, 2 client agents")
+    assert (done.stdout.count("\n"), done.stderr) == (1, "")
+
+
+def test_the_commands_of_the_guide(cluster, folder):
+    with Terminal.at(cluster.agent(), folder) as terminal:
+        terminal.run(PAGE.block("acl policy create").code)
+        text = eventually(lambda: terminal.run(PAGE.block("serai doctor -token-file").code))
+    assert text.startswith("All is well")
+    assert "proxies and routes" not in text
+
+
+def test_other_tokens_are_refused(node):
+    for token, text in ((Token(), "operator:read"), (Token(str(uuid.uuid4())), "ACL not found"), (RECOVERY, "denied")):
+        ask = functools.partial(node.ask, "/v1/operator/doctor", token=token)
+        answer = eventually(ask, lambda answer: answer.status != 503)
+        assert (answer.status, text in answer.text) == (403, True), answer
+    assert "operator:read" in doctor.finds(node, "doctor-failed", token=Token())["Summary"]
+    assert node.ask("/v1/internal/doctor?examine").status == 403
+
+
+def test_a_paused_server_is_named_by_the_others_and_its_own_command_gives_up(cluster, reader):
+    paused = cluster.leader()
+    paused.send(signal.SIGSTOP)
+    other = next(server for server in cluster.servers if server is not paused)
+    for node in (cluster.agent(), other):
+        finding = doctor.finds(node, "server-unreachable", paused, token=reader, only=True)
+        assert finding["Command"] == f"ssh {paused.host} sudo systemctl restart serai"
+    assert "does not answer in time" in doctor.finds(paused, "doctor-failed", token=reader)["Summary"]
+    paused.send(signal.SIGCONT)
+    doctor.is_well(cluster.agent(), reader)
+
+
+def test_dead_agents_are_one_finding(cluster, reader):
+    for agent in cluster.agents:
+        agent.kill()
+    assert "connection refused" in doctor.finds(cluster.agent(), "doctor-failed", token=reader)["Summary"]
+    doctor.finds(cluster.servers[0], "agent-unreachable", *cluster.agents, token=reader, only=True)
+    cluster.start()
+    doctor.is_well(cluster.servers[0], reader)
+
+
+def test_without_a_leader_and_without_servers(cluster):
+    survivor, *lost = cluster.servers
+    agent, stranger = cluster.agent(), Token(str(uuid.uuid4()))
+    # No agent has ever seen this token.
+    token = cluster.token('operator = "read"')
+    eventually(lambda: survivor.get("/v1/operator/raft/configuration", token=token))
+    for server in lost:
+        server.kill()
+    for node in (survivor, agent):
+        assert doctor.finds(node, "no-leader", *lost, token=token, only=True)["Severity"] == "critical"
+    addresses = [f"{server.host}:{server.port('server')}" for server in lost]
+    doctor.finds(agent, "no-leader", *addresses, token=stranger)
+    assert "server-" not in agent.serai("doctor", token=stranger, check=False).stdout
+
+    survivor.kill()
+    assert "connection refused" in doctor.finds(agent, "no-server", token=stranger, only=True)["Summary"]
+
+    # After a start without a leader, a server knows no token but its own.
+    survivor.start(wait=False)
+    doctor.finds(survivor, "no-leader", *addresses, token=token)
+    doctor.finds(survivor, "no-leader", *lost, token=RECOVERY)
+    cluster.start()
+    doctor.is_well(agent, token)

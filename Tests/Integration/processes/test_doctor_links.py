@@ -1,0 +1,64 @@
+# takes: 60 s
+# root: it sets rules of nftables
+"""`serai doctor` when the network fails between nodes that run."""
+
+import contextlib
+
+import doctor
+import pytest
+from harness import eventually, run
+from harness.machines import Machines
+
+
+@pytest.fixture(scope="module")
+def cluster(tmp_path_factory):
+    with Machines(tmp_path_factory.mktemp("machines")) as running:
+        yield running
+
+
+@pytest.fixture(scope="module")
+def reader(cluster):
+    return cluster.token('operator = "read"')
+
+
+@contextlib.contextmanager
+def arriving(node, rule):
+    """During the block, the packets that arrive at this node pass this rule."""
+    chain = "add chain ip cut in { type filter hook input priority 0; }"
+    with node.inside():
+        run("nft", f"add table ip cut; {chain}; add rule ip cut in {rule}")
+    try:
+        yield
+    finally:
+        with node.inside():
+            run("nft", "delete table ip cut")
+
+
+def no_calls(caller, callee):
+    return arriving(callee, f"ip saddr {caller.host} tcp dport {callee.port('server')} reject with tcp reset")
+
+
+def test_a_link_that_works_one_way_is_found_from_both_ends_and_from_an_agent(cluster, reader):
+    caller, callee = (server for server in cluster.servers if server is not cluster.leader())
+    with no_calls(caller, callee):
+        for node in (cluster.agent(), caller, callee):
+            finding = doctor.finds(node, "link-one-way", caller, callee, token=reader, only=True)
+            assert f"{caller} can't call {callee}, but" in finding["Summary"]
+    doctor.is_well(cluster.agent(), reader)
+
+
+def test_lost_packets(cluster, reader):
+    one, other = (server for server in cluster.servers if server is not cluster.leader())
+    with arriving(one, f"ip saddr {other.host} numgen random mod 100 < 20 drop"):
+        doctor.finds(cluster.agent(), "link-lossy", one, other, token=reader)
+    doctor.is_well(cluster.agent(), reader)
+
+
+def test_an_agent_tells_of_the_server_that_it_has_lost(cluster, reader):
+    agent = cluster.agent(2)
+    address = eventually(lambda: agent.get("/v1/agent/self")["Stats"]["consul"]["server_in_use"])
+    server = next(server for server in cluster.servers if address.startswith(f"{server.host}:"))
+    with no_calls(agent, server):
+        for node in (agent, cluster.agent(1)):
+            doctor.finds(node, "agent-link-down", agent, server, token=reader, only=True)
+    doctor.is_well(cluster.agent(1), reader)

@@ -1,0 +1,93 @@
+# takes: 70 s
+# root: it mounts small disks
+"""`serai doctor` when disks and clocks fail."""
+
+import struct
+
+import doctor
+import pytest
+from disks import fill, mount_small_disk
+from harness import PRODUCTION, SERAI, Cluster
+
+
+@pytest.fixture(scope="module")
+def cluster(tmp_path_factory):
+    made = Cluster(tmp_path_factory.mktemp("machines"), PRODUCTION.sized(servers=3, agents=1))
+    libraries = f"LD_PRELOAD={doctor.shim('sync', made.folder)} {doctor.shim('clock', made.folder)}"
+    for node in made.nodes:
+        mount_small_disk(node.data, "128M")
+        (node.folder / "clock").write_bytes(bytes(8))
+        controls = [f"SYNC_CONTROL={node.folder}/sync", f"CLOCK_CONTROL={node.folder}/clock"]
+        node.program = ["env", libraries, *controls, SERAI]
+    with made:
+        yield made
+
+
+@pytest.fixture(scope="module")
+def reader(cluster):
+    return cluster.token('operator = "read"')
+
+
+def set_clock(node, seconds):
+    with (node.folder / "clock").open("r+b") as file:
+        file.write(struct.pack("q", seconds))
+
+
+def follower(cluster):
+    return next(server for server in cluster.servers if server is not cluster.leader())
+
+
+def test_slow_syncs_of_an_idle_server(cluster, reader):
+    slow = follower(cluster)
+    (slow.folder / "sync").write_text("300")
+    doctor.finds(cluster.agent(), "disk-slow", slow, token=reader, only=True)
+    (slow.folder / "sync").unlink()
+    doctor.is_well(cluster.agent(), reader)
+
+
+def test_the_disks_of_a_server_and_of_an_agent_fill_up(cluster, reader):
+    cluster.expect("[Nn]o space left", "disk is full")
+    nodes, asked = [follower(cluster), cluster.agent()], cluster.leader()
+    fillers = [fill(node.data) for node in nodes]
+    for node in nodes:
+        assert doctor.finds(asked, "disk-full", node, token=reader)["Severity"] == "critical"
+    with fillers[1].open("r+b") as file:
+        file.truncate(fillers[1].stat().st_size - (4 << 20))
+    fillers[0].unlink()
+    assert "of 128 MiB are free" in doctor.finds(asked, "disk-low", nodes[1], token=reader, only=True)["Summary"]
+    fillers[1].unlink()
+    doctor.is_well(asked, reader)
+
+
+def test_the_clocks_of_the_leader_and_of_an_agent(cluster, reader):
+    leader, asked = cluster.leader(), follower(cluster)
+    set_clock(leader, 600)
+    set_clock(cluster.agent(), -300)
+    finding = doctor.finds(asked, "clock-skew", leader, cluster.agent(), token=reader, only=True)
+    assert f"{leader} is 10 minutes ahead; agent-1 is 5 minutes behind." in finding["Summary"]
+    for node in cluster.nodes:
+        set_clock(node, 0)
+    doctor.is_well(asked, reader)
+
+
+def test_a_damaged_log_is_named_until_the_leader_has_restored_it(cluster, reader):
+    cluster.expect("are missing on its disk", "damaged")
+    damaged, leader = follower(cluster), cluster.leader()
+    other = next(server for server in cluster.servers if server not in (damaged, leader))
+    for server in (damaged, leader):
+        server.kill()
+    (damaged.data / "raft/promise").write_bytes(b"?" * (damaged.data / "raft/promise").stat().st_size)
+    (damaged.data / "raft/raft.db-wal").unlink(missing_ok=True)
+    damaged.start(wait=False)
+    assert doctor.finds(other, "disk-damaged", damaged, token=reader)["Severity"] == "critical"
+    doctor.finds(other, "no-leader", damaged, leader, token=reader)
+    leader.start()
+    doctor.is_well(other, reader)
+
+
+def test_a_certificate_near_its_end(cluster, reader):
+    """It is valid for 72 days. The agent's clock stays wrong, so this test comes last."""
+    server = cluster.leader()
+    set_clock(cluster.agent(), 60 * 86_400)
+    finding = doctor.finds(server, "certificate-expiring", cluster.agent(), token=reader)
+    assert "expires in 12 days" in finding["Summary"]

@@ -1,0 +1,88 @@
+# takes: 70 s
+# needs: envoy
+"""`serai doctor` when tokens are refused, proxies get no configuration, and routes lead nowhere."""
+
+import uuid
+
+import doctor
+import pytest
+from harness import Token, eventually
+
+
+@pytest.fixture(scope="module")
+def reader(cluster):
+    return cluster.token('operator = "read"\nservice_prefix "" { policy = "read" }')
+
+
+@pytest.fixture(scope="module")
+def blind(cluster):
+    return cluster.token('operator = "read"')
+
+
+def test_a_split_to_a_subset_without_instances(mesh, reader, blind):
+    asked = mesh.cluster.agent(2)
+    mesh.use_http()
+    mesh.service("api", envoy=False, Meta={"version": "1"})
+    subsets = {f"v{number}": {"Filter": f"Service.Meta.version == {number}"} for number in (1, 2)}
+    splits = [{"Weight": 90, "ServiceSubset": "v1"}, {"Weight": 10, "ServiceSubset": "v2"}]
+    mesh.healthy("api")
+    mesh.write({"Kind": "service-resolver", "Name": "api", "Subsets": subsets})
+    mesh.write({"Kind": "service-splitter", "Name": "api", "Splits": splits})
+    finding = doctor.finds(asked, "route-nowhere", "api", token=reader, only=True)
+    assert "subset v2 of api" in finding["Summary"]
+    assert '"v2"' in asked.serai(*finding["Command"].split()[1:], token=reader).stdout
+    assert "api" not in str(doctor.is_well(asked, blind))
+    mesh.service("api", id="api-2", Meta={"version": "2"})
+    doctor.is_well(asked, reader)
+
+
+def test_a_proxy_that_does_not_run_and_then_has_the_wrong_token(mesh, reader, blind):
+    mesh.cluster.expect("refused a proxy")
+    asked, web = mesh.cluster.servers[0], mesh.register("web")
+    finding = doctor.finds(asked, "proxy-unconfigured", web.node, token=reader, only=True)
+    assert finding["Command"].endswith("serai connect envoy -proxy-id web-sidecar-proxy")
+
+    refused, token = mesh.sidecar(web), f"/v1/acl/token/{web.token.accessor}"
+    doctor.is_well(asked, reader)
+    asked.put(token, {"ServiceIdentities": []})
+    eventually(lambda: doctor.finds(asked, "proxy-unconfigured", token=reader)["Summary"], lambda it: "refuses" in it)
+    assert "web" not in str(doctor.ask(asked, blind))
+    refused.process.kill()
+    asked.put(token, {"ServiceIdentities": [{"ServiceName": "web"}]})
+    mesh.sidecar(web)
+    doctor.is_well(asked, reader)
+
+
+def test_a_service_in_a_file_whose_token_lacks_the_right(cluster, reader, blind):
+    cluster.expect("the catalog refused")
+    agent, asked = cluster.agent(2), cluster.agent(1)
+    agent.config["service"] = {"name": "billing", "token": cluster.service_token("other").secret}
+    agent.write_config()
+    agent.serai("reload", check=False)
+    assert "billing" in doctor.finds(asked, "token-refused", agent, token=reader, only=True)["Summary"]
+    assert "billing" not in str(doctor.finds(asked, "token-refused", agent, token=blind))
+    del agent.config["service"]
+    agent.reload()
+    doctor.is_well(asked, reader)
+
+
+def test_an_agents_own_token_is_deleted(cluster, blind):
+    agent, asked, token = cluster.agent(2), cluster.servers[0], cluster.token('node_prefix "" { policy = "read" }')
+    agent.put("/v1/agent/token/dns", {"Token": token.secret})
+    asked.delete(f"/v1/acl/token/{token.accessor}")
+    assert "acl.tokens.dns" in doctor.finds(asked, "token-refused", agent, token=blind, only=True)["Summary"]
+    assert token.secret not in str(doctor.ask(asked, blind))
+    agent.put("/v1/agent/token/dns", {"Token": cluster.dns_secret})
+    doctor.is_well(asked, blind)
+
+
+def test_a_client_that_keeps_sending_an_unknown_token(cluster, blind):
+    agent, asked, unknown = cluster.agent(2), cluster.servers[0], Token(str(uuid.uuid4()))
+
+    def look():
+        for _ in range(5):
+            agent.ask("/v1/kv/a", token=unknown)
+        return [(one["Code"], one["Subjects"]) for one in doctor.ask(asked, blind)["Findings"]]
+
+    eventually(look, lambda found: found == [("token-refused", ["agent-2"])])
+    doctor.is_well(asked, blind)
