@@ -143,11 +143,17 @@ let modules: [Module] = [
         ],
         products: [nioCore, nioPosix, nioSSL, logging], optimized: false),
     Module(
+        name: "RaftRecovery",
+        imports: [
+            "Cryptography", "Units", "Protocol", "Raft", "Registry", "Replica", "Storage", "Certificates", "Transport",
+        ],
+        testImports: ["FaultDisk"], optimized: false),
+    Module(
         name: "Cluster",
         imports: [
             "Diagnosis",
             "Cryptography", "Units", "Protocol", "Raft", "Registry", "AccessPolicy", "Replica", "Threads", "Storage",
-            "Certificates", "Transport", "ClusterAPI", "Journal", "Authentication",
+            "Certificates", "Transport", "ClusterAPI", "Journal", "Authentication", "RaftRecovery",
         ],
         products: [nioCore, nioPosix, logging, protobuf]),
     Module(
@@ -301,6 +307,7 @@ let modules: [Module] = [
         imports: [
             "Units", "TextFiles", "JSON", "Pattern", "HCL", "Protocol", "Raft", "Registry", "MeshPolicy",
             "AccessPolicy", "Replica", "Diagnosis", "Doctor",
+            "Transport", "RaftRecovery",
             "Processes", "Allocator", "Gzip", "Storage", "Certificates", "WebClient", "APIClient", "ClusterAPI",
             "Audit", "Cluster", "LocalAgent", "SnapshotArchive", "SidecarProxy", "AgentConfig", "Agent", "Terminal",
             "MeshCommands",

@@ -42,16 +42,19 @@ public func runAgent(
     defer { signals.stop() }
     let pidFile = Mutex<PIDFile?>(nil)
     defer { pidFile.withLock({ $0 })?.remove() }
-    let agent = try await RunningAgent.start(
-        configuration, group: MultiThreadedEventLoopGroup.singleton, logger: logger,
-        fatal: { reason in
-            logger.critical("\(reason)")
-            pidFile.withLock({ $0 })?.remove()
-            file?.close()
-            _exit(1)
-        },
-        reload: reload ?? { throw AgentFailure("this agent can't reload its configuration") },
-        end: { requests.yield($0) })
+    func start(_ configuration: AgentConfiguration, after former: RunningAgent? = nil) async throws -> RunningAgent {
+        try await RunningAgent.start(
+            configuration, after: former, group: MultiThreadedEventLoopGroup.singleton, logger: logger,
+            fatal: { reason in
+                logger.critical("\(reason)")
+                pidFile.withLock({ $0 })?.remove()
+                file?.close()
+                _exit(1)
+            },
+            reload: reload ?? { throw AgentFailure("this agent can't reload its configuration") },
+            end: { requests.yield($0) })
+    }
+    var agent = try await start(configuration)
     do {
         // The PID file is written only after the start. Before, it may still belong to an agent that runs on the same
         // data directory.
@@ -64,6 +67,12 @@ public func runAgent(
     while let ending = await requests.next() {
         switch ending {
         case .reload: await agent.reload()
+        case .restart:
+            logger.info("stopping, to start again in this process")
+            await agent.stop(leaving: false)
+            var latest = agent.latestConfiguration
+            latest.dataDirectory = configuration.dataDirectory
+            agent = try await start(latest, after: agent)
         case .stop(let leaving):
             signals.endAtOnceFromNowOn()
             ServiceManager.shared.stop()
@@ -88,6 +97,8 @@ private func raiseFileLimit() {
 /// A request to stop the agent or to reload its configuration.
 package enum Ending: Sendable {
     case reload
+    /// A server asks for this when its log is to be replaced.
+    case restart
     case stop(leaving: Bool)
 }
 
@@ -96,6 +107,7 @@ package enum Ending: Sendable {
 package final class LifecycleRequests: Sendable {
     private struct State {
         var reloads = false
+        var restarts = false
         var stop: Ending?
     }
 
@@ -108,6 +120,7 @@ package final class LifecycleRequests: Sendable {
         self.state.withLock { state in
             switch ending {
             case .reload: state.reloads = true
+            case .restart: state.restarts = true
             case .stop: if state.stop == nil { state.stop = ending }
             }
         }
@@ -120,6 +133,7 @@ package final class LifecycleRequests: Sendable {
         while true {
             let found = self.state.withLock { state -> Ending? in
                 if let stop = state.stop { return stop }
+                if exchange(&state.restarts, with: false) { return .restart }
                 defer { state.reloads = false }
                 return state.reloads ? .reload : nil
             }

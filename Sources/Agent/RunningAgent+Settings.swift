@@ -24,12 +24,14 @@ extension RunningAgent {
     }
 
     static func serverSettings(
-        _ configuration: AgentConfiguration, _ token: String?, _ fatal: @escaping @Sendable (String) -> Void
+        _ configuration: AgentConfiguration, _ token: String?, _ fatal: @escaping @Sendable (String) -> Void,
+        restart: @escaping @Sendable () -> Void
     ) -> ServerSettings {
         var settings = ServerSettings(
             dataDirectory: configuration.dataDirectory, nodeName: configuration.nodeName,
             advertiseAddress: configuration.advertiseAddress, fatal: fatal)
         settings.datacenter = configuration.datacenter
+        settings.restart = restart
         settings.bindAddress = configuration.bindAddress
         settings.serverPort = configuration.ports.server
         settings.httpPort = configuration.ports.http ?? 0

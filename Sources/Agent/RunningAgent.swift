@@ -45,6 +45,9 @@ package final class RunningAgent: Sendable {
     private let automaticReloads: AutomaticReloads
     /// Why the last reload failed. Nil after a good one.
     private let reloadFailure = Mutex<String?>(nil)
+    /// That of the last good reload.
+    private let reloaded = Mutex<AgentConfiguration?>(nil)
+    var latestConfiguration: AgentConfiguration { self.reloaded.withLock { $0 } ?? self.configuration }
     private let readAgain: @Sendable () throws -> AgentConfiguration
     private let logger: Logger
     /// True after a request to leave. It waits longer for a server than a signal does.
@@ -60,8 +63,10 @@ package final class RunningAgent: Sendable {
     }
 
     /// Starts everything. When this returns, all addresses accept connections. `fatal` must end the process.
+    /// - Parameter former: the stopped agent that this one replaces in the same process.
     package static func start(
-        _ configuration: AgentConfiguration, group: any EventLoopGroup, logger: Logger,
+        _ configuration: AgentConfiguration, after former: RunningAgent? = nil, group: any EventLoopGroup,
+        logger: Logger,
         fatal: @escaping @Sendable (String) -> Void, reload: @escaping @Sendable () throws -> AgentConfiguration,
         end: @escaping @Sendable (Ending) -> Void
     ) async throws -> RunningAgent {
@@ -70,13 +75,15 @@ package final class RunningAgent: Sendable {
         let role: Facilities.Role =
             configuration.server
             ? .server(
-                try await Server.start(Self.serverSettings(configuration, token, fatal), group: group, logger: logger))
+                try await Server.start(
+                    Self.serverSettings(configuration, token, fatal) { end(.restart) }, group: group, logger: logger))
             : .agent(
                 try await AgentLink.start(
                     Self.linkSettings(configuration, token, fatal, logger), group: group, logger: logger))
         do {
             let agent = try await RunningAgent(configuration, role, reload: reload, logger: logger, end: end)
             do {
+                if let former { agent.access.slots.take(from: former.access.slots) }
                 // Clients would take services that are not loaded yet for lost ones.
                 try await agent.local.start(holdsChecks: true)
                 try await agent.openListeners(group)
@@ -397,6 +404,7 @@ package final class RunningAgent: Sendable {
         self.watches.set(new.watches)
         self.mesh.take(reloaded: new)
         self.reloadFailure.withLock { $0 = nil }
+        self.reloaded.withLock { $0 = new }
         for warning in new.warnings { self.logger.warning("\(warning)") }
         for key in self.configuration.keysThatNeedRestart(for: new) {
             self.logger.warning("\(key) was changed: restart the agent to apply this")

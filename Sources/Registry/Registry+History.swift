@@ -16,7 +16,7 @@ public struct HistoryID: Sendable, Hashable, CustomStringConvertible {
 }
 
 // The id is a document, so servers of all released versions can apply and store it. It has the name of the cluster's id,
-// which `raft recover` changes.
+// which `raft recover -new-cluster` changes. Its last eight bytes are the id. Eight bytes before them may say when it was given.
 extension Registry {
     static let historyKind: String = "history"
 
@@ -25,11 +25,41 @@ extension Registry {
 
     /// Nil from the beginning of a history until a leader has given it an id.
     public func history(ofCluster cluster: String) -> HistoryID? {
+        self.historyBody(ofCluster: cluster).flatMap { HistoryID($0.suffix(8).reduce(0) { $0 << 8 | UInt64($1) }) }
+    }
+
+    /// The log's time when the history got its id; 0 if that is unknown.
+    public func historyBegan(ofCluster cluster: String) -> UInt64 {
+        self.historyBody(ofCluster: cluster)?.dropLast(8).reduce(0) { $0 << 8 | UInt64($1) } ?? 0
+    }
+
+    private func historyBody(ofCluster cluster: String) -> [UInt8]? {
         // A document that is not newer than the last restore has come with the backup.
         guard let document = self.documents.get(documentKey(Self.historyKind, cluster)),
             document.modifyIndex > self.tableIndexes.restore
         else { return nil }
-        return HistoryID(document.body.reduce(0) { $0 << 8 | UInt64($1) })
+        return document.body
+    }
+
+    private func historyBody(_ id: UInt64) -> [UInt8] {
+        withUnsafeBytes(of: (self.newestWallTime.bigEndian, id.bigEndian)) { Array($0) }
+    }
+
+    /// Continues this state at a later index, in another history, as if it had been restored there. This is no command: the
+    /// result reaches other servers as a snapshot.
+    /// - Parameter level: the lowest feature level from now on.
+    package mutating func beginHistory(
+        named id: UInt64, ofCluster cluster: String, at index: LogIndex, term: Term, level: UInt32
+    ) {
+        self.applyEmpty(at: index, term: term)
+        self.featureLevel = max(self.featureLevel, level)
+        self.staging = nil
+        self.noteAllChanged(at: index.previous.rawValue)
+        self.loadDocument(
+            Document(
+                kind: Self.historyKind, name: cluster, body: self.historyBody(id), createIndex: index.rawValue,
+                modifyIndex: index.rawValue))
+        self.documentIndexes.set(ByteKey(Self.historyKind), index.rawValue)
     }
 
     /// The document that gives this state's history an id. Its modify index is that of the document which it replaces.
@@ -37,7 +67,7 @@ extension Registry {
     public func naming(_ id: HistoryID, ofCluster cluster: String) -> Document? {
         guard self.hasDocuments, self.history(ofCluster: cluster) == nil else { return nil }
         return Document(
-            kind: Self.historyKind, name: cluster, body: withUnsafeBytes(of: id.rawValue.bigEndian) { Array($0) },
+            kind: Self.historyKind, name: cluster, body: self.historyBody(id.rawValue),
             modifyIndex: self.documents.get(documentKey(Self.historyKind, cluster))?.modifyIndex ?? 0)
     }
 }

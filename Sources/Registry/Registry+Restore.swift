@@ -157,6 +157,10 @@ extension Registry {
         self.lockDelays = restored.lockDelays
         self.sweepLockDelay = restored.sweepLockDelay
         self.serviceIndexes = restored.serviceIndexes
+        self.noteAllChanged(at: index)
+    }
+
+    mutating func noteAllChanged(at index: UInt64) {
         for (_, hashed) in self.services.rows { self.serviceIndexes.set(foldedKey(hashed.row.name), index) }
         self.tableIndexes = TableIndexes(
             kv: index, sessions: index, nodes: index, services: index, checks: index, serviceExtinction: index,

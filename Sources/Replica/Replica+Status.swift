@@ -14,6 +14,8 @@ extension Replica {
         status.commit = self.raft.commitIndex.rawValue
         status.applied = self.registry.appliedIndex.rawValue
         status.lastIndex = self.raft.lastIndex.rawValue
+        status.lastTerm = self.raft.lastTerm.rawValue
+        status.quarantined = self.raft.isQuarantined
         guard self.isLeader else { return status }
         for member in self.raft.configuration.allMembers {
             var progress = PeerPeerProgress()

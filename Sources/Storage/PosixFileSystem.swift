@@ -141,7 +141,7 @@ public struct PosixFileSystem: FileSystem {
     }
 
     public func lock(_ path: String) throws(StorageError) -> any FileLock {
-        let file = try Self.open(path, O_RDWR | O_CREAT)
+        let file = try Self.open(path, O_RDWR | O_CREAT | O_NOFOLLOW)
         if flock(file, LOCK_EX | LOCK_NB) != 0 {
             let reason = errno
             close(file)

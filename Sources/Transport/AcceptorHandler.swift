@@ -45,6 +45,8 @@ final class AcceptorHandler: ChannelInboundHandler {
     private var isDraining = false
     private var isSecured = false
     private var joinRequests = 0
+    /// The generation of the peer, and the version of the gate that has last accepted it.
+    private var accepted: (claim: GenerationGate.Claim, version: UInt64)?
     private var logger: Logger
 
     init(_ surroundings: Surroundings, verified: VerifiedPeer, number: UInt64) {
@@ -185,7 +187,8 @@ final class AcceptorHandler: ChannelInboundHandler {
         case (.joining, .message(let message)): self.asked(message, context)
         case (.joining, .keepAlive): break
         case (.ready, .keepAlive): self.echoKeepAlive(context)
-        case (.ready(let peer), .message(let message)): self.received(message, from: peer, context)
+        case (.ready(let peer), .message(let message)):
+            if self.keepsGeneration(peer.identity, context) { self.received(message, from: peer, context) }
         }
     }
 
@@ -196,6 +199,7 @@ final class AcceptorHandler: ChannelInboundHandler {
         }
         let security = self.surroundings.security
         let own = security.identity
+        guard self.acceptsGeneration(of: hello, identity, context) else { return }
         if let reason = Greeting.complaint(about: hello, certified: identity, own: own, security: security) {
             self.turnAway(reason, context)
             return
@@ -212,6 +216,29 @@ final class AcceptorHandler: ChannelInboundHandler {
         self.watch(context)
     }
 
+    private func acceptsGeneration(of hello: PeerHello, _ peer: NodeIdentity, _ context: ChannelHandlerContext) -> Bool
+    {
+        let gate = self.surroundings.local.generations
+        var claim = gate.hear(hello, from: peer, self.surroundings.security)
+        // The peer sends nothing before it has the answer, and with it this generation.
+        if hello.followsGeneration { claim.generation = gate.own }
+        self.accepted = (claim, .max)
+        return self.keepsGeneration(peer, context)
+    }
+
+    /// Runs for each frame, so that no entry of one generation gets into the log of another.
+    private func keepsGeneration(_ peer: NodeIdentity, _ context: ChannelHandlerContext) -> Bool {
+        let gate = self.surroundings.local.generations
+        let version = gate.version
+        guard self.accepted?.version != version, let claim = self.accepted?.claim else { return true }
+        self.accepted?.version = version
+        guard let reason = gate.complaint(about: peer, claim, own: self.surroundings.security.identity) else {
+            return true
+        }
+        self.turnAway(reason, context, isRepeated: !self.surroundings.logThrottle.isNew(reason, of: peer.name))
+        return false
+    }
+
     /// Checks at intervals whether the peer is alive and still accepted.
     private func watch(_ context: ChannelHandlerContext) {
         self.deadline = context.eventLoop.assumeIsolated().scheduleTask(in: self.liveness.checkInterval) {
@@ -220,7 +247,7 @@ final class AcceptorHandler: ChannelInboundHandler {
                 self.turnAway("no data arrived for \(self.surroundings.settings.idleTimeout)", context)
             } else if let reason = self.surroundings.security.complaint(about: self.verified, peer) {
                 self.turnAway(reason, context)
-            } else {
+            } else if self.keepsGeneration(peer.identity, context) {
                 self.watch(context)
             }
         }
@@ -370,9 +397,10 @@ final class AcceptorHandler: ChannelInboundHandler {
     }
 
     /// Tells the peer the reason and closes the connection. Later frames from the peer are ignored.
-    private func turnAway(_ reason: String, _ context: ChannelHandlerContext) {
+    private func turnAway(_ reason: String, _ context: ChannelHandlerContext, isRepeated: Bool = false) {
         if self.isClosed { return }
-        self.logger.warning("connection closed by this side", metadata: ["reason": "\(reason)"])
+        self.logger.log(
+            level: isRepeated ? .debug : .warning, "connection closed by this side", metadata: ["reason": "\(reason)"])
         guard self.isSecured else {
             self.ended()
             context.close(promise: nil)
@@ -381,7 +409,9 @@ final class AcceptorHandler: ChannelInboundHandler {
         self.ended()
         let written = context.eventLoop.makePromise(of: Void.self)
         written.futureResult.assumeIsolated().whenComplete { _ in context.close(promise: nil) }
-        self.write(hello: Greeting.refusal(reason), context, promise: written)
+        var refusal = Greeting.refusal(reason)
+        if self.accepted != nil { refusal = self.surroundings.local.generations.refusal(refusal) }
+        self.write(hello: refusal, context, promise: written)
         // Give the peer this much time to read the text. One that does not read must not keep the connection open.
         context.eventLoop.assumeIsolated().scheduleTask(in: .seconds(1)) { context.close(promise: nil) }
     }

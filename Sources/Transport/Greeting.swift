@@ -16,7 +16,7 @@ enum Greeting {
         hello.role = identity.role.rawValue
         hello.rpcAddress = local.rpcAddress
         hello.datacenter = local.datacenter
-        return hello
+        return local.generations.greeting(hello)
     }
 
     static func refusal(_ reason: String) -> PeerHello {

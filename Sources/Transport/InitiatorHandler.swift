@@ -33,6 +33,8 @@ final class InitiatorHandler: ChannelInboundHandler {
     private var wasActive = false
     /// Why the connection is about to end, if known.
     private var failure: TransportError?
+    /// The generation of the peer.
+    private var claim: GenerationGate.Claim?
 
     init(_ connection: PeerConnection, attempt: UInt64, verified: VerifiedPeer) {
         self.connection = connection
@@ -146,8 +148,9 @@ final class InitiatorHandler: ChannelInboundHandler {
         let surroundings = self.connection.surroundings
         let own = surroundings.security.identity
         let address = self.connection.address
-        if let reason = Greeting.complaint(
-            about: hello, certified: identity, own: own, security: surroundings.security)
+        self.claim = surroundings.local.generations.hear(hello, from: identity, surroundings.security)
+        if let reason = self.generationComplaint(about: identity)
+            ?? Greeting.complaint(about: hello, certified: identity, own: own, security: surroundings.security)
         {
             self.fail(.refused(address: address, reason: reason), context)
             return
@@ -173,11 +176,22 @@ final class InitiatorHandler: ChannelInboundHandler {
         self.drain()
     }
 
+    private func generationComplaint(about peer: NodeIdentity) -> String? {
+        let surroundings = self.connection.surroundings
+        return self.claim.flatMap {
+            surroundings.local.generations.complaint(about: peer, $0, own: surroundings.security.identity)
+        }
+    }
+
     // MARK: Frames
 
     private func received(_ frame: FrameReader.Frame, _ context: ChannelHandlerContext) {
         guard case .message(let message) = frame else { return }
         if case .hello(let hello) = message.kind, !hello.refusal.isEmpty {
+            let surroundings = self.connection.surroundings
+            if let peer = self.verified.identity {
+                surroundings.local.generations.hear(hello, from: peer, surroundings.security)
+            }
             self.fail(.refused(address: self.connection.address, reason: hello.refusal), context)
             return
         }
@@ -200,7 +214,9 @@ final class InitiatorHandler: ChannelInboundHandler {
                 self.fail("no data arrived for \(self.settings.idleTimeout)", context)
                 return
             }
-            if let reason = self.connection.surroundings.security.complaint(about: self.verified, peer) {
+            if let reason = self.connection.surroundings.security.complaint(about: self.verified, peer)
+                ?? self.generationComplaint(about: peer.identity)
+            {
                 self.fail(.refused(address: self.connection.address, reason: reason), context)
                 return
             }

@@ -10,8 +10,13 @@ public struct LocalPeer: Sendable, Equatable {
     /// `host:port` of this node's own listener; empty for agents, which have none.
     public var rpcAddress: String
     public var datacenter: String
+    public var generations: GenerationGate
 
-    public init(featureLevel: UInt32, rpcAddress: String = "", datacenter: String = "") {
+    public init(
+        featureLevel: UInt32, rpcAddress: String = "", datacenter: String = "",
+        generations: GenerationGate = GenerationGate()
+    ) {
+        self.generations = generations
         self.featureLevel = featureLevel
         self.rpcAddress = rpcAddress
         self.datacenter = datacenter

@@ -110,12 +110,13 @@ package final class ServiceManager: Sendable {
     package func follow(_ questions: Questions) {
         guard self.socket != nil else { return }
         let task = Task { [weak self] in
-            await self?.waitUntilReady(questions)
+            // After a restart in this process, the watchdog can't wait.
+            if self?.state.withLock({ $0.phase }) == .starting { await self?.waitUntilReady(questions) }
             while !Task.isCancelled, let pause = await self?.tellHowItStands(questions) {
                 try? await Task.sleep(for: pause)
             }
         }
-        self.state.withLock { $0.task = task }
+        self.state.withLock { exchange(&$0.task, with: task) }?.cancel()
     }
 
     private func waitUntilReady(_ questions: Questions) async {

@@ -1,5 +1,6 @@
 import Certificates
 import ClusterAPI
+import RaftRecovery
 import Storage
 import Transport
 import Units
@@ -18,6 +19,8 @@ struct AgentFiles: Sendable {
     var credentials: NodeCredentials?
     /// The servers' addresses that the cluster last reported.
     var servers: [String]
+    /// The newest one that this agent has heard of.
+    var generation: Generation?
 
     static func open(_ settings: AgentLinkSettings) throws(StartError) -> AgentFiles {
         guard NodeIdentity.isValid(name: settings.nodeName) else {
@@ -38,6 +41,9 @@ struct AgentFiles: Sendable {
             let token = try settings.joinToken.flatMap { try Self.read($0) }
             let key = try NodeKey.loadOrCreate(in: directory)
             var credentials = try NodeCredentials.load(from: directory)
+            let generation = try credentials.flatMap {
+                try GenerationFiles(in: directory).read(.newest, of: $0.identity.clusterID)
+            }
             if let found = credentials {
                 if let token, token.clusterID != found.identity.clusterID {
                     throw StartError.otherCluster(directory: found.identity.clusterID, key: token.clusterID)
@@ -68,7 +74,7 @@ struct AgentFiles: Sendable {
             }
             return AgentFiles(
                 lock: lock, key: key, nodeID: nodeID, credentials: credentials,
-                servers: Self.servers(in: directory, files))
+                servers: Self.servers(in: directory, files), generation: generation)
         } catch let error as StartError {
             throw error
         } catch {

@@ -1,5 +1,6 @@
 import Logging
 import Protocol
+import RaftRecovery
 import Synchronization
 import Transport
 import Units
@@ -35,6 +36,21 @@ extension AgentLink {
                 try await self.files.run { try AgentFiles.save(servers: servers, in: directory) }
             } catch {
                 self.logger.debug("the servers' addresses could not be saved", metadata: ["reason": "\(error)"])
+            }
+        }
+    }
+
+    /// Stores the recovery that this agent has heard of, so that it never goes back to a server from before it.
+    func storeGeneration() {
+        guard let heard = self.generations.newest else { return }
+        self.logger.notice("this agent follows \(heard), and no longer uses servers from before it")
+        self.state.withLock { $0.core.candidates.give(heard.survivor.address) }
+        let stored = GenerationFiles(in: self.settings.dataDirectory)
+        Task {
+            do {
+                try await self.files.run { try stored.write(self.generations.newest ?? heard, to: .newest) }
+            } catch {
+                self.logger.error("a restart will forget \(heard)", metadata: ["reason": "\(error)"])
             }
         }
     }

@@ -25,6 +25,7 @@ public final class AgentLink: Sendable {
     private let lock: Mutex<HeldLock?>
     private let key: NodeKey
     let nodeID: NodeID
+    let generations: GenerationGate
     /// Each input answers a directive or reports the end of a connection, so there are few.
     let inputs: (stream: AsyncStream<Input>, continuation: AsyncStream<Input>.Continuation) =
         AsyncStream.makeStream(of: Input.self)
@@ -79,6 +80,7 @@ public final class AgentLink: Sendable {
         self.lock = Mutex(files.lock)
         self.key = files.key
         self.nodeID = files.nodeID
+        self.generations = GenerationGate(newest: files.generation)
         var candidates = ServerCandidates(given: settings.join.shuffled())
         candidates.learn(files.servers.shuffled())
         let core: LinkCore = LinkCore(
@@ -100,6 +102,7 @@ public final class AgentLink: Sendable {
             let file: ViewsFile = ViewsFile(in: settings.dataDirectory, key: files.key)
             let saved: SavedViews? = try await thread.run { file.read(logger) }
             let link = AgentLink(settings, files, saved: saved, thread: thread, group: group, logger: logger)
+            link.generations.observe { [weak link] in link?.storeGeneration() }
             if let credentials = files.credentials { try link.use(credentials) }
             link.views.start { [weak link] request, timeout async throws(ClusterError) in
                 guard let link else { throw .shuttingDown }
@@ -154,7 +157,8 @@ public final class AgentLink: Sendable {
                 return
             }
             let security = try TransportSecurity(credentials)
-            let local = LocalPeer(featureLevel: Server.featureLevel, datacenter: self.settings.datacenter)
+            let local = LocalPeer(
+                featureLevel: Server.featureLevel, datacenter: self.settings.datacenter, generations: self.generations)
             let pool = try PeerPool(
                 security: security, local: local, group: self.group, settings: self.settings.transport,
                 logger: self.logger,

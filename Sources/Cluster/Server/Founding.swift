@@ -13,6 +13,7 @@ final class Founding: Sendable {
     private let me: Member
     private let settings: ServerSettings
     private let pool: PeerPool
+    private let generations: GenerationGate
     private let thread: BlockingThread
     private let durable: DurableState
     private let logger: Logger
@@ -59,7 +60,8 @@ final class Founding: Sendable {
     private static let addressesMax = 64
 
     init(
-        me: Member, settings: ServerSettings, log: OpenedLog, pool: PeerPool, thread: BlockingThread, logger: Logger
+        me: Member, settings: ServerSettings, log: OpenedLog, pool: PeerPool, generations: GenerationGate,
+        thread: BlockingThread, logger: Logger
     ) throws(StorageError) {
         let kept = try log.use { storage throws(StorageError) in storage.bootstrapPromise }
         let promise = kept.map {
@@ -68,6 +70,7 @@ final class Founding: Sendable {
         self.me = me
         self.settings = settings
         self.pool = pool
+        self.generations = generations
         self.thread = thread
         self.logger = logger
         self.durable = DurableState(Bootstrap(me: me, expect: settings.expect, promise: promise), log)
@@ -163,6 +166,7 @@ final class Founding: Sendable {
             try Task.checkCancellation()
             let durable = self.durable
             let generation = try await self.thread.run { durable.bootstrap.generation }
+            if let recovered = self.generations.newest { self.learn(recovered.survivor.address) }
             let answers = await self.probeAll()
             if !answers.isEmpty { deadline.isMet = true }
             if let complaint = deadline.complaint(self.settings.joinNames) { throw StartError.network(complaint) }
@@ -189,6 +193,11 @@ final class Founding: Sendable {
         // A spare address counts only if a server answers there.
         let others = listed.isEmpty ? answers.map(\.address) : listed
         let seesCluster = answers.contains(where: \.hasConfiguration_p)
+        if let recovered = self.generations.newest, !seesCluster {
+            return .wait(
+                "no server answers that goes on from \(recovered). If all of them are lost, stop all servers, and remove "
+                    + "\(self.settings.dataDirectory)/generation on each to create a new cluster")
+        }
         if self.settings.expect > 1, !awaited.isEmpty, !seesCluster {
             // New servers that have found each other must not create a cluster beside one that a slower search finds.
             return .wait("\(awaited.joined(separator: ", ")) may still find an existing cluster")

@@ -4,6 +4,7 @@ import Logging
 import NIOCore
 import Protocol
 import Raft
+import RaftRecovery
 import Registry
 import Replica
 import Storage
@@ -55,8 +56,14 @@ extension Server {
                 },
                 clusterLevel: { loop.published.withLock { $0.registry.featureLevel } })
             let peers = PeerDirectory()
+            let cluster = files.credentials.identity.clusterID
+            let generations = GenerationGate(
+                own: files.log.isEmpty ? nil : files.generations.own, newest: files.generations.newest,
+                follows: files.log.isEmpty,
+                historyBegan: { loop.published.withLock { $0.registry.historyBegan(ofCluster: cluster) } })
             let pool = try PeerPool(
-                security: security, local: Self.localPeer(settings), group: group, settings: settings.transport,
+                security: security, local: Self.localPeer(settings, generations), group: group,
+                settings: settings.transport,
                 logger: logger,
                 events: { event in
                     switch event {
@@ -68,14 +75,17 @@ extension Server {
                     }
                 })
             return Server(
-                files, settings: settings, security: security, pool: pool, peers: peers, loop: loop, logger: logger)
+                files, settings: settings, security: security, pool: pool, peers: peers, generations: generations,
+                loop: loop, logger: logger)
         } catch {
             throw .network("\(error)")
         }
     }
 
-    private static func localPeer(_ settings: ServerSettings) -> LocalPeer {
-        LocalPeer(featureLevel: Self.featureLevel, rpcAddress: settings.address, datacenter: settings.datacenter)
+    private static func localPeer(_ settings: ServerSettings, _ generations: GenerationGate) -> LocalPeer {
+        LocalPeer(
+            featureLevel: Self.featureLevel, rpcAddress: settings.address, datacenter: settings.datacenter,
+            generations: generations)
     }
 
     private func run(
@@ -90,13 +100,15 @@ extension Server {
             } catch {
                 throw StartError(error, directory: self.settings.dataDirectory)
             }
-        } else {
+        } else if self.generations.successor == nil {
+            if self.generations.own?.index == log.recovery.restored.lastIndex { self.noteRecovery() }
             self.begin(log)
         }
         do throws(TransportError) {
             let listener = try await PeerListener.start(
                 address: self.settings.bindAddress, port: self.settings.serverPort, security: self.security,
-                local: Self.localPeer(self.settings), handler: ServerPeerHandler(server: self), group: group,
+                local: Self.localPeer(self.settings, self.generations), handler: ServerPeerHandler(server: self),
+                group: group,
                 settings: self.settings.transport, logger: self.logger)
             self.life.withLock { $0.listener = listener }
         } catch {
@@ -111,6 +123,9 @@ extension Server {
         self.keep(Task { await self.sealStoredSecrets() })
         self.keep(Task { await self.lookAfterServers() })
         self.keep(Task { await PeerSearch(self).run() })
+        self.keep(Task { [stored = files.generations.newest] in await self.followGenerations(stored: stored) })
+        self.keep(Task { await self.callFormerServers() })
+        self.keep(Task { await self.answerOperator() })
         self.keep(Task { await self.measureRoundTrips() })
         self.keep(Task { await self.recordCoordinates() })
         self.keep(Task { await self.passOutputs() })
@@ -128,7 +143,8 @@ extension Server {
     private func makeFounding(_ log: OpenedLog) throws(StorageError) -> Founding {
         let me = Member(id: self.nodeID, name: self.settings.nodeName, address: self.settings.address)
         return try Founding(
-            me: me, settings: self.settings, log: log, pool: self.pool, thread: self.files, logger: self.logger)
+            me: me, settings: self.settings, log: log, pool: self.pool, generations: self.generations,
+            thread: self.files, logger: self.logger)
     }
 
     /// How long a started log may stay empty before this server searches again. This is enough time for an election.
@@ -140,6 +156,7 @@ extension Server {
         do {
             while true {
                 try await founding.run()
+                guard try await self.settleGeneration(of: log) else { return }
                 self.begin(log)
                 if try await self.isFilled(within: Self.blankTime) {
                     await self.raiseFeatureLevelOfNewCluster()
@@ -149,6 +166,12 @@ extension Server {
                 // The server that sent messages to this one has lost its disk since. While the log is empty, this
                 // server can take part in the creation of another cluster.
                 guard try await self.end(blank: log) else { return }
+                // An empty log is from before nothing.
+                if self.generations.successor != nil {
+                    self.restart {}
+                    return
+                }
+                self.generations.follow()
                 founding = try self.makeFounding(log)
                 let next = founding
                 self.life.withLock { life in
@@ -380,6 +403,7 @@ extension Server {
             life.threads = nil
             life.founding = nil
             life.log = nil
+            life.lastStep = nil
             return before
         }
         guard let life else { return }
@@ -394,7 +418,7 @@ extension Server {
         try? await stopping.run {
             self.endThreads(life.threads)
             life.log?.close()
-            if hasLeft { try ServerFiles.putAside(directory, of: id) }
+            if hasLeft { try RecoveryStep(in: directory).putLogAside(of: id) } else { life.lastStep?() }
         }
         stopping.close()
         self.pool.shutdown()

@@ -51,6 +51,9 @@ struct ServerPeerHandler: PeerHandler {
     }
 
     func sign(_ request: PeerSignCertificate, from address: String) async -> PeerResponse {
+        if let successor = self.server.generations.successor {
+            return .failure(503, "this server is from before \(successor)")
+        }
         guard let introduction = Introduction(request.token) else { return self.server.sign(request, for: nil) }
         let answer = self.server.handlers.withLock { $0.introductions }
         return await answer?(request, introduction, address) ?? .failure(503, "this server is starting")

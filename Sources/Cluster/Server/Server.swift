@@ -22,6 +22,7 @@ public final class Server: Sendable {
     let authority: CertificateAuthority
     public let tokenSecrets: TokenSecrets
     let security: TransportSecurity
+    let generations: GenerationGate
     let loop: ReplicaLoop
     let storageLoop: StorageLoop
     let snapshotLoop: SnapshotLoop
@@ -74,6 +75,9 @@ public final class Server: Sendable {
         var isStopping = false
         /// True when this server is no longer a member. Its certificate is refused from then on.
         var hasLeft = false
+        /// Runs at the stop, when the log is closed.
+        var lastStep: (@Sendable () -> Void)?
+        var returned: [Member] = []
     }
 
     /// The threads that run once there is a log.
@@ -89,7 +93,7 @@ public final class Server: Sendable {
 
     init(
         _ files: ServerFiles, settings: ServerSettings, security: TransportSecurity, pool: PeerPool,
-        peers: PeerDirectory,
+        peers: PeerDirectory, generations: GenerationGate,
         loop: ReplicaLoop, logger: Logger
     ) {
         self.identity = LocalIdentity(
@@ -101,6 +105,7 @@ public final class Server: Sendable {
         self.authority = files.authority
         self.tokenSecrets = TokenSecrets(files.authority.sealer)
         self.security = security
+        self.generations = generations
         self.loop = loop
         self.watches = loop.watches
         self.pool = pool

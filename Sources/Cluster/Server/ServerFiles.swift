@@ -1,7 +1,9 @@
 import Certificates
 import Raft
+import RaftRecovery
 import Registry
 import Storage
+import Transport
 import Units
 
 /// Carries the log from the thread that opens it to the storage thread.
@@ -68,6 +70,8 @@ struct ServerFiles: Sendable {
     var nodeID: NodeID
     /// Why the certificate could not be written. Nil if it was.
     var unsaved: CertificatesError?
+    /// That of the log, and the newest one that this server has heard of.
+    var generations: (own: Generation?, newest: Generation?)
 
     /// Opens the directory, and creates on a first start what is missing. Takes the lock first, so that a second
     /// process on the directory changes nothing.
@@ -78,6 +82,8 @@ struct ServerFiles: Sendable {
         let log: OpenedLog
         do throws(StorageError) {
             log = try OpenedLog(directory: Self.logDirectory(settings.dataDirectory), settings: settings.storage)
+            let (step, found) = (RecoveryStep(in: settings.dataDirectory), log.recovery)
+            if try log.use({ storage throws(StorageError) in try step.finish(storage, found) }) { try log.reopen() }
         } catch {
             throw StartError(error, directory: settings.dataDirectory)
         }
@@ -94,7 +100,14 @@ struct ServerFiles: Sendable {
                 "the data directory belongs to the server '\(name)', not to '\(settings.nodeName)': to rename a server, run "
                     + "serai leave under the old name, and start it with an empty data directory")
         }
-        return try Self.certified(log, secret, identity, settings)
+        var files = try Self.certified(log, secret, identity, settings)
+        do throws(StorageError) {
+            let (stored, cluster) = (GenerationFiles(in: settings.dataDirectory), files.credentials.identity.clusterID)
+            files.generations = (try stored.read(.log, of: cluster), try stored.read(.newest, of: cluster))
+        } catch {
+            throw .storage("\(error)")
+        }
+        return files
     }
 
     static func logDirectory(_ dataDirectory: String) -> String { "\(dataDirectory)/raft" }
@@ -197,13 +210,6 @@ struct ServerFiles: Sendable {
         } catch {
             throw .key("\(error)")
         }
-    }
-
-    /// Puts the log aside. After a server has left, its log and identity are useless, and the next start creates a new server.
-    static func putAside(_ dataDirectory: String, of id: NodeID) throws(StorageError) {
-        let files = PosixFileSystem()
-        try files.rename(Self.logDirectory(dataDirectory), to: "\(dataDirectory)/raft.left-\(id)")
-        try files.syncDirectory(dataDirectory)
     }
 
     /// A server signs its own certificate, because it has the secret.

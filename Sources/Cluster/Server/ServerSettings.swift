@@ -47,6 +47,8 @@ public struct ServerSettings: Sendable {
     public var transport = TransportSettings()
     /// Ends the process after an error that no server may continue from. The text is the reason.
     public var fatal: @Sendable (String) -> Void
+    /// Asks the owner of this server to stop it and to start a new one. It must return at once.
+    public var restart: @Sendable () -> Void = {}
 
     public init(
         dataDirectory: String, nodeName: String, advertiseAddress: String, fatal: @escaping @Sendable (String) -> Void
@@ -82,7 +84,7 @@ public enum StartError: Error, Sendable, CustomStringConvertible {
         case .setting(let text), .locked(let text), .key(let text), .storage(let text), .network(let text): text
         case .otherCluster(let directory, let key):
             "the data directory belongs to cluster \(directory), but the key is cluster \(key)'s: "
-                + "after a recovery, remove join_token_file from the configuration; otherwise use the right token or another "
+                + "after raft recover -new-cluster, remove join_token_file from the configuration; otherwise use the right token or another "
                 + "data directory"
         }
     }

@@ -69,6 +69,12 @@ final class ReplicaLoop: Sendable {
         self.wakeIsDue.store(false, ordering: .releasing)
     }
 
+    /// Ends the thread. From now on this server shows no state and knows no leader.
+    func halt(_ reason: String) {
+        self.published.withLock { $0.halted = reason }
+        self.inbox.post(.stop, always: true)
+    }
+
     /// Passes on the report of a lower layer. It is never refused, because it answers a request of this loop.
     func report(_ input: ReplicaInput) {
         self.inbox.post(.input(input), always: true)
@@ -126,6 +132,7 @@ final class ReplicaLoop: Sendable {
     private func end(_ unhandled: ArraySlice<LoopItem>, _ state: inout LoopState) {
         self.running.store(false, ordering: .releasing)
         self.inbox.close()
+        self.published.withLock { if $0.halted != nil { ($0.leader, $0.isLeader) = (nil, false) } }
         for item in unhandled + (self.inbox.take(timeout: .zero) ?? []) { Self.refuse(item) }
         state.pending.refuseAll()
     }

@@ -120,9 +120,79 @@ public nonisolated struct PeerHello: Sendable {
 
   public var datacenter: String = String()
 
+  /// of this node; in a refusal the newest that it knows. Absent if there was no recovery
+  public var generation: PeerGeneration {
+    get {_generation ?? PeerGeneration()}
+    set {_generation = newValue}
+  }
+  /// Returns true if `generation` has been explicitly set.
+  public var hasGeneration: Bool {self._generation != nil}
+  /// Clears the value of `generation`. Subsequent reads from it will return its default value.
+  public mutating func clearGeneration() {self._generation = nil}
+
+  /// it has no log, and takes a newer generation from the answer
+  public var followsGeneration: Bool = false
+
+  /// of a server's state, by the log's time; 0 = unknown
+  public var historyBeganNs: UInt64 = 0
+
   public var unknownFields = SwiftProtobuf.UnknownStorage()
 
   public init() {}
+
+  fileprivate var _generation: PeerGeneration? = nil
+}
+
+/// What `raft recover` begins. The survivor signs `content`, a GenerationContent, with the key of its certificate.
+public nonisolated struct PeerGeneration: Sendable {
+  // SwiftProtobuf.Message conformance is added in an extension below. See the
+  // `Message` and `Message+*Additions` files in the SwiftProtobuf library for
+  // methods supported on all messages.
+
+  public var content: Data = Data()
+
+  public var signature: Data = Data()
+
+  public var certificateDer: Data = Data()
+
+  public var unknownFields = SwiftProtobuf.UnknownStorage()
+
+  public init() {}
+}
+
+public nonisolated struct PeerGenerationContent: Sendable {
+  // SwiftProtobuf.Message conformance is added in an extension below. See the
+  // `Message` and `Message+*Additions` files in the SwiftProtobuf library for
+  // methods supported on all messages.
+
+  public var clusterID: String = String()
+
+  /// the later one wins
+  public var timeNs: UInt64 = 0
+
+  /// of its first state
+  public var index: UInt64 = 0
+
+  public var survivor: PeerMember {
+    get {_survivor ?? PeerMember()}
+    set {_survivor = newValue}
+  }
+  /// Returns true if `survivor` has been explicitly set.
+  public var hasSurvivor: Bool {self._survivor != nil}
+  /// Clears the value of `survivor`. Subsequent reads from it will return its default value.
+  public mutating func clearSurvivor() {self._survivor = nil}
+
+  /// the other servers from before it
+  public var former: [PeerMember] = []
+
+  /// those of them that join again by themselves
+  public var invited: [UInt64] = []
+
+  public var unknownFields = SwiftProtobuf.UnknownStorage()
+
+  public init() {}
+
+  fileprivate var _survivor: PeerMember? = nil
 }
 
 public nonisolated struct PeerCancel: Sendable {
@@ -687,125 +757,137 @@ public nonisolated struct PeerRequest: Sendable {
   public init() {}
 }
 
-public nonisolated struct PeerResponse: Sendable {
+public nonisolated struct PeerResponse: @unchecked Sendable {
   // SwiftProtobuf.Message conformance is added in an extension below. See the
   // `Message` and `Message+*Additions` files in the SwiftProtobuf library for
   // methods supported on all messages.
 
   /// non-empty: the request failed; `error_code` says how
-  public var error: String = String()
+  public var error: String {
+    get {_storage._error}
+    set {_uniqueStorage()._error = newValue}
+  }
 
   /// HTTP status that the text goes with
-  public var errorCode: UInt32 = 0
+  public var errorCode: UInt32 {
+    get {_storage._errorCode}
+    set {_uniqueStorage()._errorCode = newValue}
+  }
 
-  public var kind: PeerResponse.OneOf_Kind? = nil
+  public var kind: OneOf_Kind? {
+    get {return _storage._kind}
+    set {_uniqueStorage()._kind = newValue}
+  }
 
   public var result: LogResult {
     get {
-      if case .result(let v)? = kind {return v}
+      if case .result(let v)? = _storage._kind {return v}
       return LogResult()
     }
-    set {kind = .result(newValue)}
+    set {_uniqueStorage()._kind = .result(newValue)}
   }
 
   public var http: PeerHTTPResponse {
     get {
-      if case .http(let v)? = kind {return v}
+      if case .http(let v)? = _storage._kind {return v}
       return PeerHTTPResponse()
     }
-    set {kind = .http(newValue)}
+    set {_uniqueStorage()._kind = .http(newValue)}
   }
 
   public var dns: PeerDNSResponse {
     get {
-      if case .dns(let v)? = kind {return v}
+      if case .dns(let v)? = _storage._kind {return v}
       return PeerDNSResponse()
     }
-    set {kind = .dns(newValue)}
+    set {_uniqueStorage()._kind = .dns(newValue)}
   }
 
   public var sessionRenewed: PeerSessionRenewed {
     get {
-      if case .sessionRenewed(let v)? = kind {return v}
+      if case .sessionRenewed(let v)? = _storage._kind {return v}
       return PeerSessionRenewed()
     }
-    set {kind = .sessionRenewed(newValue)}
+    set {_uniqueStorage()._kind = .sessionRenewed(newValue)}
   }
 
   public var ack: PeerAck {
     get {
-      if case .ack(let v)? = kind {return v}
+      if case .ack(let v)? = _storage._kind {return v}
       return PeerAck()
     }
-    set {kind = .ack(newValue)}
+    set {_uniqueStorage()._kind = .ack(newValue)}
   }
 
   public var probe: PeerProbeAnswer {
     get {
-      if case .probe(let v)? = kind {return v}
+      if case .probe(let v)? = _storage._kind {return v}
       return PeerProbeAnswer()
     }
-    set {kind = .probe(newValue)}
+    set {_uniqueStorage()._kind = .probe(newValue)}
   }
 
   public var prepare: PeerPrepareAnswer {
     get {
-      if case .prepare(let v)? = kind {return v}
+      if case .prepare(let v)? = _storage._kind {return v}
       return PeerPrepareAnswer()
     }
-    set {kind = .prepare(newValue)}
+    set {_uniqueStorage()._kind = .prepare(newValue)}
   }
 
   public var certificate: PeerSignedCertificate {
     get {
-      if case .certificate(let v)? = kind {return v}
+      if case .certificate(let v)? = _storage._kind {return v}
       return PeerSignedCertificate()
     }
-    set {kind = .certificate(newValue)}
+    set {_uniqueStorage()._kind = .certificate(newValue)}
   }
 
   public var raftStatus: PeerRaftStatus {
     get {
-      if case .raftStatus(let v)? = kind {return v}
+      if case .raftStatus(let v)? = _storage._kind {return v}
       return PeerRaftStatus()
     }
-    set {kind = .raftStatus(newValue)}
+    set {_uniqueStorage()._kind = .raftStatus(newValue)}
   }
 
   public var status: PeerStatusAnswer {
     get {
-      if case .status(let v)? = kind {return v}
+      if case .status(let v)? = _storage._kind {return v}
       return PeerStatusAnswer()
     }
-    set {kind = .status(newValue)}
+    set {_uniqueStorage()._kind = .status(newValue)}
   }
 
   public var nodeCatalog: PeerNodeCatalog {
     get {
-      if case .nodeCatalog(let v)? = kind {return v}
+      if case .nodeCatalog(let v)? = _storage._kind {return v}
       return PeerNodeCatalog()
     }
-    set {kind = .nodeCatalog(newValue)}
+    set {_uniqueStorage()._kind = .nodeCatalog(newValue)}
   }
 
   public var view: PeerViewAnswer {
     get {
-      if case .view(let v)? = kind {return v}
+      if case .view(let v)? = _storage._kind {return v}
       return PeerViewAnswer()
     }
-    set {kind = .view(newValue)}
+    set {_uniqueStorage()._kind = .view(newValue)}
   }
 
   public var outputs: PeerOutputsNoted {
     get {
-      if case .outputs(let v)? = kind {return v}
+      if case .outputs(let v)? = _storage._kind {return v}
       return PeerOutputsNoted()
     }
-    set {kind = .outputs(newValue)}
+    set {_uniqueStorage()._kind = .outputs(newValue)}
   }
 
   /// with an error: certain that the write was not put into the log
-  public var notProposed: Bool = false
+  public var notProposed: Bool {
+    get {_storage._notProposed}
+    set {_uniqueStorage()._notProposed = newValue}
+  }
 
   public var unknownFields = SwiftProtobuf.UnknownStorage()
 
@@ -827,6 +909,8 @@ public nonisolated struct PeerResponse: Sendable {
   }
 
   public init() {}
+
+  fileprivate var _storage = _StorageClass.defaultInstance
 }
 
 public nonisolated struct PeerAck: Sendable {
@@ -1310,6 +1394,11 @@ public nonisolated struct PeerRaftStatus: Sendable {
 
   public var configurationIndex: UInt64 = 0
 
+  public var lastTerm: UInt64 = 0
+
+  /// of the answering server's log; older servers leave them out
+  public var quarantined: Bool = false
+
   /// as the leader has seen it; empty when it leads since a moment only
   public var stability: [PeerServerStability] = []
 
@@ -1669,7 +1758,7 @@ nonisolated extension PeerFrame: SwiftProtobuf.Message, SwiftProtobuf._MessageIm
 
 nonisolated extension PeerHello: SwiftProtobuf.Message, SwiftProtobuf._MessageImplementationBase, SwiftProtobuf._ProtoNameProviding {
   public static let protoMessageName: String = _protobuf_package + ".Hello"
-  public static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{1}version\0\u{3}feature_level\0\u{3}cluster_id\0\u{3}node_id\0\u{1}name\0\u{1}role\0\u{3}rpc_address\0\u{1}refusal\0\u{1}datacenter\0")
+  public static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{1}version\0\u{3}feature_level\0\u{3}cluster_id\0\u{3}node_id\0\u{1}name\0\u{1}role\0\u{3}rpc_address\0\u{1}refusal\0\u{1}datacenter\0\u{2})generation\0\u{3}follows_generation\0\u{3}history_began_ns\0")
 
   public mutating func decodeMessage<D: SwiftProtobuf.Decoder>(decoder: inout D) throws {
     while let fieldNumber = try decoder.nextFieldNumber() {
@@ -1686,12 +1775,19 @@ nonisolated extension PeerHello: SwiftProtobuf.Message, SwiftProtobuf._MessageIm
       case 7: try { try decoder.decodeSingularStringField(value: &self.rpcAddress) }()
       case 8: try { try decoder.decodeSingularStringField(value: &self.refusal) }()
       case 9: try { try decoder.decodeSingularStringField(value: &self.datacenter) }()
+      case 50: try { try decoder.decodeSingularMessageField(value: &self._generation) }()
+      case 51: try { try decoder.decodeSingularBoolField(value: &self.followsGeneration) }()
+      case 52: try { try decoder.decodeSingularUInt64Field(value: &self.historyBeganNs) }()
       default: break
       }
     }
   }
 
   public func traverse<V: SwiftProtobuf.Visitor>(visitor: inout V) throws {
+    // The use of inline closures is to circumvent an issue where the compiler
+    // allocates stack space for every if/case branch local when no optimizations
+    // are enabled. https://github.com/apple/swift-protobuf/issues/1034 and
+    // https://github.com/apple/swift-protobuf/issues/1182
     if self.version != 0 {
       try visitor.visitSingularUInt32Field(value: self.version, fieldNumber: 1)
     }
@@ -1719,6 +1815,15 @@ nonisolated extension PeerHello: SwiftProtobuf.Message, SwiftProtobuf._MessageIm
     if !self.datacenter.isEmpty {
       try visitor.visitSingularStringField(value: self.datacenter, fieldNumber: 9)
     }
+    try { if let v = self._generation {
+      try visitor.visitSingularMessageField(value: v, fieldNumber: 50)
+    } }()
+    if self.followsGeneration != false {
+      try visitor.visitSingularBoolField(value: self.followsGeneration, fieldNumber: 51)
+    }
+    if self.historyBeganNs != 0 {
+      try visitor.visitSingularUInt64Field(value: self.historyBeganNs, fieldNumber: 52)
+    }
     try unknownFields.traverse(visitor: &visitor)
   }
 
@@ -1732,6 +1837,108 @@ nonisolated extension PeerHello: SwiftProtobuf.Message, SwiftProtobuf._MessageIm
     if lhs.rpcAddress != rhs.rpcAddress {return false}
     if lhs.refusal != rhs.refusal {return false}
     if lhs.datacenter != rhs.datacenter {return false}
+    if lhs._generation != rhs._generation {return false}
+    if lhs.followsGeneration != rhs.followsGeneration {return false}
+    if lhs.historyBeganNs != rhs.historyBeganNs {return false}
+    if lhs.unknownFields != rhs.unknownFields {return false}
+    return true
+  }
+}
+
+nonisolated extension PeerGeneration: SwiftProtobuf.Message, SwiftProtobuf._MessageImplementationBase, SwiftProtobuf._ProtoNameProviding {
+  public static let protoMessageName: String = _protobuf_package + ".Generation"
+  public static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{1}content\0\u{1}signature\0\u{3}certificate_der\0")
+
+  public mutating func decodeMessage<D: SwiftProtobuf.Decoder>(decoder: inout D) throws {
+    while let fieldNumber = try decoder.nextFieldNumber() {
+      // The use of inline closures is to circumvent an issue where the compiler
+      // allocates stack space for every case branch when no optimizations are
+      // enabled. https://github.com/apple/swift-protobuf/issues/1034
+      switch fieldNumber {
+      case 1: try { try decoder.decodeSingularBytesField(value: &self.content) }()
+      case 2: try { try decoder.decodeSingularBytesField(value: &self.signature) }()
+      case 3: try { try decoder.decodeSingularBytesField(value: &self.certificateDer) }()
+      default: break
+      }
+    }
+  }
+
+  public func traverse<V: SwiftProtobuf.Visitor>(visitor: inout V) throws {
+    if !self.content.isEmpty {
+      try visitor.visitSingularBytesField(value: self.content, fieldNumber: 1)
+    }
+    if !self.signature.isEmpty {
+      try visitor.visitSingularBytesField(value: self.signature, fieldNumber: 2)
+    }
+    if !self.certificateDer.isEmpty {
+      try visitor.visitSingularBytesField(value: self.certificateDer, fieldNumber: 3)
+    }
+    try unknownFields.traverse(visitor: &visitor)
+  }
+
+  public static func ==(lhs: PeerGeneration, rhs: PeerGeneration) -> Bool {
+    if lhs.content != rhs.content {return false}
+    if lhs.signature != rhs.signature {return false}
+    if lhs.certificateDer != rhs.certificateDer {return false}
+    if lhs.unknownFields != rhs.unknownFields {return false}
+    return true
+  }
+}
+
+nonisolated extension PeerGenerationContent: SwiftProtobuf.Message, SwiftProtobuf._MessageImplementationBase, SwiftProtobuf._ProtoNameProviding {
+  public static let protoMessageName: String = _protobuf_package + ".GenerationContent"
+  public static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{3}cluster_id\0\u{3}time_ns\0\u{1}index\0\u{1}survivor\0\u{1}former\0\u{1}invited\0")
+
+  public mutating func decodeMessage<D: SwiftProtobuf.Decoder>(decoder: inout D) throws {
+    while let fieldNumber = try decoder.nextFieldNumber() {
+      // The use of inline closures is to circumvent an issue where the compiler
+      // allocates stack space for every case branch when no optimizations are
+      // enabled. https://github.com/apple/swift-protobuf/issues/1034
+      switch fieldNumber {
+      case 1: try { try decoder.decodeSingularStringField(value: &self.clusterID) }()
+      case 2: try { try decoder.decodeSingularUInt64Field(value: &self.timeNs) }()
+      case 3: try { try decoder.decodeSingularUInt64Field(value: &self.index) }()
+      case 4: try { try decoder.decodeSingularMessageField(value: &self._survivor) }()
+      case 5: try { try decoder.decodeRepeatedMessageField(value: &self.former) }()
+      case 6: try { try decoder.decodeRepeatedUInt64Field(value: &self.invited) }()
+      default: break
+      }
+    }
+  }
+
+  public func traverse<V: SwiftProtobuf.Visitor>(visitor: inout V) throws {
+    // The use of inline closures is to circumvent an issue where the compiler
+    // allocates stack space for every if/case branch local when no optimizations
+    // are enabled. https://github.com/apple/swift-protobuf/issues/1034 and
+    // https://github.com/apple/swift-protobuf/issues/1182
+    if !self.clusterID.isEmpty {
+      try visitor.visitSingularStringField(value: self.clusterID, fieldNumber: 1)
+    }
+    if self.timeNs != 0 {
+      try visitor.visitSingularUInt64Field(value: self.timeNs, fieldNumber: 2)
+    }
+    if self.index != 0 {
+      try visitor.visitSingularUInt64Field(value: self.index, fieldNumber: 3)
+    }
+    try { if let v = self._survivor {
+      try visitor.visitSingularMessageField(value: v, fieldNumber: 4)
+    } }()
+    if !self.former.isEmpty {
+      try visitor.visitRepeatedMessageField(value: self.former, fieldNumber: 5)
+    }
+    if !self.invited.isEmpty {
+      try visitor.visitPackedUInt64Field(value: self.invited, fieldNumber: 6)
+    }
+    try unknownFields.traverse(visitor: &visitor)
+  }
+
+  public static func ==(lhs: PeerGenerationContent, rhs: PeerGenerationContent) -> Bool {
+    if lhs.clusterID != rhs.clusterID {return false}
+    if lhs.timeNs != rhs.timeNs {return false}
+    if lhs.index != rhs.index {return false}
+    if lhs._survivor != rhs._survivor {return false}
+    if lhs.former != rhs.former {return false}
+    if lhs.invited != rhs.invited {return false}
     if lhs.unknownFields != rhs.unknownFields {return false}
     return true
   }
@@ -2893,265 +3100,307 @@ nonisolated extension PeerResponse: SwiftProtobuf.Message, SwiftProtobuf._Messag
   public static let protoMessageName: String = _protobuf_package + ".Response"
   public static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{1}error\0\u{3}error_code\0\u{1}result\0\u{1}http\0\u{1}dns\0\u{3}session_renewed\0\u{1}ack\0\u{1}probe\0\u{1}prepare\0\u{1}certificate\0\u{3}raft_status\0\u{1}status\0\u{3}node_catalog\0\u{1}view\0\u{4}\u{2}not_proposed\0\u{2}\u{4}outputs\0")
 
+  fileprivate class _StorageClass {
+    var _error: String = String()
+    var _errorCode: UInt32 = 0
+    var _kind: PeerResponse.OneOf_Kind?
+    var _notProposed: Bool = false
+
+      // This property is used as the initial default value for new instances of the type.
+      // The type itself is protecting the reference to its storage via CoW semantics.
+      // This will force a copy to be made of this reference when the first mutation occurs;
+      // hence, it is safe to mark this as `nonisolated(unsafe)`.
+      static nonisolated(unsafe) let defaultInstance = _StorageClass()
+
+    private init() {}
+
+    init(copying source: _StorageClass) {
+      _error = source._error
+      _errorCode = source._errorCode
+      _kind = source._kind
+      _notProposed = source._notProposed
+    }
+  }
+
+  fileprivate mutating func _uniqueStorage() -> _StorageClass {
+    if !isKnownUniquelyReferenced(&_storage) {
+      _storage = _StorageClass(copying: _storage)
+    }
+    return _storage
+  }
+
   public mutating func decodeMessage<D: SwiftProtobuf.Decoder>(decoder: inout D) throws {
-    while let fieldNumber = try decoder.nextFieldNumber() {
-      // The use of inline closures is to circumvent an issue where the compiler
-      // allocates stack space for every case branch when no optimizations are
-      // enabled. https://github.com/apple/swift-protobuf/issues/1034
-      switch fieldNumber {
-      case 1: try { try decoder.decodeSingularStringField(value: &self.error) }()
-      case 2: try { try decoder.decodeSingularUInt32Field(value: &self.errorCode) }()
-      case 3: try {
-        var v: LogResult?
-        var hadOneofValue = false
-        if let current = self.kind {
-          hadOneofValue = true
-          if case .result(let m) = current {v = m}
+    _ = _uniqueStorage()
+    try withExtendedLifetime(_storage) { (_storage: _StorageClass) in
+      while let fieldNumber = try decoder.nextFieldNumber() {
+        // The use of inline closures is to circumvent an issue where the compiler
+        // allocates stack space for every case branch when no optimizations are
+        // enabled. https://github.com/apple/swift-protobuf/issues/1034
+        switch fieldNumber {
+        case 1: try { try decoder.decodeSingularStringField(value: &_storage._error) }()
+        case 2: try { try decoder.decodeSingularUInt32Field(value: &_storage._errorCode) }()
+        case 3: try {
+          var v: LogResult?
+          var hadOneofValue = false
+          if let current = _storage._kind {
+            hadOneofValue = true
+            if case .result(let m) = current {v = m}
+          }
+          try decoder.decodeSingularMessageField(value: &v)
+          if let v = v {
+            if hadOneofValue {try decoder.handleConflictingOneOf()}
+            _storage._kind = .result(v)
+          }
+        }()
+        case 4: try {
+          var v: PeerHTTPResponse?
+          var hadOneofValue = false
+          if let current = _storage._kind {
+            hadOneofValue = true
+            if case .http(let m) = current {v = m}
+          }
+          try decoder.decodeSingularMessageField(value: &v)
+          if let v = v {
+            if hadOneofValue {try decoder.handleConflictingOneOf()}
+            _storage._kind = .http(v)
+          }
+        }()
+        case 5: try {
+          var v: PeerDNSResponse?
+          var hadOneofValue = false
+          if let current = _storage._kind {
+            hadOneofValue = true
+            if case .dns(let m) = current {v = m}
+          }
+          try decoder.decodeSingularMessageField(value: &v)
+          if let v = v {
+            if hadOneofValue {try decoder.handleConflictingOneOf()}
+            _storage._kind = .dns(v)
+          }
+        }()
+        case 6: try {
+          var v: PeerSessionRenewed?
+          var hadOneofValue = false
+          if let current = _storage._kind {
+            hadOneofValue = true
+            if case .sessionRenewed(let m) = current {v = m}
+          }
+          try decoder.decodeSingularMessageField(value: &v)
+          if let v = v {
+            if hadOneofValue {try decoder.handleConflictingOneOf()}
+            _storage._kind = .sessionRenewed(v)
+          }
+        }()
+        case 7: try {
+          var v: PeerAck?
+          var hadOneofValue = false
+          if let current = _storage._kind {
+            hadOneofValue = true
+            if case .ack(let m) = current {v = m}
+          }
+          try decoder.decodeSingularMessageField(value: &v)
+          if let v = v {
+            if hadOneofValue {try decoder.handleConflictingOneOf()}
+            _storage._kind = .ack(v)
+          }
+        }()
+        case 8: try {
+          var v: PeerProbeAnswer?
+          var hadOneofValue = false
+          if let current = _storage._kind {
+            hadOneofValue = true
+            if case .probe(let m) = current {v = m}
+          }
+          try decoder.decodeSingularMessageField(value: &v)
+          if let v = v {
+            if hadOneofValue {try decoder.handleConflictingOneOf()}
+            _storage._kind = .probe(v)
+          }
+        }()
+        case 9: try {
+          var v: PeerPrepareAnswer?
+          var hadOneofValue = false
+          if let current = _storage._kind {
+            hadOneofValue = true
+            if case .prepare(let m) = current {v = m}
+          }
+          try decoder.decodeSingularMessageField(value: &v)
+          if let v = v {
+            if hadOneofValue {try decoder.handleConflictingOneOf()}
+            _storage._kind = .prepare(v)
+          }
+        }()
+        case 10: try {
+          var v: PeerSignedCertificate?
+          var hadOneofValue = false
+          if let current = _storage._kind {
+            hadOneofValue = true
+            if case .certificate(let m) = current {v = m}
+          }
+          try decoder.decodeSingularMessageField(value: &v)
+          if let v = v {
+            if hadOneofValue {try decoder.handleConflictingOneOf()}
+            _storage._kind = .certificate(v)
+          }
+        }()
+        case 11: try {
+          var v: PeerRaftStatus?
+          var hadOneofValue = false
+          if let current = _storage._kind {
+            hadOneofValue = true
+            if case .raftStatus(let m) = current {v = m}
+          }
+          try decoder.decodeSingularMessageField(value: &v)
+          if let v = v {
+            if hadOneofValue {try decoder.handleConflictingOneOf()}
+            _storage._kind = .raftStatus(v)
+          }
+        }()
+        case 12: try {
+          var v: PeerStatusAnswer?
+          var hadOneofValue = false
+          if let current = _storage._kind {
+            hadOneofValue = true
+            if case .status(let m) = current {v = m}
+          }
+          try decoder.decodeSingularMessageField(value: &v)
+          if let v = v {
+            if hadOneofValue {try decoder.handleConflictingOneOf()}
+            _storage._kind = .status(v)
+          }
+        }()
+        case 13: try {
+          var v: PeerNodeCatalog?
+          var hadOneofValue = false
+          if let current = _storage._kind {
+            hadOneofValue = true
+            if case .nodeCatalog(let m) = current {v = m}
+          }
+          try decoder.decodeSingularMessageField(value: &v)
+          if let v = v {
+            if hadOneofValue {try decoder.handleConflictingOneOf()}
+            _storage._kind = .nodeCatalog(v)
+          }
+        }()
+        case 14: try {
+          var v: PeerViewAnswer?
+          var hadOneofValue = false
+          if let current = _storage._kind {
+            hadOneofValue = true
+            if case .view(let m) = current {v = m}
+          }
+          try decoder.decodeSingularMessageField(value: &v)
+          if let v = v {
+            if hadOneofValue {try decoder.handleConflictingOneOf()}
+            _storage._kind = .view(v)
+          }
+        }()
+        case 16: try { try decoder.decodeSingularBoolField(value: &_storage._notProposed) }()
+        case 20: try {
+          var v: PeerOutputsNoted?
+          var hadOneofValue = false
+          if let current = _storage._kind {
+            hadOneofValue = true
+            if case .outputs(let m) = current {v = m}
+          }
+          try decoder.decodeSingularMessageField(value: &v)
+          if let v = v {
+            if hadOneofValue {try decoder.handleConflictingOneOf()}
+            _storage._kind = .outputs(v)
+          }
+        }()
+        default: break
         }
-        try decoder.decodeSingularMessageField(value: &v)
-        if let v = v {
-          if hadOneofValue {try decoder.handleConflictingOneOf()}
-          self.kind = .result(v)
-        }
-      }()
-      case 4: try {
-        var v: PeerHTTPResponse?
-        var hadOneofValue = false
-        if let current = self.kind {
-          hadOneofValue = true
-          if case .http(let m) = current {v = m}
-        }
-        try decoder.decodeSingularMessageField(value: &v)
-        if let v = v {
-          if hadOneofValue {try decoder.handleConflictingOneOf()}
-          self.kind = .http(v)
-        }
-      }()
-      case 5: try {
-        var v: PeerDNSResponse?
-        var hadOneofValue = false
-        if let current = self.kind {
-          hadOneofValue = true
-          if case .dns(let m) = current {v = m}
-        }
-        try decoder.decodeSingularMessageField(value: &v)
-        if let v = v {
-          if hadOneofValue {try decoder.handleConflictingOneOf()}
-          self.kind = .dns(v)
-        }
-      }()
-      case 6: try {
-        var v: PeerSessionRenewed?
-        var hadOneofValue = false
-        if let current = self.kind {
-          hadOneofValue = true
-          if case .sessionRenewed(let m) = current {v = m}
-        }
-        try decoder.decodeSingularMessageField(value: &v)
-        if let v = v {
-          if hadOneofValue {try decoder.handleConflictingOneOf()}
-          self.kind = .sessionRenewed(v)
-        }
-      }()
-      case 7: try {
-        var v: PeerAck?
-        var hadOneofValue = false
-        if let current = self.kind {
-          hadOneofValue = true
-          if case .ack(let m) = current {v = m}
-        }
-        try decoder.decodeSingularMessageField(value: &v)
-        if let v = v {
-          if hadOneofValue {try decoder.handleConflictingOneOf()}
-          self.kind = .ack(v)
-        }
-      }()
-      case 8: try {
-        var v: PeerProbeAnswer?
-        var hadOneofValue = false
-        if let current = self.kind {
-          hadOneofValue = true
-          if case .probe(let m) = current {v = m}
-        }
-        try decoder.decodeSingularMessageField(value: &v)
-        if let v = v {
-          if hadOneofValue {try decoder.handleConflictingOneOf()}
-          self.kind = .probe(v)
-        }
-      }()
-      case 9: try {
-        var v: PeerPrepareAnswer?
-        var hadOneofValue = false
-        if let current = self.kind {
-          hadOneofValue = true
-          if case .prepare(let m) = current {v = m}
-        }
-        try decoder.decodeSingularMessageField(value: &v)
-        if let v = v {
-          if hadOneofValue {try decoder.handleConflictingOneOf()}
-          self.kind = .prepare(v)
-        }
-      }()
-      case 10: try {
-        var v: PeerSignedCertificate?
-        var hadOneofValue = false
-        if let current = self.kind {
-          hadOneofValue = true
-          if case .certificate(let m) = current {v = m}
-        }
-        try decoder.decodeSingularMessageField(value: &v)
-        if let v = v {
-          if hadOneofValue {try decoder.handleConflictingOneOf()}
-          self.kind = .certificate(v)
-        }
-      }()
-      case 11: try {
-        var v: PeerRaftStatus?
-        var hadOneofValue = false
-        if let current = self.kind {
-          hadOneofValue = true
-          if case .raftStatus(let m) = current {v = m}
-        }
-        try decoder.decodeSingularMessageField(value: &v)
-        if let v = v {
-          if hadOneofValue {try decoder.handleConflictingOneOf()}
-          self.kind = .raftStatus(v)
-        }
-      }()
-      case 12: try {
-        var v: PeerStatusAnswer?
-        var hadOneofValue = false
-        if let current = self.kind {
-          hadOneofValue = true
-          if case .status(let m) = current {v = m}
-        }
-        try decoder.decodeSingularMessageField(value: &v)
-        if let v = v {
-          if hadOneofValue {try decoder.handleConflictingOneOf()}
-          self.kind = .status(v)
-        }
-      }()
-      case 13: try {
-        var v: PeerNodeCatalog?
-        var hadOneofValue = false
-        if let current = self.kind {
-          hadOneofValue = true
-          if case .nodeCatalog(let m) = current {v = m}
-        }
-        try decoder.decodeSingularMessageField(value: &v)
-        if let v = v {
-          if hadOneofValue {try decoder.handleConflictingOneOf()}
-          self.kind = .nodeCatalog(v)
-        }
-      }()
-      case 14: try {
-        var v: PeerViewAnswer?
-        var hadOneofValue = false
-        if let current = self.kind {
-          hadOneofValue = true
-          if case .view(let m) = current {v = m}
-        }
-        try decoder.decodeSingularMessageField(value: &v)
-        if let v = v {
-          if hadOneofValue {try decoder.handleConflictingOneOf()}
-          self.kind = .view(v)
-        }
-      }()
-      case 16: try { try decoder.decodeSingularBoolField(value: &self.notProposed) }()
-      case 20: try {
-        var v: PeerOutputsNoted?
-        var hadOneofValue = false
-        if let current = self.kind {
-          hadOneofValue = true
-          if case .outputs(let m) = current {v = m}
-        }
-        try decoder.decodeSingularMessageField(value: &v)
-        if let v = v {
-          if hadOneofValue {try decoder.handleConflictingOneOf()}
-          self.kind = .outputs(v)
-        }
-      }()
-      default: break
       }
     }
   }
 
   public func traverse<V: SwiftProtobuf.Visitor>(visitor: inout V) throws {
-    // The use of inline closures is to circumvent an issue where the compiler
-    // allocates stack space for every if/case branch local when no optimizations
-    // are enabled. https://github.com/apple/swift-protobuf/issues/1034 and
-    // https://github.com/apple/swift-protobuf/issues/1182
-    if !self.error.isEmpty {
-      try visitor.visitSingularStringField(value: self.error, fieldNumber: 1)
+    try withExtendedLifetime(_storage) { (_storage: _StorageClass) in
+      // The use of inline closures is to circumvent an issue where the compiler
+      // allocates stack space for every if/case branch local when no optimizations
+      // are enabled. https://github.com/apple/swift-protobuf/issues/1034 and
+      // https://github.com/apple/swift-protobuf/issues/1182
+      if !_storage._error.isEmpty {
+        try visitor.visitSingularStringField(value: _storage._error, fieldNumber: 1)
+      }
+      if _storage._errorCode != 0 {
+        try visitor.visitSingularUInt32Field(value: _storage._errorCode, fieldNumber: 2)
+      }
+      switch _storage._kind {
+      case .result?: try {
+        guard case .result(let v)? = _storage._kind else { preconditionFailure() }
+        try visitor.visitSingularMessageField(value: v, fieldNumber: 3)
+      }()
+      case .http?: try {
+        guard case .http(let v)? = _storage._kind else { preconditionFailure() }
+        try visitor.visitSingularMessageField(value: v, fieldNumber: 4)
+      }()
+      case .dns?: try {
+        guard case .dns(let v)? = _storage._kind else { preconditionFailure() }
+        try visitor.visitSingularMessageField(value: v, fieldNumber: 5)
+      }()
+      case .sessionRenewed?: try {
+        guard case .sessionRenewed(let v)? = _storage._kind else { preconditionFailure() }
+        try visitor.visitSingularMessageField(value: v, fieldNumber: 6)
+      }()
+      case .ack?: try {
+        guard case .ack(let v)? = _storage._kind else { preconditionFailure() }
+        try visitor.visitSingularMessageField(value: v, fieldNumber: 7)
+      }()
+      case .probe?: try {
+        guard case .probe(let v)? = _storage._kind else { preconditionFailure() }
+        try visitor.visitSingularMessageField(value: v, fieldNumber: 8)
+      }()
+      case .prepare?: try {
+        guard case .prepare(let v)? = _storage._kind else { preconditionFailure() }
+        try visitor.visitSingularMessageField(value: v, fieldNumber: 9)
+      }()
+      case .certificate?: try {
+        guard case .certificate(let v)? = _storage._kind else { preconditionFailure() }
+        try visitor.visitSingularMessageField(value: v, fieldNumber: 10)
+      }()
+      case .raftStatus?: try {
+        guard case .raftStatus(let v)? = _storage._kind else { preconditionFailure() }
+        try visitor.visitSingularMessageField(value: v, fieldNumber: 11)
+      }()
+      case .status?: try {
+        guard case .status(let v)? = _storage._kind else { preconditionFailure() }
+        try visitor.visitSingularMessageField(value: v, fieldNumber: 12)
+      }()
+      case .nodeCatalog?: try {
+        guard case .nodeCatalog(let v)? = _storage._kind else { preconditionFailure() }
+        try visitor.visitSingularMessageField(value: v, fieldNumber: 13)
+      }()
+      case .view?: try {
+        guard case .view(let v)? = _storage._kind else { preconditionFailure() }
+        try visitor.visitSingularMessageField(value: v, fieldNumber: 14)
+      }()
+      default: break
+      }
+      if _storage._notProposed != false {
+        try visitor.visitSingularBoolField(value: _storage._notProposed, fieldNumber: 16)
+      }
+      try { if case .outputs(let v)? = _storage._kind {
+        try visitor.visitSingularMessageField(value: v, fieldNumber: 20)
+      } }()
     }
-    if self.errorCode != 0 {
-      try visitor.visitSingularUInt32Field(value: self.errorCode, fieldNumber: 2)
-    }
-    switch self.kind {
-    case .result?: try {
-      guard case .result(let v)? = self.kind else { preconditionFailure() }
-      try visitor.visitSingularMessageField(value: v, fieldNumber: 3)
-    }()
-    case .http?: try {
-      guard case .http(let v)? = self.kind else { preconditionFailure() }
-      try visitor.visitSingularMessageField(value: v, fieldNumber: 4)
-    }()
-    case .dns?: try {
-      guard case .dns(let v)? = self.kind else { preconditionFailure() }
-      try visitor.visitSingularMessageField(value: v, fieldNumber: 5)
-    }()
-    case .sessionRenewed?: try {
-      guard case .sessionRenewed(let v)? = self.kind else { preconditionFailure() }
-      try visitor.visitSingularMessageField(value: v, fieldNumber: 6)
-    }()
-    case .ack?: try {
-      guard case .ack(let v)? = self.kind else { preconditionFailure() }
-      try visitor.visitSingularMessageField(value: v, fieldNumber: 7)
-    }()
-    case .probe?: try {
-      guard case .probe(let v)? = self.kind else { preconditionFailure() }
-      try visitor.visitSingularMessageField(value: v, fieldNumber: 8)
-    }()
-    case .prepare?: try {
-      guard case .prepare(let v)? = self.kind else { preconditionFailure() }
-      try visitor.visitSingularMessageField(value: v, fieldNumber: 9)
-    }()
-    case .certificate?: try {
-      guard case .certificate(let v)? = self.kind else { preconditionFailure() }
-      try visitor.visitSingularMessageField(value: v, fieldNumber: 10)
-    }()
-    case .raftStatus?: try {
-      guard case .raftStatus(let v)? = self.kind else { preconditionFailure() }
-      try visitor.visitSingularMessageField(value: v, fieldNumber: 11)
-    }()
-    case .status?: try {
-      guard case .status(let v)? = self.kind else { preconditionFailure() }
-      try visitor.visitSingularMessageField(value: v, fieldNumber: 12)
-    }()
-    case .nodeCatalog?: try {
-      guard case .nodeCatalog(let v)? = self.kind else { preconditionFailure() }
-      try visitor.visitSingularMessageField(value: v, fieldNumber: 13)
-    }()
-    case .view?: try {
-      guard case .view(let v)? = self.kind else { preconditionFailure() }
-      try visitor.visitSingularMessageField(value: v, fieldNumber: 14)
-    }()
-    default: break
-    }
-    if self.notProposed != false {
-      try visitor.visitSingularBoolField(value: self.notProposed, fieldNumber: 16)
-    }
-    try { if case .outputs(let v)? = self.kind {
-      try visitor.visitSingularMessageField(value: v, fieldNumber: 20)
-    } }()
     try unknownFields.traverse(visitor: &visitor)
   }
 
   public static func ==(lhs: PeerResponse, rhs: PeerResponse) -> Bool {
-    if lhs.error != rhs.error {return false}
-    if lhs.errorCode != rhs.errorCode {return false}
-    if lhs.kind != rhs.kind {return false}
-    if lhs.notProposed != rhs.notProposed {return false}
+    if lhs._storage !== rhs._storage {
+      let storagesAreEqual: Bool = withExtendedLifetime((lhs._storage, rhs._storage)) { (_args: (_StorageClass, _StorageClass)) in
+        let _storage = _args.0
+        let rhs_storage = _args.1
+        if _storage._error != rhs_storage._error {return false}
+        if _storage._errorCode != rhs_storage._errorCode {return false}
+        if _storage._kind != rhs_storage._kind {return false}
+        if _storage._notProposed != rhs_storage._notProposed {return false}
+        return true
+      }
+      if !storagesAreEqual {return false}
+    }
     if lhs.unknownFields != rhs.unknownFields {return false}
     return true
   }
@@ -4022,7 +4271,7 @@ nonisolated extension PeerRaftAdmin.Kind: SwiftProtobuf._ProtoNameProviding {
 
 nonisolated extension PeerRaftStatus: SwiftProtobuf.Message, SwiftProtobuf._MessageImplementationBase, SwiftProtobuf._ProtoNameProviding {
   public static let protoMessageName: String = _protobuf_package + ".RaftStatus"
-  public static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{1}configuration\0\u{1}leader\0\u{1}term\0\u{1}commit\0\u{1}applied\0\u{3}last_index\0\u{1}progress\0\u{3}configuration_index\0\u{1}stability\0")
+  public static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{1}configuration\0\u{1}leader\0\u{1}term\0\u{1}commit\0\u{1}applied\0\u{3}last_index\0\u{1}progress\0\u{3}configuration_index\0\u{1}stability\0\u{4})last_term\0\u{1}quarantined\0")
 
   public mutating func decodeMessage<D: SwiftProtobuf.Decoder>(decoder: inout D) throws {
     while let fieldNumber = try decoder.nextFieldNumber() {
@@ -4039,6 +4288,8 @@ nonisolated extension PeerRaftStatus: SwiftProtobuf.Message, SwiftProtobuf._Mess
       case 7: try { try decoder.decodeRepeatedMessageField(value: &self.progress) }()
       case 8: try { try decoder.decodeSingularUInt64Field(value: &self.configurationIndex) }()
       case 9: try { try decoder.decodeRepeatedMessageField(value: &self.stability) }()
+      case 50: try { try decoder.decodeSingularUInt64Field(value: &self.lastTerm) }()
+      case 51: try { try decoder.decodeSingularBoolField(value: &self.quarantined) }()
       default: break
       }
     }
@@ -4076,6 +4327,12 @@ nonisolated extension PeerRaftStatus: SwiftProtobuf.Message, SwiftProtobuf._Mess
     if !self.stability.isEmpty {
       try visitor.visitRepeatedMessageField(value: self.stability, fieldNumber: 9)
     }
+    if self.lastTerm != 0 {
+      try visitor.visitSingularUInt64Field(value: self.lastTerm, fieldNumber: 50)
+    }
+    if self.quarantined != false {
+      try visitor.visitSingularBoolField(value: self.quarantined, fieldNumber: 51)
+    }
     try unknownFields.traverse(visitor: &visitor)
   }
 
@@ -4088,6 +4345,8 @@ nonisolated extension PeerRaftStatus: SwiftProtobuf.Message, SwiftProtobuf._Mess
     if lhs.lastIndex != rhs.lastIndex {return false}
     if lhs.progress != rhs.progress {return false}
     if lhs.configurationIndex != rhs.configurationIndex {return false}
+    if lhs.lastTerm != rhs.lastTerm {return false}
+    if lhs.quarantined != rhs.quarantined {return false}
     if lhs.stability != rhs.stability {return false}
     if lhs.unknownFields != rhs.unknownFields {return false}
     return true

@@ -29,11 +29,7 @@ enum ServerFolder {
     static func withLog<Result>(_ directory: String, _ body: (LogInspector) throws -> Result) throws -> Result {
         let scratch = FileManager.default.temporaryDirectory.appendingPathComponent("serai-debug-" + UUID().uuidString)
         defer { try? FileManager.default.removeItem(at: scratch) }
-        do {
-            return try body(try LogInspector(directory: self.log(directory), scratch: scratch.path))
-        } catch let error as StorageError {
-            throw CommandFailure("Error! \(error)")
-        }
+        return try body(try LogInspector(directory: self.log(directory), scratch: scratch.path))
     }
 }
 
@@ -57,7 +53,10 @@ struct DebugLog: AsyncParsableCommand {
 
     func run() async throws {
         guard self.limit > 0 else { throw CommandFailure("Error! -limit must be at least 1") }
-        let document = if let directory { try self.read(directory) } else { try await self.ask() }
+        let document =
+            if let directory {
+                try await RemainingServer.working(in: directory) { try self.read(directory) }
+            } else { try await self.ask() }
         switch self.api.format {
         case .pretty: self.show(document)
         case .json: Output.line(try JSONText.of(document))

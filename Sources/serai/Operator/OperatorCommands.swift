@@ -12,7 +12,9 @@ struct OperatorCommand: AsyncParsableCommand {
 struct OperatorRaft: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "raft", abstract: "Shows and changes the servers of the Raft cluster",
-        subcommands: [RaftListPeers.self, RaftRecover.self, RaftRemovePeer.self, RaftTransferLeader.self])
+        subcommands: [
+            RaftListPeers.self, RaftRecover.self, RaftRejoin.self, RaftRemovePeer.self, RaftTransferLeader.self,
+        ])
 }
 
 struct RaftListPeers: AsyncParsableCommand {

@@ -1,222 +1,179 @@
 import ArgumentParser
-import Certificates
-import FoundationEssentials
-import Raft
-import Storage
+import ClusterAPI
+import RaftRecovery
 import Terminal
 import Units
 
-/// Recovers from the loss of a majority: turns one surviving server into a new cluster. All servers must be stopped.
+/// Recovers from the loss of a majority: makes one surviving server the only one of its cluster.
 ///
-/// The lost majority may have held acknowledged writes that no survivor has. The survivors alone can't show whether
-/// that is so. Therefore this command shows what each survivor holds, refuses a survivor whose log is behind another's,
-/// and requires a flag that accepts the loss of writes. It changes nothing without confirmation. The new cluster gets
-/// its own id and key, so it rejects servers of the old cluster that come back.
+/// It shows what each survivor holds, refuses a survivor whose log is behind another's, and requires a flag that accepts the loss
+/// of writes. It changes nothing without confirmation.
 struct RaftRecover: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
-        commandName: "recover", abstract: "After the loss of a majority: creates a new cluster from a remaining server",
+        commandName: "recover", abstract: "After the loss of a majority: goes on with one remaining server",
         discussion: """
-            Stop all servers first. -data-dir is the data directory of the server that becomes the new cluster. Add the \
-            data directory of every other remaining server, or a copy, with -survivor, so that the longest log can be \
-            found. Without -confirm or -allow-data-loss, this command changes nothing. It only compares the data \
-            directories and shows the next step.
+            Run this on one remaining server, as root or as the owner of its data directory. The server may run or be \
+            stopped. It becomes the only server of the cluster. The key, the tokens and the mesh's CA stay, and client \
+            agents come back by themselves. Lost servers that return are refused.
+
+            Without -confirm or -allow-data-loss, this command changes nothing. It only compares the remaining servers and \
+            shows the next step. It finds those that run. Add the data directory of each stopped one, or a copy, with \
+            -survivor, so that the longest log can be found.
             """)
 
-    @Option(name: .customLong("data-dir"), help: "Data directory for the new cluster.") var directory: String
+    @Option(name: .customLong("data-dir"), help: "Data directory of the server that goes on.") var directory: String
     @Option(
         name: .customLong("survivor"), help: "Data directory of another remaining server, for comparison; repeatable.")
     var survivors: [String] = []
-    @Flag(name: .customLong("confirm"), help: "Create the cluster if no acknowledged write can be lost.") var confirm =
-        false
-    @Flag(name: .customLong("allow-data-loss"), help: "Create the cluster even if acknowledged writes may be lost.")
+    @Flag(name: .customLong("confirm"), help: "Recover if no acknowledged write can be lost.") var confirm = false
+    @Flag(name: .customLong("allow-data-loss"), help: "Recover even if acknowledged writes may be lost.")
     var allowDataLoss = false
     @Flag(name: .customLong("force"), help: "Use -data-dir even if another server has a longer log.") var force = false
+    @Flag(
+        name: .customLong("new-cluster"),
+        help: "Make another cluster, with a new key, from a stopped server. Its tokens and agents don't come along.")
+    var newCluster = false
+    @Option(name: .customLong("format"), help: .init("pretty or json.", valueName: "form"))
+    var format: OutputFormat = .pretty
 
     func run() async throws {
-        let chosen = try Survivor(self.directory)
-        let others = try self.survivors.map(Survivor.init)
-        Output.print(
-            table: [["Server", "Directory", "Last term", "Last entry", "State"]]
-                + ([chosen] + others).map { $0.row })
-        try self.refuseUnsafe(chosen, others)
-        let risks = self.risks(chosen, others)
-        guard self.confirm || self.allowDataLoss else { return self.report(risks) }
-        if !risks.isEmpty, !self.allowDataLoss {
+        let (server, plan) = try await self.look()
+        var report = RecoveryReport(plan, server)
+        if self.format == .pretty { Output.print(table: report.table) }
+        try self.refuseUnsafe(plan)
+        if !self.confirm, !self.allowDataLoss {
+            report.propose(self.command(risks: plan.risks))
+        } else if !plan.risks.isEmpty, !self.allowDataLoss {
             throw CommandFailure(
-                "Error! \(risks.joined(separator: "\n"))\nTo accept this loss, use -allow-data-loss.")
+                "Error! \(plan.risks.joined(separator: "\n"))\nTo accept this loss, use -allow-data-loss.")
+        } else if self.newCluster {
+            let id = try await RemainingServer.working(in: self.directory) {
+                try NewCluster.make(in: self.directory, from: plan.chosen)
+            }
+            report.noteNewCluster(id)
+        } else {
+            if server.isRunning, self.format == .pretty { Output.line("\nThe server recovers and starts again.") }
+            let kept = try await server.recover(inviting: plan.answering.map(\.id))
+            if server.isRunning, await !server.leads() {
+                throw CommandFailure(
+                    "Error! \(self.directory) is recovered, but its server does not lead: read its log")
+            }
+            report.noteRecovered(keeping: kept)
         }
-        let clusterID = try self.remake(chosen)
-        Output.line(
-            """
+        Output.line(self.format == .json ? try JSONText.of(report) : report.text)
+    }
 
-            \(self.directory) is now the only server of cluster \(clusterID), with everything up to entry \(chosen.lastIndex).
-            Next:
-              start its agent as before, but with bootstrap_expect 1 and without the old join token
-              serai cluster token -role server -key \(self.directory)/cluster.key   for each further server
-              serai cluster token -role agent -key \(self.directory)/cluster.key    for each client agent
-            The other servers and the agents join with empty data directories. Tokens of the old cluster are no longer valid.
+    /// The servers that remain forget a lost leader within seconds, so this waits for that.
+    private func look() async throws -> (RemainingServer, RecoveryPlan) {
+        var named: [Survivor] = []
+        for directory in self.survivors {
+            named.append(try Self.log(of: try await RemainingServer.look(at: directory, asksOthers: false)))
+        }
+        let end = SystemClock.now() + .seconds(10)
+        while true {
+            let server = try await RemainingServer.look(at: self.directory, asksOthers: !self.newCluster)
+            try self.refuseOutdated(server)
+            let plan = RecoveryPlan(
+                chosen: try Self.log(of: server), answering: server.situation.survey.servers, named: named)
+            let isAlone = plan.chosen.members.count == 1
+            guard let leader = plan.leader else { return (server, plan) }
+            if plan.majority != nil || isAlone || SystemClock.now() > end {
+                throw CommandFailure(
+                    "Error! The cluster is in use and needs no recovery: \(leader) is its leader. Nothing was changed.\n"
+                        + "serai operator raft remove-peer removes a server that is lost.")
+            }
+            try await Task.sleep(nanoseconds: 200_000_000)
+        }
+    }
+
+    private static func log(of server: RemainingServer) throws -> Survivor {
+        guard let own = server.situation.own else {
+            let reason = server.situation.successor.map { "is from before \($0)" } ?? "was never part of a cluster"
+            throw CommandFailure("Error! The server that runs on \(server.directory) \(reason)")
+        }
+        return own
+    }
+
+    private func refuseOutdated(_ server: RemainingServer) throws {
+        if self.newCluster, server.isRunning {
+            throw CommandFailure("Error! \(self.directory) is in use: stop its server before you use -new-cluster")
+        }
+        if let successor = server.situation.successor,
+            !self.force || server.isRunning || !server.situation.survey.refusing.isEmpty
+        {
+            throw CommandFailure(
+                """
+                Error! This server is from before \(successor). Nothing was changed. To make it a server of that cluster:
+                  serai operator raft rejoin -data-dir \(self.directory)
+                To give up all that was written since that recovery, stop all servers, and run this command with -force.
+                """)
+        }
+        if server.situation.survey.isRemoved {
+            throw CommandFailure(
+                "Error! Another server says that this one was removed from the cluster. Nothing was changed. "
+                    + "If that cluster has no leader, recover one of its servers.")
+        }
+    }
+
+    private func refuseUnsafe(_ plan: RecoveryPlan) throws {
+        let chosen = plan.chosen
+        if let foreign = plan.foreign {
+            throw CommandFailure(
+                "Error! \(foreign.place) belongs to another cluster (\(foreign.cluster)) than \(self.directory)")
+        }
+        if let names = plan.majority {
+            throw CommandFailure(
+                """
+                Error! \(names.joined(separator: ", ")) are a majority. They elect a leader when all of them run, and nothing \
+                is lost. Nothing was changed. If they find no leader, their logs say why.
+                """)
+        }
+        guard let better = plan.better, !self.force else { return }
+        let isNamed = self.survivors.contains(better.place)
+        let advice =
+            isNamed ? "Use it (-data-dir \(better.place) -survivor \(self.directory))" : "Run this command there"
+        throw CommandFailure(
+            """
+            Error! \(isNamed ? better.place : better.name) has a longer log: it ends with entry \(better.lastIndex) of term \
+            \(better.lastTerm?.description ?? "?"), and \(self.directory) ends with \(chosen.lastIndex) of term \
+            \(chosen.lastTerm ?? 0). \(advice), or accept the loss of the difference with -force.
             """)
     }
 
-    private func refuseUnsafe(_ chosen: Survivor, _ others: [Survivor]) throws {
-        if let foreign = others.first(where: { $0.cluster != chosen.cluster }) {
-            throw CommandFailure(
-                "Error! \(foreign.directory) belongs to another cluster (\(foreign.cluster)) than \(self.directory)")
-        }
-        if let better = others.first(where: { chosen.isBehind($0) }), !self.force {
-            throw CommandFailure(
-                """
-                Error! \(better.directory) has a longer log: it ends with entry \(better.lastIndex) of term \
-                \(better.lastTerm), and \(self.directory) ends with \(chosen.lastIndex) of term \(chosen.lastTerm). Use it \
-                (-data-dir \(better.directory) -survivor \(self.directory)), or accept the loss of the difference with -force.
-                """)
-        }
-    }
-
-    /// The reasons why acknowledged writes may be lost. Empty when none can be lost.
-    private func risks(_ chosen: Survivor, _ others: [Survivor]) -> [String] {
-        var risks: [String] = []
-        let voters = chosen.configuration.voters.count
-        let majority = voters / 2 + 1
-        // A damaged log may lack acknowledged writes, and a non-voter does not count for a majority.
-        let whole = ([chosen] + others.filter { !$0.isDamaged }).compactMap { NodeID(uuid: $0.node) }
-        let present = Set(whole.filter(chosen.configuration.isVoter)).count
-        // An acknowledged write is on some majority. The survivors have all such writes if they intersect every majority.
-        if present + majority <= voters {
-            risks.append(
-                """
-                Writes may be lost: only \(present) of \(voters) servers are compared here. The other \(voters - present), which \
-                are missing or damaged, may have acknowledged writes that these servers don't have.
-                """)
-        }
-        if let better = others.first(where: { chosen.isBehind($0) }) {
-            risks.append("The entries of \(better.directory) after \(chosen.lastIndex) will be lost.")
-        }
-        if chosen.isDamaged {
-            risks.append(
-                """
-                The log in \(self.directory) is damaged, or acknowledged entries are missing. Only the undamaged part can be \
-                kept. serai debug log -data-dir \(self.directory) shows the damage.
-                """)
-        }
-        return risks
-    }
-
-    private func report(_ risks: [String]) {
+    private func command(risks: [String]) -> String {
         let others = self.survivors.map { " -survivor \($0)" }.joined()
-        let flags = (self.force ? " -force" : "") + (risks.isEmpty ? " -confirm" : " -allow-data-loss")
-        Output.line(
-            """
-
-            \(risks.isEmpty ? "No acknowledged write can be lost." : risks.joined(separator: "\n"))
-            Nothing was changed. If the other servers can't come back, create a new cluster from this one:
-              serai operator raft recover -data-dir \(self.directory)\(others)\(flags)
-            """)
-    }
-
-    /// The order matters if the process crashes in between: without the key, the server refuses to start, and this
-    /// command can be run again.
-    private func remake(_ chosen: Survivor) throws -> String {
-        let secret = ClusterSecret.generate()
-        do {
-            let path = ServerFolder.log(self.directory)
-            let log = try LogStorage(directory: path)
-            let recovery = try log.recover(snapshots: try SnapshotStore(directory: path + "/snapshots"))
-            try log.liftQuarantine()
-            guard let identity = log.identity, let id = NodeID(uuid: identity.node) else {
-                throw CommandFailure("Error! \(self.directory) does not contain the id of its server")
-            }
-            let member = chosen.configuration.member(id) ?? Member(id: id)
-            let term = max(recovery.restored.hardState.term, log.lastTerm).next
-            let alone = Configuration(voters: [member])
-            try log.commit([
-                PersistBatch(
-                    id: 0, truncateFrom: nil,
-                    entries: [Entry(term: term, index: log.lastIndex.next, payload: .configuration(alone))],
-                    hardState: HardState(term: term, vote: id), commitHint: .zero)
-            ])
-            try log.setIdentity(Identity(node: identity.node, cluster: secret.clusterID))
-            let keyPath = self.directory + "/" + ClusterSecret.fileName
-            if try PosixFileSystem().size(keyPath) != nil {
-                try FileManager.default.moveItem(atPath: keyPath, toPath: "\(keyPath).of-\(chosen.cluster)")
-            }
-            try secret.save(to: keyPath)
-            return secret.clusterID
-        } catch let failure as CommandFailure {
-            throw failure
-        } catch {
-            throw CommandFailure("Error! \(error)")
-        }
+        let flags = (self.force ? " -force" : "") + (self.newCluster ? " -new-cluster" : "")
+        return "serai operator raft recover -data-dir \(self.directory)\(others)\(flags) "
+            + (risks.isEmpty ? "-confirm" : "-allow-data-loss")
     }
 }
 
-/// The content of a surviving server's data directory, as far as it can be trusted.
-private struct Survivor {
-    var directory: String
-    var node: String
-    var cluster: String
-    var lastTerm: Term
-    var lastIndex: LogIndex
-    var configuration: Configuration
-    var findings: [String]
+struct RaftRejoin: AsyncParsableCommand {
+    static let configuration = CommandConfiguration(
+        commandName: "rejoin", abstract: "Lets a server from before a recovery join as a new one",
+        discussion: """
+            Run this on a lost server that has returned, as root or as the owner of its data directory. The server may run or \
+            be stopped, and needs no join token. Its old log is moved aside. Any other server is left as it is.
+            """)
 
-    var isDamaged: Bool { !self.findings.isEmpty }
+    @Option(name: .customLong("data-dir"), help: "The server's data directory.") var directory: String
+    @Option(name: .customLong("format"), help: .init("pretty or json.", valueName: "form"))
+    var format: OutputFormat = .pretty
 
-    init(_ directory: String) throws {
-        self.directory = directory
-        let snapshots = ServerFolder.snapshots(directory)
-        do {
-            let (summary, last, configurations) = try ServerFolder.withLog(directory) { log in
-                let summary = try log.summary()
-                let tail = try log.entries(from: summary.lastIndex, to: summary.lastIndex, limit: 1)
-                return (summary, tail.last, try Self.configurations(log, summary))
-            }
-            let newest =
-                try PosixFileSystem().size(snapshots) != nil
-                ? SnapshotInspector.summaries(SnapshotStore(directory: snapshots)).first { $0.flaw == nil }?.meta : nil
-            self.node = summary.identity?.node ?? ""
-            self.cluster = summary.identity?.cluster ?? ""
-            self.findings = summary.findings
-            if let mark = summary.quarantinedUntil {
-                self.findings.append("it lost entries before and has not caught up (entry \(mark))")
-            }
-            self.lastIndex = max(summary.lastIndex, newest?.index ?? .zero)
-            self.lastTerm = last?.term ?? newest?.term ?? .zero
-            guard let found = configurations.last ?? newest?.configuration else {
-                throw CommandFailure("Error! \(directory) contains no list of servers: it was never part of a cluster")
-            }
-            self.configuration = found
-        } catch let error as StorageError {
-            throw CommandFailure("Error! \(directory): \(error)")
+    func run() async throws {
+        let server = try await RemainingServer.look(at: self.directory, asksOthers: true)
+        guard server.situation.successor != nil else {
+            throw CommandFailure(
+                "Error! This server knows of no recovery after its log. Nothing was changed. If there was one, start this "
+                    + "server, let it reach the recovered one, and try again.")
         }
-    }
-
-    private static func configurations(
-        _ log: LogInspector, _ summary: LogInspector.Summary
-    ) throws(StorageError) -> [Configuration] {
-        var found: [Configuration] = []
-        var next = summary.firstIndex
-        while next <= summary.lastIndex {
-            let page = try log.entries(from: next, to: summary.lastIndex, limit: 4096)
-            guard let last = page.last else { break }
-            for entry in page {
-                if case .configuration(let configuration) = entry.payload { found.append(configuration) }
-            }
-            next = last.index.next
-        }
-        return found
-    }
-
-    /// Compares logs by Raft's election rule (Raft dissertation §3.6.1).
-    func isBehind(_ other: Survivor) -> Bool {
-        (self.lastTerm, self.lastIndex) < (other.lastTerm, other.lastIndex)
-    }
-
-    var row: [String] {
-        let name = NodeID(uuid: self.node).flatMap { self.configuration.member($0)?.name } ?? self.node
-        return [
-            name, self.directory, "\(self.lastTerm)", "\(self.lastIndex)",
-            self.isDamaged ? self.findings[0] : "whole",
-        ]
+        let path = try await server.putLogAside()
+        if self.format == .json { return Output.line(try JSONText.of(["OldLog": path])) }
+        Output.line(
+            """
+            \(server.isRunning ? "The server joins the cluster now." : "Start the server: it joins the cluster.") \
+            serai operator raft list-peers shows when it votes.
+            Its old log is in \(path). Remove that folder when you no longer need it.
+            """)
     }
 }

@@ -1,0 +1,127 @@
+import Certificates
+import Protocol
+import Raft
+import Registry
+import Storage
+import Transport
+import Units
+
+/// Makes a server the only one of its cluster, in a new generation. Its log must be closed. All calls block.
+///
+/// The step applies the whole log, and writes the result as a snapshot with this server as the only voter. The snapshot's
+/// description decides: before it is durable, the server has its old state. After that, the next start drops the log as it does
+/// for any snapshot beyond the log's end, and calls `finish`.
+package struct RecoveryStep: Sendable {
+    private let directory: String
+    private let fileSystem: any FileSystem
+    private let files: GenerationFiles
+
+    /// Clients may have seen indexes of lost writes. The new history begins far above them, so that none of them gets a second
+    /// meaning, and no compare-and-set with one succeeds.
+    package static let indexGap: UInt64 = 100_000_000
+
+    /// - Parameter directory: the data directory.
+    package init(in directory: String, fileSystem: any FileSystem = PosixFileSystem()) {
+        self.directory = directory
+        self.fileSystem = fileSystem
+        self.files = GenerationFiles(in: directory, fileSystem: fileSystem)
+    }
+
+    private var logDirectory: String { "\(self.directory)/raft" }
+
+    private func open() throws(StorageError) -> (log: LogStorage, snapshots: SnapshotStore, found: Recovery) {
+        let log = try LogStorage(directory: self.logDirectory, fileSystem: self.fileSystem)
+        let snapshots = try SnapshotStore(directory: "\(self.logDirectory)/snapshots", fileSystem: self.fileSystem)
+        return (log, snapshots, try log.recover(snapshots: snapshots))
+    }
+
+    /// - Parameters:
+    ///   - credentials: those of this server.
+    ///   - invited: the other servers that may join again by themselves.
+    ///   - now: nanoseconds since 1970.
+    /// - Returns: the last entry that is kept.
+    package func run(as credentials: NodeCredentials, inviting invited: [NodeID], now: UInt64) throws -> LogIndex {
+        let kept = try self.write(as: credentials, inviting: invited, now: now)
+        let (log, _, found) = try self.open()
+        try self.finish(log, found)
+        return kept
+    }
+
+    private func write(as credentials: NodeCredentials, inviting invited: [NodeID], now: UInt64) throws -> LogIndex {
+        let (log, snapshots, found) = try self.open()
+        defer { withExtendedLifetime(log) {} }
+        try self.finish(log, found)
+        let (restored, identity) = (found.restored, credentials.identity)
+        guard log.identity == Identity(node: identity.nodeID.uuid, cluster: identity.clusterID) else {
+            throw StorageError.invalid("the log and the certificate in \(self.directory) belong to different servers")
+        }
+        guard let configuration = restored.configurations.last?.configuration ?? restored.snapshot?.configuration else {
+            throw StorageError.invalid("nothing of the log in \(self.directory) can be read")
+        }
+        let me = configuration.member(identity.nodeID) ?? Member(id: identity.nodeID, name: identity.name)
+        let known = try [.log, .newest].compactMap { try self.files.read($0, of: identity.clusterID) }
+        var former: [Member] = []
+        for member in configuration.allMembers + known.flatMap({ [$0.survivor] + $0.former })
+        where member.id != me.id && !former.contains(where: { $0.id == member.id }) {
+            former.append(member)
+        }
+        let highest = ([log.lastIndex] + known.map(\.index)).max() ?? .zero
+        let index = LogIndex(highest.rawValue + Self.indexGap)
+        let generation = try Generation(
+            signedWith: credentials, address: me.address, time: max(now, (known.map(\.time).max() ?? 0) + 1),
+            index: index, former: former, invited: invited)
+
+        let term = max(restored.hardState.term, log.lastTerm).next
+        var registry = try Self.replay(found)
+        registry.beginHistory(
+            named: generation.time, ofCluster: identity.clusterID, at: index, term: term,
+            level: MeshAuthorityState.vaultLevel)
+        try self.files.write(generation, to: .next)
+        _ = try snapshots.write(
+            registry, index: index, term: term, configuration: Configuration(voters: [me]), configurationIndex: index,
+            chain: withUnsafeBytes(of: (generation.time, me.id.rawValue)) { Array($0) },
+            journal: self.fileSystem.vfsName == nil ? "\(self.logDirectory)/journal.db" : nil)
+        return log.lastIndex
+    }
+
+    /// Entries that are not known to be committed count, too: a lost leader may have acknowledged them.
+    private static func replay(_ found: Recovery) throws -> Registry {
+        var registry = found.registry ?? Registry()
+        for entry in found.restored.tail where entry.index > registry.appliedIndex {
+            switch entry.payload {
+            case .noop, .configuration: registry.applyEmpty(at: entry.index, term: entry.term)
+            case .command(let bytes):
+                let envelope = try bytes.withUnsafeBytes { try LogEnvelope(wire: $0) }
+                _ = try registry.apply(envelope, at: entry.index, term: entry.term)
+            }
+        }
+        return registry
+    }
+
+    /// Completes a step whose snapshot is durable, and forgets any other. Call it after each opening of the log.
+    /// - Returns: true if `found` is out of date.
+    @discardableResult
+    package func finish(_ log: LogStorage, _ found: Recovery) throws(StorageError) -> Bool {
+        guard let cluster = log.identity?.cluster, let next = try self.files.read(.next, of: cluster) else {
+            return false
+        }
+        let isDone = found.restored.snapshot?.index == next.index
+        if isDone {
+            try log.liftQuarantine()
+            try self.files.write(next, to: .log)
+            try self.files.write(next, to: .newest)
+        }
+        try self.files.remove(.next)
+        return isDone
+    }
+
+    /// Renames the folder of the log, so that the next start makes a new server.
+    /// - Returns: its new path.
+    @discardableResult
+    package func putLogAside(of id: NodeID) throws(StorageError) -> String {
+        let path = "\(self.directory)/raft.left-\(id)"
+        try self.fileSystem.rename(self.logDirectory, to: path)
+        try self.fileSystem.syncDirectory(self.directory)
+        return path
+    }
+}

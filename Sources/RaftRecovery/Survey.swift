@@ -1,0 +1,118 @@
+import Protocol
+import Raft
+import Replica
+import Transport
+import Units
+
+/// What a remaining server holds, as far as that can be trusted.
+package struct Survivor: Codable, Sendable {
+    package struct Peer: Codable, Sendable {
+        package var id: UInt64
+        package var name: String
+        package var address: String
+    }
+
+    package var id: UInt64
+    package var name: String
+    /// Its data directory, or the address at which it has answered.
+    package var place: String
+    package var cluster: String
+    /// Nil if the server has an older version, which does not say it.
+    package var lastTerm: UInt64?
+    package var lastIndex: UInt64
+    /// What is wrong with its log; nil if nothing is.
+    package var damage: String?
+    /// The leader that it knows; 0 for none.
+    package var leader: UInt64 = 0
+    /// Its configuration. `quorums` has the voters, and during a change also the former voters.
+    package var members: [Peer]
+    package var quorums: [[UInt64]]
+
+    package init(
+        id: NodeID, place: String, cluster: String, configuration: Configuration, lastTerm: Term?, lastIndex: LogIndex,
+        damage: String?
+    ) {
+        self.id = id.rawValue
+        self.name = configuration.member(id)?.name ?? id.uuid
+        self.place = place
+        self.cluster = cluster
+        self.lastTerm = lastTerm?.rawValue
+        self.lastIndex = lastIndex.rawValue
+        self.damage = damage
+        self.members = configuration.allMembers.map { Peer(id: $0.id.rawValue, name: $0.name, address: $0.address) }
+        self.quorums = [configuration.voters, configuration.outgoing].compactMap { $0?.map(\.id.rawValue) }
+    }
+
+    package init(_ status: PeerRaftStatus, id: NodeID, place: String, cluster: String) {
+        self.init(
+            id: id, place: place, cluster: cluster, configuration: status.configuration.configuration,
+            lastTerm: status.lastTerm == 0 ? nil : Term(status.lastTerm), lastIndex: LogIndex(status.lastIndex),
+            damage: status.quarantined ? "it has lost entries and has not caught up" : nil)
+        self.leader = status.leader
+    }
+
+    /// Compares logs by Raft's election rule (Raft dissertation §3.6.1).
+    package func isBehind(_ other: Survivor) -> Bool {
+        guard let term = self.lastTerm, let otherTerm = other.lastTerm else { return self.lastIndex < other.lastIndex }
+        return (term, self.lastIndex) < (otherTerm, other.lastIndex)
+    }
+}
+
+/// What the other servers say of themselves.
+package struct Survey: Codable, Sendable {
+    /// Those that answer and have a log of the same generation.
+    package var servers: [Survivor] = []
+    /// True if a server says that the one who asks was removed from the cluster.
+    package var isRemoved = false
+    /// The addresses at which a server refuses the one who asks.
+    package var refusing: [String] = []
+
+    package init() {}
+
+    /// Asks all addresses at the same time, for at most 3 s. The connections stay in the pool.
+    package init(of addresses: [String], through pool: PeerPool) async {
+        let answers = await withTaskGroup(of: Survey.self) { group in
+            for address in Set(addresses) { group.addTask { await Self.ask(address, pool) } }
+            return await group.reduce(into: [Survey]()) { $0.append($1) }
+        }
+        var seen: Set<UInt64> = []
+        self.servers = answers.flatMap(\.servers).filter { seen.insert($0.id).inserted }.sorted { $0.name < $1.name }
+        self.isRemoved = answers.contains(where: \.isRemoved)
+        self.refusing = answers.flatMap(\.refusing).sorted()
+    }
+
+    private static func ask(_ address: String, _ pool: PeerPool) async -> Survey {
+        var (request, survey) = (PeerRequest(), Survey())
+        request.raftAdmin.kind = .list
+        do throws(TransportError) {
+            let connection = try pool.connection(to: address)
+            let response = try await connection.call(request, timeout: .seconds(3))
+            if case .raftStatus(let status) = response.kind, !status.configuration.voters.isEmpty,
+                let identity = connection.remote?.identity
+            {
+                survey.servers = [Survivor(status, id: identity.nodeID, place: address, cluster: identity.clusterID)]
+            }
+        } catch {
+            if case .refused(_, let reason) = error {
+                survey.refusing = [address]
+                survey.isRemoved = reason.contains("was removed from the cluster")
+            }
+        }
+        return survey
+    }
+}
+
+/// A server's own log, and what it has heard of the others.
+package struct Situation: Codable, Sendable {
+    /// Nil for a running server that has no log, or is superseded.
+    package var own: Survivor?
+    package var survey = Survey()
+    /// The recovery that has superseded this server, in words.
+    package var successor: String?
+
+    package init(own: Survivor?, survey: Survey = Survey(), successor: String? = nil) {
+        self.own = own
+        self.survey = survey
+        self.successor = successor
+    }
+}

@@ -1,0 +1,100 @@
+import Certificates
+import Protocol
+import Raft
+import SwiftProtobuf
+import Units
+
+/// The servers that descend from one `raft recover`. A cluster that was never recovered has no generation.
+///
+/// A recovery keeps the cluster's key, so certificates can't tell the lost servers from the present ones. Generations can, and
+/// the latest one wins. That also decides between two survivors that were each recovered.
+public struct Generation: Sendable, Comparable, CustomStringConvertible {
+    /// Signed by the survivor.
+    let wire: PeerGeneration
+    private let content: PeerGenerationContent
+
+    /// The number of former servers that a generation names.
+    public static let formerMax = 32
+
+    /// - Parameters:
+    ///   - credentials: those of the survivor.
+    ///   - time: nanoseconds since 1970. It must be later than that of each generation which the survivor knows.
+    package init(
+        signedWith credentials: NodeCredentials, address: String, time: UInt64, index: LogIndex, former: [Member],
+        invited: [NodeID]
+    ) throws(CertificatesError) {
+        let identity = credentials.identity
+        var content = PeerGenerationContent()
+        content.clusterID = identity.clusterID
+        content.timeNs = time
+        content.index = index.rawValue
+        content.survivor = RaftWire.encode(Member(id: identity.nodeID, name: identity.name, address: address))
+        content.former = former.prefix(Self.formerMax).map { RaftWire.encode($0) }
+        content.invited = invited.prefix(Self.formerMax).map(\.rawValue)
+        let bytes: [UInt8] = content.encoded() ?? []
+        var wire = PeerGeneration()
+        wire.content = .init(bytes)
+        wire.signature = .init(try credentials.signature(of: bytes))
+        wire.certificateDer = .init(credentials.certificateDER)
+        (self.wire, self.content) = (wire, content)
+    }
+
+    /// Nil if it is missing or malformed. Does not check the signature.
+    init?(_ wire: PeerGeneration) {
+        guard let content = try? PeerGenerationContent(serializedBytes: wire.content), content.timeNs > 0,
+            content.timeNs <= Int64.max, content.former.count <= Self.formerMax,
+            NodeIdentity.isValid(name: content.survivor.name)
+        else { return nil }
+        (self.wire, self.content) = (wire, content)
+    }
+
+    package init?(bytes: [UInt8]) {
+        guard let wire = try? PeerGeneration(serializedBytes: bytes) else { return nil }
+        self.init(wire)
+    }
+
+    package var bytes: [UInt8] { self.wire.encoded() ?? [] }
+
+    public var clusterID: String { self.content.clusterID }
+    /// In nanoseconds since 1970, by the survivor's clock.
+    public var time: UInt64 { self.content.timeNs }
+    /// The index of the state with which it began.
+    public var index: LogIndex { LogIndex(self.content.index) }
+    public var survivor: Member { Self.member(self.content.survivor) }
+    /// The other servers from before it, those of the last recovery first.
+    public var former: [Member] { self.content.former.map(Self.member) }
+
+    /// True for a server that answered during the recovery. It joins again by itself.
+    public func invites(_ id: NodeID) -> Bool { self.content.invited.contains(id.rawValue) }
+
+    /// True if it names this server as one from before it. The survivor is one, too: its disk may be set back.
+    func replaces(_ id: NodeID) -> Bool {
+        self.content.survivor.id == id.rawValue || self.content.former.contains { $0.id == id.rawValue }
+    }
+
+    func isTrusted(by credentials: NodeCredentials) -> Bool {
+        credentials.trusts(
+            Array(self.wire.content), signature: Array(self.wire.signature),
+            certificateDER: Array(self.wire.certificateDer))
+    }
+
+    private static func member(_ wire: PeerMember) -> Member {
+        Member(id: NodeID(wire.id), name: wire.name, address: wire.address)
+    }
+
+    public static func == (left: Generation, right: Generation) -> Bool {
+        left.time == right.time && left.content.survivor.id == right.content.survivor.id
+    }
+
+    public static func < (left: Generation, right: Generation) -> Bool {
+        (left.time, left.content.survivor.id) < (right.time, right.content.survivor.id)
+    }
+
+    public var description: String {
+        let time = CivilTime(secondsSince1970: Int(self.time / 1_000_000_000))
+        return "the recovery on \(self.content.survivor.name) at \(time.dateText)T\(time.clockText)Z"
+    }
+
+    /// Each generation is newer than none.
+    public func isNewer(than other: Generation?) -> Bool { other.map { $0 < self } ?? true }
+}

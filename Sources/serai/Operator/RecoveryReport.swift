@@ -1,0 +1,112 @@
+import RaftRecovery
+
+/// What `raft recover` prints.
+struct RecoveryReport: Encodable {
+    struct Server: Encodable {
+        var name: String
+        var place: String
+        var lastTerm: UInt64?
+        var lastEntry: UInt64
+        var state: String
+
+        enum CodingKeys: String, CodingKey {
+            case name = "Name"
+            case place = "Place"
+            case lastTerm = "LastTerm"
+            case lastEntry = "LastEntry"
+            case state = "State"
+        }
+    }
+
+    private let plan: RecoveryPlan
+    private let isRunning: Bool
+    private let servers: [Server]
+    private let risks: [String]
+    private var cluster: String
+    private var isChanged = false
+    /// The command that does it, if nothing was changed.
+    private var command: String?
+    private(set) var text = ""
+
+    enum CodingKeys: String, CodingKey {
+        case servers = "Servers"
+        case risks = "Risks"
+        case cluster = "Cluster"
+        case isChanged = "Recovered"
+        case command = "Command"
+    }
+
+    init(_ plan: RecoveryPlan, _ server: RemainingServer) {
+        self.plan = plan
+        self.isRunning = server.isRunning
+        self.cluster = plan.chosen.cluster
+        self.risks = plan.risks
+        self.servers = ([plan.chosen] + plan.others).map {
+            Server(
+                name: $0.name, place: $0.place, lastTerm: $0.lastTerm, lastEntry: $0.lastIndex,
+                state: $0.damage ?? "whole")
+        }
+        if let unasked = server.unasked { self.text = "\n" + unasked }
+    }
+
+    var table: [[String]] {
+        [["Server", "Directory", "Last term", "Last entry", "State"]]
+            + self.servers.map { [$0.name, $0.place, $0.lastTerm?.description ?? "?", "\($0.lastEntry)", $0.state] }
+    }
+
+    mutating func propose(_ command: String) {
+        self.command = command
+        self.text += """
+
+            \(self.risks.isEmpty ? "No acknowledged write can be lost." : self.risks.joined(separator: "\n"))
+            Nothing was changed. If the other servers can't come back, go on with this one:
+              \(command)
+            """
+    }
+
+    mutating func noteRecovered(keeping kept: UInt64) {
+        self.isChanged = true
+        let directory = self.plan.chosen.place
+        var steps: [String] = self.isRunning ? [] : ["Start this server, with its configuration as it is."]
+        let joining = self.plan.answering.filter { $0.lastTerm != nil }.map(\.name)
+        if !joining.isEmpty {
+            steps.append("These servers join again by themselves: \(joining.joined(separator: ", ")).")
+        }
+        let older = self.plan.answering.filter { $0.lastTerm == nil }.map(\.name)
+        if !older.isEmpty {
+            steps.append("Upgrade these servers, then they join again: \(older.joined(separator: ", ")).")
+        }
+        if !self.plan.lost.isEmpty {
+            steps += [
+                "These servers are refused from now on: \(self.plan.lost.joined(separator: ", ")). If one returns with its disk, run there:",
+                "  serai operator raft rejoin -data-dir DATA",
+            ]
+        }
+        steps += [
+            "Start new servers until there are three or five. Each needs retry_join and a join token. This makes one:",
+            "  serai cluster token -role server -key \(directory)/cluster.key",
+        ]
+        self.text += """
+
+            \(directory) is now the only server of cluster \(self.cluster), with everything up to entry \(kept).\
+            \(self.isRunning ? " It is the leader." : "")
+            The key, the tokens and the mesh's CA are the same. Client agents come back by themselves.
+            Next:
+            \(steps.map { "  " + $0 }.joined(separator: "\n"))
+            """
+    }
+
+    mutating func noteNewCluster(_ id: String) {
+        (self.isChanged, self.cluster) = (true, id)
+        let directory = self.plan.chosen.place
+        self.text += """
+
+            \(directory) is now the only server of cluster \(id), with everything up to entry \(self.plan.chosen.lastIndex).
+            Next:
+              start its agent as before, but without the old join token
+              serai cluster token -role server -key \(directory)/cluster.key   for each further server
+              serai cluster token -role agent -key \(directory)/cluster.key    for each client agent
+            The other servers and the agents join with empty data directories. Tokens of the old cluster are no longer valid.
+            """
+    }
+}
