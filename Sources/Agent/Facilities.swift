@@ -44,7 +44,7 @@ final class Facilities: AgentFacilities {
 
     /// Functions that are set when the whole agent is assembled.
     struct Hooks {
-        var leave: (@Sendable () -> Void)?
+        var leave: (@Sendable () async throws(LocalAgentError) -> Void)?
         var reload: (@Sendable () async throws(LocalAgentError) -> Void)?
         var metrics: (@Sendable () async -> [Metric])?
         var outOfSync: (@Sendable () async -> Int)?
@@ -256,7 +256,7 @@ final class Facilities: AgentFacilities {
 
     func leave() async throws(LocalAgentError) {
         guard let leave = self.hooks.withLock({ $0.leave }) else { throw .failed("the agent is still starting") }
-        leave()
+        try await leave()
     }
 
     func reload() async throws(LocalAgentError) {

@@ -50,8 +50,7 @@ package final class RunningAgent: Sendable {
     var latestConfiguration: AgentConfiguration { self.reloaded.withLock { $0 } ?? self.configuration }
     private let readAgain: @Sendable () throws -> AgentConfiguration
     private let logger: Logger
-    /// True after a request to leave. It waits longer for a server than a signal does.
-    private let isAskedToLeave: Atomic<Bool> = Atomic(false)
+    private let departure = Departure()
 
     private struct Listeners {
         var http: [HTTPListener] = []
@@ -196,9 +195,8 @@ package final class RunningAgent: Sendable {
         self.logger = logger
         facilities.set(
             Facilities.Hooks(
-                leave: { [weak self] in
-                    self?.isAskedToLeave.store(true, ordering: .relaxed)
-                    end(.stop(leaving: true))
+                leave: { [departure] () async throws(LocalAgentError) in
+                    try await departure.ask(role) { end(.stop(leaving: true)) }
                 },
                 reload: { [weak self] () async throws(LocalAgentError) in try await self?.readConfigurationAgain() },
                 metrics: {
@@ -425,8 +423,7 @@ package final class RunningAgent: Sendable {
         await self.automaticReloads.stop()
         var outage: ClusterError?
         if case .agent(let link) = self.role {
-            let isPatient: Bool = self.isAskedToLeave.load(ordering: .relaxed)
-            outage = await link.prepareToStop(patience: isPatient ? .seconds(5) : nil)
+            outage = await link.prepareToStop(patience: self.departure.isAsked ? .seconds(5) : nil)
         }
         await self.watches.stop()
         self.entries?.stop()
@@ -435,7 +432,11 @@ package final class RunningAgent: Sendable {
         self.doctor.stop()
         await self.access.stop()
         await self.local.stop()
-        if leaving { await self.leave(outage) } else if case .server(let server) = self.role { await server.handOver() }
+        if leaving {
+            await self.departure.leave(self.role, outage, self.logger)
+        } else if case .server(let server) = self.role {
+            await server.handOver()
+        }
         if case .server(let server) = self.role { await server.dismissAgents() }
         let listeners = self.listeners.withLock { listeners in
             defer { listeners = Listeners() }
@@ -474,19 +475,6 @@ package final class RunningAgent: Sendable {
         switch role {
         case .server(let server): await server.stop()
         case .agent(let link): await link.stop()
-        }
-    }
-
-    /// - Parameter outage: why no server can be asked, if that is known already.
-    private func leave(_ outage: ClusterError?) async {
-        do throws(ClusterError) {
-            if let outage { throw outage }
-            switch self.role {
-            case .server(let server): try await server.leave()
-            case .agent(let link): try await link.deregisterNode()
-            }
-        } catch {
-            self.logger.error("could not leave the cluster, stopping anyway", metadata: ["reason": "\(error)"])
         }
     }
 }

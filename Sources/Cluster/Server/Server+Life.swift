@@ -126,6 +126,7 @@ extension Server {
         self.keep(Task { [stored = files.generations.newest] in await self.followGenerations(stored: stored) })
         self.keep(Task { await self.callFormerServers() })
         self.keep(Task { await self.answerOperator() })
+        self.keep(Task { await self.finishLeaving() })
         self.keep(Task { await self.measureRoundTrips() })
         self.keep(Task { await self.recordCoordinates() })
         self.keep(Task { await self.passOutputs() })
@@ -363,21 +364,6 @@ extension Server {
         }
         // This is time to answer the agents' last requests.
         try? await Task.sleep(nanoseconds: 200_000_000)
-    }
-
-    /// Leaves the Raft configuration, so that the remaining servers don't have to wait for this one. The last voter
-    /// can't leave. After `stop`, the old log is moved aside, so the next start joins as a new server.
-    public func leave() async throws(ClusterError) {
-        let isAlone = self.loop.published.withLock { published in
-            published.configuration.isEmpty
-                || published.configuration.voters.map(\.id) == [self.nodeID] && !published.configuration.isJoint
-        }
-        if isAlone { return }
-        var request = PeerRaftAdmin()
-        request.kind = .remove
-        request.nodeID = self.nodeID.rawValue
-        try await self.raftAdmin(request)
-        self.life.withLock { $0.hasLeft = true }
     }
 
     /// Stops the threads in an order in which each still accepts the items of the one before. Blocks.

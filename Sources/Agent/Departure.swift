@@ -1,0 +1,58 @@
+import Cluster
+import ClusterAPI
+import LocalAgent
+import Logging
+import Synchronization
+import Units
+
+/// Takes a stopping node out of the cluster, and tells the operator who has asked for that how it went.
+final class Departure: Sendable {
+    private struct State {
+        var isAsked = false
+        var outcome: Result<Void, ClusterError>?
+    }
+
+    private let state = Mutex(State())
+
+    /// True after a request to leave. It waits longer for a server than a signal does.
+    var isAsked: Bool { self.state.withLock { $0.isAsked } }
+
+    /// Returns at once on a client agent, and on a server when it has left. A server without a majority goes on: it may be the
+    /// last one that answers stale reads.
+    func ask(_ role: Facilities.Role, stop: () -> Void) async throws(LocalAgentError) {
+        if case .server(let server) = role, await !server.canLeave() {
+            throw .failed(
+                "No cluster leader: this server can't leave, and keeps running. Bring back a majority of the servers, or use "
+                    + "serai operator raft recover. SIGTERM stops it")
+        }
+        self.state.withLock { $0.isAsked = true }
+        stop()
+        guard case .server = role else { return }
+        let end = SystemClock.now() + .seconds(45)
+        while self.state.withLock({ $0.outcome == nil }), SystemClock.now() < end, !Task.isCancelled {
+            try? await Task.sleep(nanoseconds: 20_000_000)
+        }
+        let reason: String
+        switch self.state.withLock({ $0.outcome }) {
+        case .success: return
+        case .failure(let error): reason = "\(error)"
+        case nil: reason = "no answer in time"
+        }
+        throw .failed("this server stops, but may still be a member (\(reason)): check serai operator raft list-peers")
+    }
+
+    /// - Parameter outage: why no server can be asked, if that is known already.
+    func leave(_ role: Facilities.Role, _ outage: ClusterError?, _ logger: Logger) async {
+        do throws(ClusterError) {
+            if let outage { throw outage }
+            switch role {
+            case .server(let server): try await server.leave()
+            case .agent(let link): try await link.deregisterNode()
+            }
+            self.state.withLock { $0.outcome = .success(()) }
+        } catch {
+            logger.error("could not leave the cluster, stopping anyway", metadata: ["reason": "\(error)"])
+            self.state.withLock { $0.outcome = .failure(error) }
+        }
+    }
+}
