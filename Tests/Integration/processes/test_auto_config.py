@@ -192,7 +192,7 @@ def test_the_jwt_goes_only_to_a_server_of_the_trusted_cluster(cluster, issuer, n
     ca_file.write_text(issuer.authority + cluster.servers[0].ca_file.read_text())
     wait_until_alive(cluster, agent)
 
-    # After a recovery, the agent gets the CA of a new cluster.
+    # After raft recover -new-cluster, the agent gets the CA of a new cluster.
     agent.stop()
     ca_file.write_text(foreign)
     done = run(SERAI, "agent", "-config-file", agent.write_config(), check=False)

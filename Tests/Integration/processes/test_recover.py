@@ -1,22 +1,25 @@
-# takes: 55 s
-"""A lost majority: two of three servers are destroyed.
+# takes: 60 s
+# root: the data belongs to another user
+"""`operator raft recover` on stopped servers. test_guide_recovery.py has a running one, in the setting of production.
 
-The third one becomes a new cluster with all its data and grows back to three. Before that, `operator raft recover`
-refuses everything that could lose more data than necessary. A member of the old cluster that returns with its old data
-is refused, with its old key and with the new token.
+It refuses all that could lose more data than necessary, and leaves the files to their owner. With `-new-cluster`,
+a member of the old cluster that returns with its old data is refused, with its old key and with the new token.
 """
 
 import hashlib
 import json
+import os
+import pathlib
 import re
 import shutil
+import tempfile
 
-import pages
-from harness import OPEN, SERAI, eventually, request, run, stays
+import pytest
+from harness import OPEN, SERAI, Cluster, eventually, request, run, stays
 from terminal import Terminal
 
 SETTING = OPEN.sized(servers=3, agents=1)
-PAGE = pages.read("docs/guides/operations.md")
+OWNER = 4321
 
 
 def recover(*words):
@@ -89,10 +92,10 @@ def try_what_could_lose_data(cluster, folder, one, two, behind):
 
 
 def make_new_cluster(survivor, old):
-    """With the command of the page, and then with the one that this prints. The data belongs to the test's user."""
-    ask = PAGE.block("raft recover").replacing({"runuser -u serai -- ": "", "/var/lib/serai": survivor.data})
+    """With the command that a dry run prints."""
+    ask = f"serai operator raft recover -data-dir {survivor.data} -new-cluster"
     with Terminal(survivor.folder / "recover") as terminal:
-        printed = re.search(r"(?m)serai operator raft recover .*-allow-data-loss$", terminal.run(ask.code))[0]
+        printed = re.search(r"(?m)serai operator raft recover .*-allow-data-loss$", terminal.run(ask))[0]
         text = terminal.run(printed)
     new = re.search(r"only server of cluster ([0-9a-f-]+)", text)[1]
     assert new != old and cluster_of(survivor.data) == new
@@ -109,7 +112,8 @@ def make_new_cluster(survivor, old):
 def grow_back(cluster):
     first, second, survivor = cluster.servers
     with Terminal(survivor.folder / "tokens") as terminal:
-        terminal.follow(PAGE.block("serai cluster token").replacing({"/var/lib/serai": survivor.data}))
+        for role in ("server", "agent"):
+            terminal.run(f"serai cluster token -role {role} -key {survivor.data}/cluster.key -out {role}.token")
 
     def join(node, role):
         node.config["join_token_file"] = str(terminal.folder / f"{role}.token")
@@ -161,8 +165,10 @@ def test_one_of_three_servers_becomes_a_new_cluster(cluster, folder):
     assert second.put("/v1/kv/late", "again") is True
     cluster.agent().kill()
     code, text = recover("-data-dir", first.data, "-allow-data-loss")
-    assert code and re.search("in use|locked", text)
+    assert code and "needs no recovery" in text
     first.kill()
+    code, text = recover("-data-dir", first.data, "-allow-data-loss")
+    assert code and re.search("are a majority|needs no recovery", text)
     second.kill()
     copies = [shutil.copytree(server.data, folder / server.name) for server in cluster.servers]
     try_what_could_lose_data(cluster, folder, *copies)
@@ -173,3 +179,44 @@ def test_one_of_three_servers_becomes_a_new_cluster(cluster, folder):
     make_new_cluster(survivor, old)
     grow_back(cluster)
     bring_back_old_member(cluster, copies[0], old)
+
+
+@pytest.fixture(params=[0o755, 0o700], ids=["the owner reaches it", "only root reaches it"])
+def place(request):
+    with tempfile.TemporaryDirectory(dir="/var/tmp") as name:
+        os.chmod(name, request.param)
+        yield pathlib.Path(name)
+
+
+def test_root_leaves_the_files_to_their_owner_and_follows_no_link(folder, place):
+    # The addresses of the file's cluster are in use.
+    config = {"bind_addr": "127.0.0.31", "client_addr": "127.0.0.31", "retry_join": []}
+    with Cluster(folder, OPEN, config) as cluster:
+        server = cluster.servers[0]
+        server.put("/v1/kv/kept", "well-kept")
+        server.kill()
+        data = shutil.copytree(server.data, place / "data")
+        (data / "raft/lock").unlink()
+        run("chown", "-R", f"{OWNER}:{OWNER}", data)
+
+        def strangers():
+            return [path for path in data.rglob("*") if (path.lstat().st_uid, path.lstat().st_gid) != (OWNER, OWNER)]
+
+        victim = place / "victim"
+        victim.write_text("untouched")
+        for name in ("raft/lock", "raft/reserve.tmp", "raft/snapshots/writing.tmp"):
+            (data / name).symlink_to(victim)
+            code, text = recover("-data-dir", data, "-confirm")
+            assert code and "is a link" in text
+            (data / name).unlink()
+        assert victim.read_text() == "untouched"
+
+        for flags in ([], ["-confirm"], ["-confirm", "-new-cluster"]):
+            code, text = recover("-data-dir", data, "-format=json", *flags)
+            assert not code and json.loads(text)["Recovered"] == bool(flags), text
+            assert not strangers()
+
+        server.config["data_dir"] = str(data)
+        del server.config["join_token_file"]
+        server.start()
+        has(server, "kept", "well-kept")

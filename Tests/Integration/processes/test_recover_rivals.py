@@ -1,0 +1,125 @@
+# takes: 80 s
+"""A recovery keeps the key, so servers from before it have valid certificates. They must not win agents or servers."""
+
+import signal
+
+import pytest
+from harness import PRODUCTION, SERAI, Cluster, eventually, run, stays
+
+OUTDATED = "this server is from before the recovery"
+FOLLOWS = "this agent follows the recovery"
+
+
+def recover(server, *flags):
+    return run(SERAI, "operator", "raft", "recover", "-data-dir", server.data, "-allow-data-loss", *flags).stdout
+
+
+def reads(node, key, wanted):
+    eventually(lambda: node.get(f"/v1/kv/{key}?raw"), lambda found: found == wanted, what=f"{node} reads {key}")
+
+
+@pytest.fixture
+def cluster(folder):
+    with Cluster(folder, PRODUCTION.sized(servers=3, agents=1)) as running:
+        running.expect("from before the recovery", "refus")
+        running.agent().put("/v1/kv/side", 0)
+        for server in running.servers:
+            reads(server, "side", 0)
+        yield running
+
+
+def test_an_agent_leaves_lost_servers_that_have_a_leader_and_never_goes_back(cluster):
+    *lost, survivor = cluster.servers
+    agent = cluster.agent()
+    survivor.kill()
+    eventually(lambda: agent.put("/v1/kv/side", 1))
+    lost_index = agent.get("/v1/kv/side")[0]["ModifyIndex"]
+    for server in lost:
+        server.kill()
+    recover(survivor)
+    survivor.start()
+    reads(agent, "side", 0)
+    assert agent.put("/v1/kv/side", 2) is True
+    assert agent.get("/v1/kv/side")[0]["ModifyIndex"] > lost_index + 1_000_000
+    eventually((agent.data / "generation").exists)
+
+    # The lost servers hear nothing of the recovery, and elect a leader. Then only the restarted agent can tell them.
+    agent.kill()
+    survivor.kill()
+    for server in lost:
+        server.start(wait=False)
+    reads(lost[0], "side", 1)
+    agent.start(wait=False)
+    for server in lost:
+        eventually(lambda server=server: server.logged(OUTDATED))
+    assert not agent.ask("/v1/kv/side?raw").ok
+    assert not lost[0].ask("/v1/kv/side?stale").ok
+
+    # They remember it.
+    agent.kill()
+    for server in lost:
+        server.kill()
+        server.start(wait=False)
+    eventually(lambda: all(len(server.logged(OUTDATED)) > 1 for server in lost))
+    stays(lambda: [server.known_leader() for server in lost], lambda leaders: not any(leaders), seconds=3)
+    refused = run(SERAI, "operator", "raft", "recover", "-data-dir", lost[0].data, "-allow-data-loss", check=False)
+    assert refused.returncode and "raft rejoin" in refused.stderr
+
+
+def test_of_two_recoveries_the_later_one_wins(cluster):
+    earlier, later, gone = cluster.servers
+    agent = cluster.agent()
+    for server in cluster.servers:
+        server.kill()
+    recover(earlier)
+    recover(later)
+    earlier.start()
+    eventually(lambda: agent.put("/v1/kv/side", 1))
+    later.start()
+    eventually(lambda: earlier.logged(f"{OUTDATED} on server-2"))
+    reads(agent, "side", 0)
+
+    # An empty server joins the winner, although it expects three.
+    gone.wipe()
+    gone.start(wait=False)
+    eventually(later.voters, lambda names: names == ["server-2", "server-3"], seconds=60)
+    reads(gone, "side", 0)
+
+
+def test_new_servers_with_the_same_key_get_the_agents_after_a_recovery(cluster, folder):
+    survivor, agent = cluster.servers[2], cluster.agent()
+    cluster.expect("ACL not found")
+    agent.serai("snapshot", "save", folder / "backup.snap")
+    for server in cluster.servers:
+        server.kill()
+    recover(survivor)
+    survivor.start()
+    eventually(lambda: agent.put("/v1/kv/side", 1))
+    assert agent.logged(FOLLOWS)
+    for server in cluster.servers:
+        server.wipe()
+    for server in cluster.servers:
+        server.start(wait=False)
+    eventually(lambda: survivor.serai("snapshot", "restore", folder / "backup.snap"))
+    reads(agent, "side", 0)
+
+
+def test_the_second_survivor_of_five_joins_by_itself(folder):
+    with Cluster(folder, PRODUCTION.sized(servers=5)) as cluster:
+        cluster.expect("from before the recovery", "refus")
+        leader = cluster.leader()
+        other, *lost = (server for server in cluster.servers if server is not leader)
+        leader.put("/v1/kv/side", 0)
+        reads(other, "side", 0)
+        # These don't even refuse connections.
+        for server in lost:
+            server.send(signal.SIGSTOP)
+        text = recover(leader, "-force")
+        assert f"join again by themselves: {other}" in text
+        eventually(leader.voters, lambda names: names == sorted([leader.name, other.name]), seconds=60)
+        reads(other, "side", 0)
+        assert len(list(other.data.glob("raft.left-*"))) == 1
+        for server in lost:
+            server.send(signal.SIGCONT)
+        eventually(lambda: all(server.logged(OUTDATED) for server in lost))
+        assert other.put("/v1/kv/side", 1) is True
