@@ -168,7 +168,7 @@ let modules: [Module] = [
         name: "Doctor",
         imports: [
             "Units", "Protocol", "Registry", "AccessPolicy", "Diagnosis", "Threads", "Certificates", "Transport",
-            "ClusterAPI", "Authentication", "MeshCA", "LocalAgent",
+            "Storage", "ClusterAPI", "Authentication", "MeshCA", "LocalAgent",
         ],
         products: [nioPosix], tested: false, optimized: false),
     Module(

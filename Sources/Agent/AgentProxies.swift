@@ -113,6 +113,15 @@ final class AgentProxies: Sendable {
         self.connectionChecks.withLock { $0 = task }
     }
 
+    func metrics() async -> [Metric] {
+        let streams = await self.xds.status()
+        let troubled = streams.count { !$0.problems.isEmpty || $0.resources.contains { !$0.refusals.isEmpty } }
+        return [
+            Metric(kind: .gauge, name: "serai.mesh.proxies", value: Double(streams.count(where: \.isConnected))),
+            Metric(kind: .gauge, name: "serai.mesh.proxies_with_problems", value: Double(troubled)),
+        ]
+    }
+
     /// New connections get these certificates. Open streams continue.
     func take(_ tls: ServerTLS) { self.tls.withLock { $0 }?.take(tls) }
 

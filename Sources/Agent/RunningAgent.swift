@@ -199,9 +199,10 @@ package final class RunningAgent: Sendable {
                     try await departure.ask(role) { end(.stop(leaving: true)) }
                 },
                 reload: { [weak self] () async throws(LocalAgentError) in try await self?.readConfigurationAgain() },
-                metrics: {
+                metrics: { [proxies = self.proxies] in
                     await Metrics.collect(role, http, names: nameTimes.summary) + mesh.metrics() + Metrics.of(audit)
-                        + traffic.tally.metrics
+                        + traffic.tally.metrics + Metrics.of(local, dataDirectory: configuration.dataDirectory)
+                        + proxies.metrics()
                 },
                 outOfSync: { await local.outOfSync() }, callers: access.callers))
     }

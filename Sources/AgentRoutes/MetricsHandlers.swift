@@ -162,9 +162,19 @@ struct MetricsHandlers {
         }
     }
 
-    /// All labels come from our own code, so they need no escaping.
     private func braces(_ labels: [Metric.Label]) -> String {
-        labels.isEmpty ? "" : "{" + labels.map { "\($0.name)=\"\($0.value)\"" }.joined(separator: ",") + "}"
+        let pairs = labels.map { "\($0.name)=\"\(self.escaped($0.value))\"" }
+        return labels.isEmpty ? "" : "{" + pairs.joined(separator: ",") + "}"
+    }
+
+    /// Values can be names of services and nodes. One bad line would make Prometheus drop the whole answer.
+    private func escaped(_ value: String) -> String {
+        var text = ""
+        for scalar in value.unicodeScalars {
+            if scalar == "\\" || scalar == "\"" || scalar == "\n" { text += "\\" }
+            text.unicodeScalars.append(scalar == "\n" ? "n" : scalar)
+        }
+        return text
     }
 
     private func summary(_ name: String, _ metric: Metric, _ body: inout ByteBuffer) {

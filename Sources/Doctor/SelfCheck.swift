@@ -1,10 +1,10 @@
 import Certificates
 import Diagnosis
-import Glibc
 import LocalAgent
 import MeshCA
 import NIOPosix
 import Protocol
+import Storage
 
 /// Finds what is wrong on this node, be it a server or a client agent. It asks no other node.
 package struct SelfCheck: Sendable {
@@ -37,17 +37,9 @@ package struct SelfCheck: Sendable {
     }
 
     private static func trouble(ofDisk folder: String) -> Trouble? {
-        var facts: statvfs = statvfs()
-        guard statvfs(folder, &facts) == 0, facts.f_blocks > 0 else { return nil }
-        func bytes(_ blocks: some BinaryInteger) -> UInt64 {
-            let (product, overflow): (UInt64, Bool) = UInt64(blocks).multipliedReportingOverflow(
-                by: UInt64(facts.f_frsize))
-            return overflow ? .max : product
-        }
-        if facts.f_files > 0, facts.f_favail == 0 {
-            return Trouble(.diskFull, folder, "no inode is left for \(folder)")
-        }
-        return Trouble(disk: folder, free: bytes(facts.f_bavail), of: bytes(facts.f_blocks))
+        guard let disk = DiskSpace(of: folder) else { return nil }
+        if disk.lacksInodes { return Trouble(.diskFull, folder, "no inode is left for \(folder)") }
+        return Trouble(disk: folder, free: disk.free, of: disk.size)
     }
 
     /// Nodes renew their certificates after half of the time, and those of services after 70 % at the latest.

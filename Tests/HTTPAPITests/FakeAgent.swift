@@ -181,6 +181,7 @@ final class FakeAgent: LocalAgentAccess {
             Metric(kind: .counter, name: "consul.raft.apply", value: 3),
             Metric(kind: .counter, name: "serai.process.cpu_seconds", value: 2.5),
             Metric(name: "consul.kvs.apply", times.summary), Metric(name: "consul.txn.apply", TimeSamples().summary),
+            Metric(name: "serai.named", times.summary, labels: [.init("source", "a\"b\\c\nd")]),
         ]
     }
 

@@ -34,6 +34,11 @@ import Testing
         #expect(body.contains(#""Labels":{"method":"PUT","path":"v1_kv_"}}"#))
     }
 
+    @Test func namesInLabelsAreEscaped() async {
+        let text = await self.fixture.get("/v1/agent/metrics?format=prometheus").body
+        #expect(text.contains(#"serai_named_count{source="a\"b\\c\nd"} 1"#))
+    }
+
     @Test func summariesHaveConsulsQuantiles() async {
         let text = await self.fixture.get("/v1/agent/metrics?format=prometheus").body
         #expect(

@@ -3,7 +3,10 @@ import Cluster
 import ClusterAPI
 import HTTPAPI
 import LocalAgent
+import NIOPosix
 import Protocol
+import Registry
+import Storage
 import Units
 
 /// The metrics of `/v1/agent/metrics` that concern the whole process. They have Consul's names if Consul has the same metric.
@@ -41,7 +44,20 @@ struct Metrics {
         return [Metric(kind: .counter, name: "serai.audit.missing", value: Double(audit.missingCount))]
     }
 
+    /// The machine's disk and clock, and how many of its services and checks the catalog lacks.
+    static func of(_ local: LocalAgent, dataDirectory: String) async -> [Metric] {
+        var metrics = Metrics()
+        metrics.gauge("serai.sync.pending", await local.outOfSync())
+        if let disk = try? await NIOThreadPool.singleton.runIfActive({ DiskSpace(of: dataDirectory) }) {
+            metrics.gauge("serai.disk.free_bytes", disk.free)
+            metrics.gauge("serai.disk.size_bytes", disk.size)
+        }
+        metrics.gauge("serai.clock.seconds", SystemClock.wallTime() / 1_000_000_000)
+        return metrics.found
+    }
+
     private mutating func agent(_ link: AgentLink) {
+        self.gauge("serai.client.connected", link.serverInUse.isEmpty ? 0 : 1)
         self.counter("consul.client.rpc", link.callCount)
         self.gauge("serai.client.known_servers", link.serverAddresses.count)
         let views = link.viewSize
@@ -105,5 +121,22 @@ struct Metrics {
         self.gauge("consul.autopilot.healthy", healthy.count == servers.count ? 1 : 0)
         let voters = servers.count(where: \.isVoter)
         self.gauge("consul.autopilot.failure_tolerance", max(0, healthy.count(where: \.isVoter) - (voters / 2 + 1)))
+        self.byName("serai.autopilot.server_healthy", servers, worst: min) { $0.isHealthy(settings) ? 1 : 0 }
+        self.byName("serai.raft.server_lag", servers, worst: max) { Double($0.lag) }
+        let critical = registry.checks(inState: .critical).value
+        self.gauge("serai.state.critical_checks", critical.count)
+        self.gauge("serai.state.failed_nodes", critical.count { $0.id == Registry.agentCheckID })
+    }
+
+    /// One gauge for each name of a server. While a server is replaced, two have the same name.
+    private mutating func byName(
+        _ name: String, _ servers: [ServerHealth], worst: (Double, Double) -> Double, value: (ServerHealth) -> Double
+    ) {
+        let values = Dictionary(servers.map { ($0.member.name, value($0)) }, uniquingKeysWith: worst)
+        for (server, value) in values.sorted(by: { $0.key < $1.key }) {
+            var metric = Metric(kind: .gauge, name: name, value: value)
+            metric.labels = [.init("server", server)]
+            self.found.append(metric)
+        }
     }
 }
