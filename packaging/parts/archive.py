@@ -5,7 +5,7 @@ import pathlib
 
 from . import tree
 from .binary import Binary
-from .source import ROOT, Source, licences
+from .source import ROOT, Source, licences, monitoring
 from .tree import Entry
 
 README = """\
@@ -19,6 +19,7 @@ Install the program and start a cluster of one server for tests:
 cni/          the plugin consul-cni for Nomad's transparent proxies: a link to bin/serai
 man/          the manual: man man/serai.1
 completions/  completion scripts for bash, zsh and fish
+monitoring/   alerts and a configuration for Prometheus, and dashboards for Grafana
 systemd/      the unit and configuration of the Debian package
 LICENSE       the licences of Serai and of all libraries in the program
 
@@ -52,6 +53,7 @@ def build(binary: Binary, source: Source, out: pathlib.Path) -> pathlib.Path:
         Entry("completions/serai.fish", binary.completions("fish")),
     ]
     entries += [Entry(f"man/{page.path}", page.data) for page in binary.manual(source)]
+    entries += [Entry(f"monitoring/{file}", data) for file, data in monitoring().items()]
     archive = out / f"{name}.tar.gz"
     inside = [dataclasses.replace(entry, path=f"{name}/{entry.path}") for entry in entries]
     archive.write_bytes(tree.compressed(tree.tar(inside, source.time)))

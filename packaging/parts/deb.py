@@ -8,7 +8,7 @@ import tempfile
 
 from . import tree
 from .binary import Binary
-from .source import ROOT, Source, licences
+from .source import ROOT, Source, licences, monitoring
 from .tree import Entry
 
 FILES = ROOT / "packaging/files"
@@ -27,6 +27,11 @@ Description: service catalog, health checks, keys and service mesh
 """
 
 
+def monitoring_entries() -> list[Entry]:
+    """Not below /usr/share/doc, which small systems leave out."""
+    return [Entry(f"usr/share/serai/monitoring/{name}", data) for name, data in monitoring().items()]
+
+
 def entries(binary: Binary, source: Source) -> list[Entry]:
     documents = "usr/share/doc/serai"
     found = [
@@ -39,6 +44,7 @@ def entries(binary: Binary, source: Source) -> list[Entry]:
         Entry("etc/needrestart/conf.d/serai.conf", (FILES / "needrestart.conf").read_bytes()),
         Entry(f"{documents}/copyright", licences()),
         Entry(f"{documents}/changelog.gz", tree.compressed((ROOT / "CHANGELOG.md").read_bytes())),
+        *monitoring_entries(),
     ]
     for page in binary.manual(source):
         found.append(Entry(f"usr/share/man/man1/{page.path}.gz", tree.compressed(page.data)))

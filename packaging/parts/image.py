@@ -12,7 +12,7 @@ from typing import Any
 
 from . import tree
 from .binary import Binary
-from .deb import ARCHITECTURES, FILES, LIBRARIES
+from .deb import ARCHITECTURES, FILES, LIBRARIES, monitoring_entries
 from .source import ROOT, Failure, Source, licences
 from .tree import Entry
 
@@ -79,6 +79,7 @@ def own(binary: Binary) -> list[Entry]:
         Entry("usr/bin/consul", target="serai"),
         Entry("usr/share/doc/serai/copyright", licences()),
         Entry("etc/serai.d/serai.hcl", (FILES / "serai.hcl").read_bytes()),
+        *monitoring_entries(),
         tree.folder(DATA, 0o750, USER),
     ]
 

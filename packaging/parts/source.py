@@ -37,6 +37,11 @@ def git(*arguments: str) -> str | None:
         return None
 
 
+def monitoring() -> dict[str, bytes]:
+    """The files for Prometheus and Grafana, by name."""
+    return {path.name: path.read_bytes() for path in sorted((ROOT / "cluster/monitoring").iterdir())}
+
+
 def read_source(version: str | None = None) -> Source:
     log = ROOT / "CHANGELOG.md"
     committed = git("log", "-1", "--format=%ct")

@@ -9,7 +9,7 @@ import stat
 import zipfile
 
 from .binary import Binary
-from .source import ROOT, Source, licences
+from .source import ROOT, Source, licences, monitoring
 
 
 def tag(binary: Binary) -> str:
@@ -37,6 +37,7 @@ def build(binary: Binary, source: Source, out: pathlib.Path) -> pathlib.Path:
     tags = f"Wheel-Version: 1.0\nGenerator: serai\nRoot-Is-Purelib: false\nTag: {tag(binary)}\n"
     files = {
         f"{name}.data/scripts/serai": (binary.data, 0o755),
+        **{f"{name}.data/data/share/serai/monitoring/{file}": (data, 0o644) for file, data in monitoring().items()},
         f"{about}/LICENSE": (licences(), 0o644),
         f"{about}/METADATA": (metadata(source), 0o644),
         f"{about}/WHEEL": (tags.encode(), 0o644),
