@@ -116,7 +116,7 @@ class Fault:
 class Kill(Fault):
     """Kills the process with SIGKILL, and starts it again at the end."""
 
-    def begin(self):
+    def begin(self) -> None:
         for node in self.struck:
             node.signal(signal.SIGKILL)
         self.in_force = time.monotonic_ns()
@@ -553,7 +553,7 @@ class Replace(Membership):
                 time.sleep(self.random.uniform(0.2, 2))
                 leader.start()
 
-    def end(self):
+    def end(self) -> None:
         for node in self.struck:
             self.run.wait_until_taken_in(node)
         self.run.wait_for_voters()
@@ -595,7 +595,7 @@ class Restore(Fault):
     def claimed(self, struck):
         return []
 
-    def begin(self):
+    def begin(self) -> None:
         self.file = self.run.folder / f"backup-{time.monotonic_ns()}.snap"
         self.saved_at = time.monotonic_ns()
         self.run.command("snapshot", "save", str(self.file))
@@ -630,7 +630,7 @@ class RollingRestart(Fault):
     def begin(self):
         self.restart_all(None)
 
-    def restart_all(self, binary):
+    def restart_all(self, binary: Any) -> None:
         """`binary`: the program that the servers run from then on. None: the same as before."""
         leader = self.cluster.wait_for_leader()
         order = [node for node in self.run.members() if node is not leader] + [leader, None]
@@ -741,7 +741,8 @@ class Outage(AgentFault):
         stopped = time.monotonic()
         agent.kill() if self.signal == "KILL" else self.run.note_end(agent)
         agent.start()
-        self.run.views.expect_memory(agent, stopped, self.signal == "KILL")
+        if self.run.views:
+            self.run.views.expect_memory(agent, stopped, self.signal == "KILL")
 
     def end(self) -> None:
         super().end()

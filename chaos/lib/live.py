@@ -25,7 +25,7 @@ class View(threading.Thread):
             now = time.monotonic()
             count = run.crowd.counts()[0] if run.crowd else 0
             rate, last, then = (count - last) / (now - then), count, now
-            if now - asked > 2 and hasattr(run, "cluster") and run.phase in ("works", "breaks", "heals", "works again"):
+            if now - asked > 2 and hasattr(run, "cluster") and run.phase in ("works", "breaks", "heals", "works again", "drills"):
                 leader, asked = run.cluster.leader(), now
             self.draw(run, rate, leader)
         if self.is_terminal:

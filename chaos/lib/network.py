@@ -111,6 +111,11 @@ class Network:
         words = run(*self.command(name, "ss", "-Htn", "state", "established", f"dport = :{RPC}")).split()
         return {other for other, address in self.addresses.items() if f"{address}:{RPC}" in words}
 
+    def pairs_of(self, owner: object) -> list[tuple[str, str]]:
+        """The source and the target of each rule of this owner."""
+        names = {address: name for name, address in self.addresses.items()}
+        return [(names[text.split()[2]], target) for target, rules in self.rules.items() for own, text in rules if own is owner]
+
     def cut_both(self, owner, one, other, how="drop"):
         self.cut(owner, one, other, how)
         self.cut(owner, other, one, how)

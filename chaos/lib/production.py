@@ -42,5 +42,10 @@ def create_tokens(node: Any) -> str:
     server = api(node)
     harness.eventually(lambda: server.get("/v1/acl/token/self"), what="the management token exists")
     server.put("/v1/acl/token", {"SecretID": DNS, "TemplatedPolicies": [{"TemplateName": "builtin/dns"}]})
-    server.put("/v1/acl/policy", {"Name": "clients", "Rules": CLIENT_RULES})
-    return str(server.put("/v1/acl/token", {"Policies": [{"Name": "clients"}]})["SecretID"])
+    return create_token(node, "clients", CLIENT_RULES).secret
+
+
+def create_token(node: Any, name: str, rules: str) -> harness.Token:
+    server = api(node)
+    server.put("/v1/acl/policy", {"Name": name, "Rules": rules})
+    return harness.Token(server.put("/v1/acl/token", {"Policies": [{"Name": name}]})["SecretID"])

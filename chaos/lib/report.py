@@ -118,7 +118,8 @@ def write(run, findings, trouble):
     operations, acknowledged, unknown, again = run.crowd.counts() if run.crowd else (0, 0, 0, 0)
     broken = [f for f in findings if f["outcome"] == "violated"]
     undecided = [f for f in findings if f["outcome"] == "undecided"]
-    status = 1 if broken or run.complaints else 2 if trouble or shortfalls or undecided or not findings else 0
+    has_result = findings if run.crowd else run.drilled
+    status = 1 if broken or run.complaints else 2 if trouble or shortfalls or undecided or not has_result else 0
     result = {
         "scenario": run.scenario.name, "servers": run.count, "seed": run.seed, "seconds": run.seconds,
         "date": time.strftime("%Y-%m-%d %H:%M:%S UTC", time.gmtime()), "verdict": ("passed", "FAILED", "INVALID")[status],
@@ -126,7 +127,7 @@ def write(run, findings, trouble):
         "longest time without an acknowledged write, ms": round(longest_gap(times), 1),
         "writing interrupted, ms": interruptions(times, run.marks),
         "facts": dict(sorted(run.facts.items())), "said": [text for _, text in run.said], "findings": findings, "complaints": run.complaints,
-        "proves too little": shortfalls, "trouble": trouble,
+        "drills": run.drilled, "proves too little": shortfalls, "trouble": trouble,
     }
     (run.folder / "result.json").write_text(json.dumps(result, indent=1) + "\n")
     drawing = picture(run, times)
@@ -134,6 +135,12 @@ def write(run, findings, trouble):
     (run.folder / "report.html").write_text(page(run, result, drawing))
     show(run, result)
     return status
+
+
+def drill_cells(row):
+    """The fault, who has reported it, what, after which time, and how long after its end the report has ended."""
+    after, quiet = (f"{row[key]:.1f} s" if row[key] is not None else "never" for key in ("after, s", "quiet after, s"))
+    return row["fault"], row["by"], row["said"] or "(not a fault for doctor)", after if row["said"] else "", quiet
 
 
 def page(run, result, drawing):
@@ -150,6 +157,9 @@ def page(run, result, drawing):
     interrupted = "".join(
         f"<tr><td>{html.escape(kind)}</td>" + "".join(f"<td class=n>{one[key]}</td>" for key in (
             "times", "median", "p99", "longest")) + "</tr>" for kind, one in result["writing interrupted, ms"].items())
+    drilled = "".join(
+        "<tr>" + "".join(f"<td{' class=n' if place > 2 else ''}>{html.escape(cell)}</td>" for place, cell in enumerate(
+            drill_cells(row))) + "</tr>" for row in result["drills"])
     return f"""<!doctype html><meta charset=utf-8><title>{run.scenario.name}: {result['verdict']}</title>
 <style>body{{font:15px/1.5 sans-serif;max-width:1150px;margin:2em auto;padding:0 1em;color:#222}}
 table{{border-collapse:collapse}}td,th{{padding:.2em .8em;border-bottom:1px solid #ddd;text-align:left;vertical-align:top}}
@@ -162,6 +172,8 @@ table{{border-collapse:collapse}}td,th{{padding:.2em .8em;border-bottom:1px soli
 {f'<ul style="color:#b3261e">{faults}</ul>' if faults else ''}
 {drawing}
 <h2>Promises</h2><table><tr><th></th><th>promise</th><th class=n>looked at</th><th></th></tr>{rows}</table>
+<h2>Drills</h2><table><tr><th>fault</th><th>asked</th><th>answer</th><th class=n>named after</th>
+<th class=n>quiet after its end</th></tr>{drilled}</table>
 <h2>How long nobody could write</h2><table><tr><th></th><th class=n>times</th><th class=n>median, ms</th>
 <th class=n>99 of 100, ms</th><th class=n>longest, ms</th></tr>{interrupted}</table>
 <h2>What was done to the cluster</h2><table><tr><th class=n>after, s</th><th class=n>for, s</th><th></th></tr>{done}</table>
@@ -183,6 +195,8 @@ def show(run, result):
     for finding in result["findings"]:
         print(f"    {finding['outcome']:<10} {finding['promise']} ({finding['examined']})"
               + (f"\n               {finding['detail']}" if finding.get("detail") else ""))
+    for fault, by, said, after, quiet in map(drill_cells, result["drills"]):
+        print(f"    drill      {fault}: {by}: {said}{f' after {after}' if after else ''}; quiet after {quiet}")
     for text in result["complaints"]:
         print(f"    broken     {text}")
     for text in result["proves too little"] + ([result["trouble"]] if result["trouble"] else []):

@@ -17,6 +17,8 @@ import types
 
 import clients
 import consul
+import doctor
+import drills
 import faults
 import health
 import live
@@ -49,14 +51,14 @@ class Invalid(Exception):
 
 
 class Run:
-    def __init__(self, scenario, options, net, here):
+    def __init__(self, scenario, options, net, here, folder=None):
         self.scenario, self.options, self.network, self.here = scenario, options, net, here
         self.seed = options.seed
         self.random = random.Random(f"{scenario.name}-{self.seed}")
         self.count = options.servers or scenario.servers
         self.seconds = options.seconds or scenario.seconds
         name = f"{'consul-' if options.consul else ''}{scenario.name}-{self.count}-{self.seed}"
-        self.folder = pathlib.Path(options.report).resolve() / name
+        self.folder = folder or pathlib.Path(options.report).resolve() / name
         if self.folder.exists():
             shutil.rmtree(self.folder)
         (self.folder / "nodes").mkdir(parents=True)
@@ -82,6 +84,10 @@ class Run:
         self.views = None
         #: By the name of an agent that was cut off from all servers: until when it may be critical.
         self.excused = {}
+        #: What doctor and the alerts said of each fault: see drills.py.
+        self.drilled = []
+        #: How much longer than `QUIET` the clients have worked after the faults.
+        self.overtime = 0
 
     def say(self, text):
         with self.lock:
@@ -98,7 +104,7 @@ class Run:
 
     # --- the cluster ---
 
-    def build(self):
+    def build(self, races):
         shims = self.folder / "shims"
         shims.mkdir()
         for source in sorted((self.here / "shims").glob("*.c")):
@@ -119,7 +125,7 @@ class Run:
         if self.scenario.proxy:
             self.proxy = ProxyControl(self.here, self.network, [node.name for node in self.cluster.servers], self.seed,
                                       open(self.folder / "proxy.log", "w"))
-        for _ in range(self.scenario.races):
+        for _ in range(races):
             self.race()
         for node in self.cluster.nodes.values():
             node.start()
@@ -482,6 +488,18 @@ class Run:
         if held and not left:
             self.complain(f"{len(held)} locks are held by sessions that have ended: {held[0]} for one")
 
+    def expect_no_findings(self):
+        """Doctor may only report what the test still does: a probe loses a node, and some clients use deleted tokens."""
+        def is_true(finding):
+            return finding["Subjects"] == [probes.GHOST] or (
+                finding["Code"] == "token-refused" and (self.scenario.access or self.scenario.views))
+
+        is_ours = all(node.binary == self.options.binary for node in self.cluster.nodes.values())
+        if is_ours and self.options.only != "history":
+            began = time.monotonic()
+            doctor.Doctor(self).wait_for_silence(f"{2 * QUIET} s after the last fault", QUIET, is_true)
+            self.overtime = time.monotonic() - began
+
     def resources(self):
         return {node.name: (node.starts, node.resources()) for node in self.cluster.nodes.values()}
 
@@ -558,7 +576,7 @@ class Run:
     # --- the run ---
 
     def perform(self):
-        self.build()
+        self.build(self.scenario.races)
         addresses = [node.address for node in self.cluster.nodes.values()]
         self.crowd = clients.Crowd(
             self.folder, addresses, self.options.clients or self.scenario.clients, self.seed, self.scenario.shares,
@@ -589,6 +607,7 @@ class Run:
         rested = self.resources()
         time.sleep(QUIET / 2)
         self.compare_resources(before, rested)
+        self.expect_no_findings()
         if not self.crowd.end():
             self.complain("clients were still waiting for an answer a minute after the end")
         for text in self.crowd.failures():
@@ -654,7 +673,7 @@ class Run:
         """Returns the reasons why the result of this run means too little."""
         operations, _, _, _ = self.crowd.counts()
         floors = self.scenario.floors
-        duration = self.seconds + 5 + QUIET
+        duration = self.seconds + 5 + QUIET + self.overtime
         struck = sum(count for name, count in self.facts.items() if name.startswith("faults: "))
         found = [f"nothing was judged of: {promise}" for promise in self.unjudged]
         for guest in self.guests:
@@ -674,12 +693,27 @@ class Run:
 
 
 def perform(scenario, options, net, here):
+    """The history's run and the drills, each with a cluster of its own. Returns the exit status."""
     run = Run(scenario, options, net, here)
+    findings, trouble = attempt(run, run.perform) if scenario.faults and options.only != "drills" else ([], None)
+    if not options.consul and options.only != "history":
+        second = Run(scenario, options, net, here, run.folder / "drills")
+        _, second_trouble = attempt(second, drills.Drills(second).perform)
+        run.drilled, trouble = second.drilled, trouble or second_trouble
+        run.complaints += [f"drills: {text}" for text in second.complaints]
+        slowest = "slowest answer of doctor, ms"
+        run.facts[slowest] = max(run.facts[slowest], second.facts[slowest])
+    return report.write(run, findings, trouble)
+
+
+def attempt(run, work):
+    """Returns the findings of `work`, and why it was not possible. Afterwards nothing of the cluster runs."""
+    scenario, net = run.scenario, run.network
     view = live.View(run)
     view.start()
     findings, trouble = [], None
     try:
-        findings = run.perform()
+        findings = work()
     except TimeoutError as error:
         if run.phase in ("starts", "works"):
             trouble = str(error)
@@ -700,7 +734,7 @@ def perform(scenario, options, net, here):
             run.proxy.close()
         net.clear()
         view.stop()
-    return report.write(run, findings, trouble)
+    return findings, trouble
 
 
 __all__ = ["perform", "sys"]

@@ -31,17 +31,23 @@
     target = "leader"
     every = [3, 6]
     for = [1, 3]
+
+    [[drill]]              # a fault that is only made as a drill: see drills.py and held.py
+    kind = "kill"
+    target = "majority"
+    alerts = ["SeraiNoLeader"]    # what Prometheus must fire; needs mesh and envoy
 """
 import pathlib
 import tomllib
 
 import faults
+import held
 
 KNOWN = {
     "about": str, "servers": int, "agents": int, "seconds": int, "clients": int, "pause": (int, float), "disk": int,
     "watch_disk": bool, "slow_sync": bool, "proxy": bool, "clock": bool, "preload": int, "races": int, "expected_log": list,
     "no_failures": bool, "mesh": bool, "envoy": bool, "health": bool, "access": bool, "views": bool,
-    "previous": bool, "shares": dict, "config": dict, "floors": dict, "fault": list,
+    "previous": bool, "shares": dict, "config": dict, "floors": dict, "fault": list, "drill": list,
 }
 FLOORS = {"operations": 50, "elections": 0, "snapshots": 0, "faults": 1}
 
@@ -72,6 +78,13 @@ class Scenario:
         self.config, self.views = data.get("config", {}), data.get("views", False)
         self.floors = {**FLOORS, **data.get("floors", {})}
         self.faults = data.get("fault", [])
+        self.drills = data.get("drill", [])
+        self.has_alerts = any(drill.get("alerts") for drill in self.drills)
+        for drill in self.drills:
+            if drill.get("kind") not in held.HELD:
+                raise Mistake(f"{name}: unknown drill {drill.get('kind')!r}; there are: {', '.join(held.HELD)}")
+        if self.has_alerts and not (self.mesh and self.envoy):
+            raise Mistake(f"{name}: alerts need mesh = true and envoy = true")
         if self.mesh and self.agents < 2:
             raise Mistake(f"{name}: mesh needs two agents")
         if (self.mesh or self.views) and self.access:

@@ -26,6 +26,8 @@ from harness.logs import LogWatch
 PATIENCE = 15
 #: The port of xDS without TLS.
 XDS = 8502
+#: The first port at which an Envoy serves its metrics.
+METRICS = 9200
 #: Where the services listen, and where the callers find api.
 SERVICES, CALLERS = {"api": 9000, "vault": 9001}, {"web": 9101, "stranger": 9102}
 INTENTION = "/v1/connect/intentions/exact?source=web&destination=api"
@@ -45,6 +47,7 @@ class Sidecars:
         self.near, self.far = run.cluster.agents[:2]
         self.envoy = find_envoy() if run.scenario.envoy else None
         self.processes: dict[str, Process] = {}
+        self.tokens: dict[str, Token] = {}
         self.workloads: list[Workload] = []
         self.threads: list[threading.Thread] = []
         self.over = threading.Event()
@@ -53,16 +56,22 @@ class Sidecars:
 
     # The services
 
-    def start(self) -> None:
+    def set_up(self) -> None:
+        """Returns when web reaches api."""
         self.wait_for(self.near)
         self.wait_for(self.far)
         for service in SERVICES if self.envoy else ["api"]:
             self.serve(service)
-            self.add(self.near, service, SERVICES[service], [])
-        for service, port in CALLERS.items():
-            self.add(self.far, service, 9, [{"DestinationName": "api", "LocalBindPort": port}])
+            self.register(self.near, service, SERVICES[service], {})
+            self.start_sidecar(self.near, service)
+        for service in CALLERS:
+            self.register_caller(service)
+            self.start_sidecar(self.far, service)
         self.let_in(True)
         eventually(lambda: self.answer("web"), lambda name: name == "api", what="web reaches api before any fault")
+
+    def start(self) -> None:
+        self.set_up()
         for service in CALLERS:
             self.spawn(self.call_on, service, "/open")
         if self.envoy:
@@ -81,13 +90,26 @@ class Sidecars:
             entry = {"Kind": "service-defaults", "Name": service, "Protocol": "http"}
             production.api(self.near).put("/v1/config", entry)
 
-    def add(self, node: Any, service: str, port: int, upstreams: list[dict[str, Any]]) -> None:
-        """Registers a service, and starts its sidecar in the network of the node."""
-        agent, token = production.api(node), Token()
-        if self.run.is_production:
-            token = Token(agent.put("/v1/acl/token", {"ServiceIdentities": [{"ServiceName": service}]})["SecretID"])
-        sidecar = {"SidecarService": {"Proxy": {"Upstreams": upstreams}}}
-        agent.put("/v1/agent/service/register", {"Name": service, "Port": port, "Connect": sidecar}, token=token)
+    def register(self, node: Any, service: str, port: int, upstreams: dict[str, int]) -> None:
+        agent = production.api(node)
+        if self.run.is_production and service not in self.tokens:
+            made = agent.put("/v1/acl/token", {"ServiceIdentities": [{"ServiceName": service}]})
+            self.tokens[service] = Token(made["SecretID"])
+        blocks = [{"DestinationName": name, "LocalBindPort": local} for name, local in upstreams.items()]
+        proxy: dict[str, Any] = {"Upstreams": blocks}
+        definition = {"Name": service, "Port": port, "Connect": {"SidecarService": {"Proxy": proxy}}}
+        if self.run.scenario.has_alerts:
+            metrics = METRICS + [*SERVICES, *CALLERS].index(service)
+            proxy["Config"] = {"envoy_prometheus_bind_addr": f"0.0.0.0:{metrics}"}
+            definition["Meta"] = {"envoy_metrics_port": str(metrics)}
+        agent.put("/v1/agent/service/register", definition, token=self.tokens.get(service, Token()))
+
+    def register_caller(self, service: str, more_upstreams: dict[str, int] | None = None) -> None:
+        self.register(self.far, service, 9, {"api": CALLERS[service], **(more_upstreams or {})})
+
+    def start_sidecar(self, node: Any, service: str) -> None:
+        """It runs in the network of the node."""
+        agent, token = production.api(node), self.tokens.get(service, Token())
         admin = 19000 + len(self.processes)
         words = ["connect", "envoy" if self.envoy else "proxy", f"-sidecar-for={service}"]
         if self.envoy:
