@@ -33,6 +33,7 @@ package struct TrafficHandlers: Sendable {
         return .bool(request, true)
     }
 
+    /// With `?subsets`, a pair has one row for each subset of its destination.
     func list(_ api: HTTPAPI, _ request: APIRequest) async throws(APIError) -> APIResponse {
         let text = request.query.first("since") ?? "24h"
         guard let time = GoDuration.parse(text), time.rawValue >= 1_000_000_000 else {
@@ -43,10 +44,13 @@ package struct TrafficHandlers: Sendable {
             try request.flag("here") == true
             ? (try self.store().traffic(ofLast: seconds, at: Self.now), [])
             : try await self.everywhere(api, request, seconds: seconds)
-        let rows = all.filter { pair, _ in
+        let sums: Traffic = try request.flag("subsets") == true ? all : all.withoutSubsets
+        let seen: Traffic = sums.filter { pair, _ in
             request.caller.permits(.read(.service, pair.source))
                 && request.caller.permits(.read(.service, pair.destination))
-        }.sorted { ($0.key.source, $0.key.destination) < ($1.key.source, $1.key.destination) }
+        }
+        func names(_ pair: TrafficPair) -> (String, String, String) { (pair.source, pair.destination, pair.subset) }
+        let rows = seen.sorted { names($0.key) < names($1.key) }
         return .json(request, capacity: rows.count * 128 + 128) { writer in
             writer.object { writer in
                 writer.key("Seconds")
@@ -58,6 +62,7 @@ package struct TrafficHandlers: Sendable {
                     writer.object { writer in
                         writer.field("Source", row.key.source)
                         writer.field("Destination", row.key.destination)
+                        writer.optionalField("Subset", row.key.subset)
                         writer.traffic(row.value)
                     }
                 }
@@ -69,7 +74,7 @@ package struct TrafficHandlers: Sendable {
     package func everywhere(
         _ api: HTTPAPI, _ request: APIRequest, seconds: UInt64
     ) async throws(APIError) -> (traffic: Traffic, missing: [String]) {
-        let question = api.question("\(NodePath.traffic)?here&since=\(seconds)s", for: request)
+        let question = api.question("\(NodePath.traffic)?here&subsets&since=\(seconds)s", for: request)
         var traffic = try self.store().traffic(ofLast: seconds, at: Self.now)
         var missing: [String] = []
         for other in try await api.server.askOthers(question, timeout: .seconds(2)) {

@@ -128,7 +128,7 @@ struct TopologyHandlers {
         let (fallback, caller) = (api.settings.intentionFallback, request.caller)
         // Our own parameter: the answer also says who has called whom. That changes without an index.
         if try request.flag("traffic") == true {
-            let traffic = try await self.traffic.everywhere(api, request, seconds: 86_400).traffic
+            let traffic = try await self.traffic.everywhere(api, request, seconds: 86_400).traffic.withoutSubsets
             return try await api.read(
                 request, { $0.topology(of: name, for: caller, fallback: fallback, traffic: traffic) }
             ) {

@@ -44,6 +44,8 @@ public struct MeshCluster: Sendable, Equatable {
     /// Some of the instances of a service.
     public struct Target: Sendable, Hashable {
         public var service: ServiceIdentity
+        /// The name of the subset that `filter` and `takesOnlyPassing` come from. Empty for all instances.
+        public var subset = ""
         /// An expression that the instances must fit. Empty for all.
         public var filter = ""
         /// True excludes instances with warnings.
@@ -143,6 +145,7 @@ private struct ChainReader {
             targets.append(
                 MeshCluster.Target(
                     self.identity(target), filter: target.filter, takesOnlyPassing: target.takesOnlyPassing))
+            targets[targets.count - 1].subset = target.subset
             if id != resolver.target { targets[targets.count - 1].serverName = target.name.asciiLowercased }
         }
         var settings = self.upstream.settings

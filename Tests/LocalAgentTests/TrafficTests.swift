@@ -1,3 +1,4 @@
+import Foundation
 import LocalAgent
 import Testing
 
@@ -41,6 +42,20 @@ struct TrafficTests {
         tally.putBack(news)
         #expect(tally.takeNews() == [self.pair: self.requests(5)])
         #expect(tally.metrics.first { $0.name == "serai.mesh.requests" }?.value == 5)
+    }
+
+    @Test func subsetsTravelInRowsThatOlderNodesAddUp() throws {
+        let canary = TrafficPair(source: "web", destination: "api", subset: "v2")
+        let traffic: Traffic = [self.pair: self.requests(9), canary: self.requests(1)]
+        let bytes = TrafficReport(traffic).bytes
+        #expect(TrafficReport(bytes: bytes)?.traffic == traffic)
+        #expect(traffic.withoutSubsets == [self.pair: self.requests(10)])
+        // As releases up to 0.3.0 read it, and write it.
+        let older = String(decoding: bytes, as: UTF8.self).replacingOccurrences(of: "Subset", with: "Unknown")
+        #expect(TrafficReport(bytes: Array(older.utf8))?.traffic == traffic.withoutSubsets)
+        let tally = TrafficTally()
+        for (pair, counts) in traffic { tally.add(counts, to: pair) }
+        #expect(tally.metrics.filter { $0.name == "serai.mesh.requests" }.map(\.value) == [10])
     }
 
     @Test func aReportThatIsNoneIsRefused() {

@@ -1,13 +1,16 @@
 import FoundationEssentials
 
-/// A service that calls another one. Both names are in lower case.
+/// A service that calls another one. All names are in lower case.
 public struct TrafficPair: Hashable, Sendable {
     public var source: String
     public var destination: String
+    /// The subset of the destination that the calls were sent to. Empty for all instances, and from releases up to 0.3.0.
+    public var subset: String
 
-    public init(source: String, destination: String) {
+    public init(source: String, destination: String, subset: String = "") {
         self.source = source
         self.destination = destination
+        self.subset = subset
     }
 }
 
@@ -34,6 +37,15 @@ public struct TrafficCounts: Sendable, Equatable {
 public typealias Traffic = [TrafficPair: TrafficCounts]
 
 extension Traffic {
+    /// One sum for each pair of services.
+    public var withoutSubsets: Traffic {
+        var sums: Traffic = [:]
+        for (pair, counts) in self {
+            sums[TrafficPair(source: pair.source, destination: pair.destination), default: TrafficCounts()] += counts
+        }
+        return sums
+    }
+
     /// - Parameter most: pairs that are not there yet are left out if there are more.
     public mutating func add(_ other: Traffic, upTo most: Int = .max) {
         for (pair, counts) in other where self.count < most || self[pair] != nil {
@@ -47,6 +59,8 @@ public struct TrafficReport: Codable, Sendable {
     private struct Row: Codable {
         var Source: String
         var Destination: String
+        /// Releases up to 0.3.0 ignore it, and add up the rows of a pair.
+        var Subset: String?
         var Requests: UInt64
         var Failures: UInt64
         var Refusals: UInt64
@@ -63,8 +77,9 @@ public struct TrafficReport: Codable, Sendable {
     public init(_ traffic: Traffic) {
         self.Pairs = traffic.map { pair, counts in
             Row(
-                Source: pair.source, Destination: pair.destination, Requests: counts.requests,
-                Failures: counts.failures, Refusals: counts.refusals, Connections: counts.connections)
+                Source: pair.source, Destination: pair.destination, Subset: pair.subset.isEmpty ? nil : pair.subset,
+                Requests: counts.requests, Failures: counts.failures, Refusals: counts.refusals,
+                Connections: counts.connections)
         }
     }
 
@@ -79,11 +94,15 @@ public struct TrafficReport: Codable, Sendable {
 
     public var traffic: Traffic {
         var traffic: Traffic = [:]
-        for row in self.Pairs where max(row.Source.utf8.count, row.Destination.utf8.count) <= Self.longestName {
+        for row in self.Pairs {
+            let pair = TrafficPair(source: row.Source, destination: row.Destination, subset: row.Subset ?? "")
+            if max(pair.source.utf8.count, pair.destination.utf8.count, pair.subset.utf8.count) > Self.longestName {
+                continue
+            }
             var counts = TrafficCounts()
             (counts.requests, counts.failures) = (row.Requests, row.Failures)
             (counts.refusals, counts.connections) = (row.Refusals, row.Connections)
-            traffic[TrafficPair(source: row.Source, destination: row.Destination), default: TrafficCounts()] += counts
+            traffic[pair, default: TrafficCounts()] += counts
         }
         return traffic
     }

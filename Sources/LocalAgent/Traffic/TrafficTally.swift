@@ -33,7 +33,7 @@ public final class TrafficTally: Sendable {
     public func putBack(_ news: Traffic) { self.state.withLock { $0.news.add(news) } }
 
     public var metrics: [Metric] {
-        let total = self.state.withLock { $0.total }
+        let total = self.state.withLock { $0.total }.withoutSubsets
         let kinds: [(String, KeyPath<TrafficCounts, UInt64>)] = [
             ("requests", \.requests), ("failures", \.failures), ("refusals", \.refusals),
             ("connections", \.connections),

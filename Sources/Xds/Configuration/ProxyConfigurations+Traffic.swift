@@ -18,15 +18,18 @@ extension ProxyConfigurations {
             proxy.registration.kind != .terminatingGateway
         else { return }
         let source = snapshot.identity.service.asciiLowercased
-        var destinations: [String: String] = [:]
+        var pairs: [String: TrafficPair] = [:]
         for cluster in snapshot.clusters {
-            guard let target = cluster.targets.first?.service.service.asciiLowercased else { continue }
-            destinations[cluster.name] = target
-            destinations[MeshName.passthrough(cluster.name)] = target
+            // Envoy counts for a whole cluster. So calls that fail over count for the target that they were meant for.
+            guard let target = cluster.targets.first else { continue }
+            let pair = TrafficPair(
+                source: source, destination: target.service.service.asciiLowercased,
+                subset: target.subset.asciiLowercased)
+            pairs[cluster.name] = pair
+            pairs[MeshName.passthrough(cluster.name)] = pair
         }
         for (cluster, counts) in counts {
-            guard let destination = destinations[cluster] else { continue }
-            tally.add(counts, to: TrafficPair(source: source, destination: destination))
+            if let pair = pairs[cluster] { tally.add(counts, to: pair) }
         }
     }
 }
