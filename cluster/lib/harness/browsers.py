@@ -6,6 +6,7 @@ with Browser(folder) as browser:
     page.press("j")
 """
 
+import base64
 import collections
 import importlib.util
 import json
@@ -26,6 +27,8 @@ UNUSED = [
     "InitialWebUI", "PreloadTopChromeWebUI", "SpareRendererForSitePerProcess", "WebUIOmniboxAimPopup",
     "WebUIOmniboxFullPopup", "WebUIOmniboxPopup", "WebUIReloadButton",
 ]  # fmt: skip
+#: A folder such as Sources/WebUI/files. Pages then get its scripts and styles instead of those in the program.
+WEB_FILES = os.environ.get("WEB_FILES", "")
 
 
 def element(selector: str) -> str:
@@ -87,16 +90,30 @@ class Browser:
         os.close(self.to_browser)
         os.close(self.from_browser)
 
-    def ask(self, method: str, session: str = "", **parameters: object) -> dict[str, Any]:
+    def send(self, method: str, session: str, **parameters: object) -> int:
+        """Returns the id that the answer will have."""
         self.number += 1
         message: dict[str, Any] = {"id": self.number, "method": method, "params": parameters}
         if session:
             message["sessionId"] = session
         os.write(self.to_browser, json.dumps(message).encode() + b"\0")
+        return self.number
+
+    def serve_file(self, session: str, paused: dict[str, Any]) -> None:
+        """Answers a page's request from `WEB_FILES`."""
+        file = pathlib.Path(WEB_FILES, paused["request"]["url"].rpartition("/")[2])
+        kind = {"name": "Content-Type", "value": "text/css" if file.suffix == ".css" else "text/javascript"}
+        answer = {"responseCode": 200, "responseHeaders": [kind], "body": base64.b64encode(file.read_bytes()).decode()}
+        self.send("Fetch.fulfillRequest", session, requestId=paused["requestId"], **answer)
+
+    def ask(self, method: str, session: str = "", **parameters: object) -> dict[str, Any]:
+        number = self.send(method, session, **parameters)
         # A busy machine needs long to start the browser.
         end = time.monotonic() + 3 * SECONDS
-        while (answer := self.receive(end)).get("id") != self.number:
-            if "method" in answer:
+        while (answer := self.receive(end)).get("id") != number:
+            if answer.get("method") == "Fetch.requestPaused":
+                self.serve_file(answer["sessionId"], answer["params"])
+            elif "method" in answer:
                 self.events[answer.get("sessionId", ""), answer["method"]].append(answer["params"])
         if "error" in answer:
             raise Failed(f"{method}: {answer['error']}")
@@ -146,6 +163,8 @@ class Page:
         browser.pages.append(self)
         for domain in ["Page", "Runtime", "Log", "Network"]:
             self.ask(f"{domain}.enable")
+        if WEB_FILES:
+            self.ask("Fetch.enable", patterns=[{"urlPattern": "*/ui/assets/*"}])
         self.resize(width, height)
         self.prefer("dark" if dark else "light")
 
