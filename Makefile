@@ -121,6 +121,7 @@ format:
 # Makes the pictures of docs/guides/ui.md anew.
 pictures: build
 	@.ci/need chromium
+	@PYTHONPATH=cluster/lib python3 -B -c 'import harness; harness.find_envoy()'
 	Tests/Integration/processes/isolated docs/pictures/make
 
 # MINUTES=60 is a first look within the time; without it all parts run to their end.

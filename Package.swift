@@ -246,8 +246,8 @@ let modules: [Module] = [
     Module(
         name: "UIRoutes",
         imports: [
-            "Units", "JSON", "APIModel", "Filter", "Registry", "MeshPolicy", "AccessPolicy", "ClusterAPI", "LocalAgent",
-            "WebUI", "HTTPAPI", "MeshRoutes",
+            "Units", "JSON", "APIModel", "Filter", "Registry", "CatalogFilters", "MeshPolicy", "AccessPolicy",
+            "ClusterAPI", "LocalAgent", "WebUI", "HTTPAPI", "MeshRoutes",
         ],
         products: [nioCore], tested: false),
     Module(

@@ -187,6 +187,7 @@ def catalog(server: Server, n: int) -> Iterator[Row]:
         ("page of a node", LIST, "internal/ui/node/crowd"),
         ("page of services", LIST, "internal/ui/services?filter=Service.Port==80"),
         ("topology", LIST, "internal/ui/service-topology/few"),
+        ("routing", SAME, "internal/ui/routing/few"),
         ("usage", JOB, "operator/usage"),
         ("coordinates", LIST, "coordinate/nodes"),
         ("one coordinate", SAME, "coordinate/node/n5"),

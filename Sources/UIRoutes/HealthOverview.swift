@@ -15,6 +15,8 @@ struct HealthOverview {
     private(set) var services: [ServiceLine] = []
     /// Nodes whose own checks don't pass.
     private(set) var nodes: [NodeLine] = []
+    /// Names that have routing, but no instance, such as a redirect. In order of the names.
+    private(set) var virtual: [ServiceLine] = []
 
     struct ServiceLine {
         var name: String
@@ -30,6 +32,8 @@ struct HealthOverview {
         var says = OutputSummary()
         /// The services whose sidecars have this one as an upstream. Only known for services that fail by themselves.
         var callers: Set<String> = []
+        /// See `RoutingMarks.words`.
+        var routing: [String] = []
 
         var isCause: Bool {
             (self.states[.critical] ?? 0) + (self.states[.warning] ?? 0) > self.byNode
@@ -77,6 +81,19 @@ struct HealthOverview {
         }
         if lines.values.contains(where: \.isCause) { Self.findCallers(sidecars, of: &lines) }
         self.services = lines.values.sorted { utf8Precedes($0.name, $1.name) }
+        self.mark(catalog.routed)
+    }
+
+    private mutating func mark(_ routed: [String: RoutingMarks]) {
+        if routed.isEmpty { return }
+        var left = routed
+        for place in self.services.indices {
+            let name = self.services[place].name.asciiLowercased
+            self.services[place].routing = routed[name]?.words ?? []
+            left[name] = nil
+        }
+        self.virtual = left.values.map { ServiceLine(name: $0.name, kind: $0.gateway, routing: $0.words) }
+            .sorted { utf8Precedes($0.name, $1.name) }
     }
 
     private static func findCallers(_ sidecars: [ServiceInstance], of lines: inout [String: ServiceLine]) {
@@ -201,7 +218,7 @@ struct HealthSummaries {
     func overview(_ api: HTTPAPI, _ request: APIRequest) async throws(APIError) -> APIResponse {
         let onlyFailing = try request.flag("failing") ?? false
         return try await api.readCached(
-            request, showsOutputs: true, isSummary: true, index: { $0.catalogIndex }, { $0.wholeCatalog }
+            request, showsOutputs: true, isSummary: true, index: { $0.indexWithRouting }, { $0.catalogWithRouting }
         ) { catalog, mark in
             let overview = HealthOverview(catalog, self.digests) { api.newest($0) }
             let shown = onlyFailing ? overview.services.filter { !$0.states.isEmpty } : overview.services
@@ -217,6 +234,9 @@ struct HealthSummaries {
                     writer.array(overview.nodes) { $0.line($1, &budget) }
                     writer.key("Services")
                     writer.array(shown) { $0.line($1, &budget) }
+                    if onlyFailing || overview.virtual.isEmpty { return }
+                    writer.key("Virtual")
+                    writer.array(overview.virtual) { $0.line($1, &budget) }
                 }
             }
         }
@@ -243,6 +263,10 @@ extension JSONWriter {
             if !line.tags.isEmpty {
                 writer.key("Tags")
                 writer.strings(line.tags.sorted(by: utf8Precedes))
+            }
+            if !line.routing.isEmpty {
+                writer.key("Routing")
+                writer.strings(line.routing)
             }
             if line.states.isEmpty { return }
             let states: [(StaticString, HealthOverview.State)] = [

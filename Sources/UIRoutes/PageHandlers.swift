@@ -23,7 +23,7 @@ enum PageHandlers {
             let name = String(cString: file.name)
             var bytes = ByteBuffer(bytes: UnsafeRawBufferPointer(start: file.bytes, count: file.size))
             // People on slow lines wait for these files.
-            if name.hasSuffix(".js") { bytes = ByteBuffer(string: withoutComments(String(buffer: bytes))) }
+            if name != "index.html" { bytes = ByteBuffer(string: shortened(String(buffer: bytes))) }
             let body = CachedBody(bytes, compressed: GzipEncoder.pack(bytes))
             files[name] = File(type: String(cString: file.type), body: body)
             place += 1
@@ -31,13 +31,16 @@ enum PageHandlers {
         return files
     }()
 
-    /// Empties the lines that are one whole comment, which saves a tenth of the compressed size. Line numbers stay.
-    /// So no line within a string of a script may look like a comment.
-    private static func withoutComments(_ script: String) -> String {
-        script.split(separator: "\n", omittingEmptySubsequences: false).map { line -> Substring in
+    /// Leaves out indentation, and comments that have their lines for themselves. That saves a sixth of the compressed size. Line
+    /// numbers stay. So no string of a script may have several lines.
+    private static func shortened(_ source: String) -> String {
+        var isInComment = false
+        return source.split(separator: "\n", omittingEmptySubsequences: false).map { line -> Substring in
             let text = line.drop { $0 == " " }
-            let isBlock = text.hasPrefix("/**") && text.firstRange(of: "*/")?.upperBound == text.endIndex
-            return isBlock || text.hasPrefix("// ") ? "" : line
+            guard isInComment || text.hasPrefix("/*") else { return text.hasPrefix("// ") ? "" : text }
+            let end = text.firstRange(of: "*/")?.upperBound
+            isInComment = end == nil
+            return text[(end ?? text.endIndex)...]
         }.joined(separator: "\n")
     }
 

@@ -44,6 +44,9 @@ package struct UIRoutes {
                 .get, "/v1/internal/ui/service-topology/*", self.topology.topology, of: .service,
                 needs: .named(.read, .service), lists: .all(.node, .service), audit: .internalCall),
             Route(
+                .get, "/v1/internal/ui/routing/*", UIHandlers.routing, of: .service, needs: .named(.read, .service),
+                lists: .all(.node, .service), audit: .internalCall),
+            Route(
                 .get, "/v1/internal/ui/metrics-proxy/*", UIHandlers.metrics, of: .service, needs: .byContent,
                 answeredBy: .thisNode, audit: .internalCall),
         ]

@@ -8,6 +8,8 @@ struct WholeCatalog: AccessFiltered {
     private let registry: Registry
     /// The nodes that a caller with limited rights may see. Nil for all nodes.
     private var visible: [WholeNode]?
+    /// That caller.
+    private var reader: Caller?
 
     init(_ registry: Registry) { self.registry = registry }
 
@@ -15,7 +17,13 @@ struct WholeCatalog: AccessFiltered {
         var nodes = self.registry.wholeNodes.value
         let isReduced = nodes.removeHidden(from: caller)
         self.visible = nodes
+        self.reader = caller
         return isReduced
+    }
+
+    /// The services and gateways with routing that the caller may see, by their names in lower case.
+    var routed: [String: RoutingMarks] {
+        self.registry.routingMarks.filter { self.reader?.permits(.read(.service, $0.value.name)) ?? true }
     }
 
     /// In order of the names.
@@ -31,6 +39,16 @@ struct WholeCatalog: AccessFiltered {
 extension Registry {
     var wholeCatalog: Answer<WholeCatalog> {
         Answer(value: WholeCatalog(self), index: self.catalogIndex, watch: Self.catalogWatch)
+    }
+
+    /// The same for a summary that shows `WholeCatalog.routed`, too.
+    var catalogWithRouting: Answer<WholeCatalog> {
+        let entries = RoutingMarks.kinds.flatMap { self.changes(ofDocuments: $0.rawValue).watch }
+        return Answer(value: WholeCatalog(self), index: self.indexWithRouting, watch: Self.catalogWatch + entries)
+    }
+
+    var indexWithRouting: UInt64 {
+        RoutingMarks.kinds.reduce(self.catalogIndex) { max($0, self.documentIndex($1.rawValue)) }
     }
 
     /// Every change of a node, a service or a check, except of outputs.

@@ -20,6 +20,9 @@ static const unsigned char pages_css[] = {
 static const unsigned char rights_css[] = {
 #embed "files/rights.css"
 };
+static const unsigned char routing_css[] = {
+#embed "files/routing.css"
+};
 static const unsigned char access_js[] = {
 #embed "files/access.js"
 };
@@ -34,6 +37,9 @@ static const unsigned char cluster_js[] = {
 };
 static const unsigned char dialog_js[] = {
 #embed "files/dialog.js"
+};
+static const unsigned char doctor_js[] = {
+#embed "files/doctor.js"
 };
 static const unsigned char dom_js[] = {
 #embed "files/dom.js"
@@ -95,6 +101,9 @@ static const unsigned char past_js[] = {
 static const unsigned char places_js[] = {
 #embed "files/places.js"
 };
+static const unsigned char routing_js[] = {
+#embed "files/routing.js"
+};
 static const unsigned char rows_js[] = {
 #embed "files/rows.js"
 };
@@ -122,11 +131,13 @@ static const struct web_ui_file files[] = {
     {"style.css", CSS, style_css, sizeof style_css},
     {"pages.css", CSS, pages_css, sizeof pages_css},
     {"rights.css", CSS, rights_css, sizeof rights_css},
+    {"routing.css", CSS, routing_css, sizeof routing_css},
     {"access.js", JS, access_js, sizeof access_js},
     {"api.js", JS, api_js, sizeof api_js},
     {"calm.js", JS, calm_js, sizeof calm_js},
     {"cluster.js", JS, cluster_js, sizeof cluster_js},
     {"dialog.js", JS, dialog_js, sizeof dialog_js},
+    {"doctor.js", JS, doctor_js, sizeof doctor_js},
     {"dom.js", JS, dom_js, sizeof dom_js},
     {"explain.js", JS, explain_js, sizeof explain_js},
     {"grants.js", JS, grants_js, sizeof grants_js},
@@ -147,6 +158,7 @@ static const struct web_ui_file files[] = {
     {"now.js", JS, now_js, sizeof now_js},
     {"past.js", JS, past_js, sizeof past_js},
     {"places.js", JS, places_js, sizeof places_js},
+    {"routing.js", JS, routing_js, sizeof routing_js},
     {"rows.js", JS, rows_js, sizeof rows_js},
     {"service.js", JS, service_js, sizeof service_js},
     {"services.js", JS, services_js, sizeof services_js},

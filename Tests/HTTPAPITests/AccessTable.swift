@@ -141,6 +141,7 @@ extension AccessRow {
         .init("GET /v1/internal/ui/node/*", "node:read n1", "internal/ui/node/n1", lacking: .says("404")),
         .init("GET /v1/health/nodes", "node:read n1", lacking: .hides(#""n1""#)),
         .init("GET /v1/internal/ui/service-topology/*", "service:read web"),
+        .init("GET /v1/internal/ui/routing/*", "service:read web"),
         .init("GET /v1/internal/ui/certificates/*", "service:read web", answer: nil),
         .init("GET /v1/internal/ui/metrics-proxy/*", "", answer: "40", stranger: "403 ACL not found"),
         .init("GET /v1/health/overview", "node:read n1,service:read web", lacking: .hides(#""Name":"web""#)),

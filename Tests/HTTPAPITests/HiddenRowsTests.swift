@@ -18,8 +18,8 @@ enum HiddenRowsException: CaseIterable {
 
     var targets: [String] {
         switch self {
-        case .serviceName: ["catalog/services", "catalog/gateway-services/"]
-        case .chain: ["discovery-chain/"]
+        case .serviceName: ["catalog/services", "catalog/gateway-services/", "internal/ui/routing/way-"]
+        case .chain: ["discovery-chain/", "internal/ui/routing/"]
         case .query: ["query/"]
         case .localID: ["agent/service/", "agent/health/service/id/"]
         }
@@ -148,6 +148,7 @@ enum HiddenRowsException: CaseIterable {
         func arguments(_ path: String) -> [String] {
             if path.contains("/node/") || path.contains("/node-") { return [nodes.seen[0], nodes.hidden[0]] }
             if path.contains("gateway-") { return ["way-in", "way-out"] }
+            if path.contains("routing") { return names + ["way-in", "way-out"] }
             if path.contains("topology") {
                 return services.seen + [services.seen[1] + "?traffic=true", services.hidden[0]]
             }

@@ -242,7 +242,7 @@ final class HiddenRowsWorld {
                 let listener = #"{"Port":\#(8000 + $0),"Protocol":"http","Services":[{"Name":"*"}]}"#
                 await self.put("config", #"{"Kind":"ingress-gateway","Name":"way-in","Listeners":[\#(listener)]}"#)
             },
-            Row(isSeen: true, shownBy: ["catalog/gateway-services/way-out"]) {
+            Row(isSeen: true, shownBy: ["catalog/gateway-services/way-out", "internal/ui/routing/way-out"]) {
                 let services =
                     #"[{"Name":"*"},{"Name":"\#(self.services.hidden[0])"},{"Name":"\#(first)","SNI":"\#($0)","CAFile":"/c"}]"#
                 await self.put("config", #"{"Kind":"terminating-gateway","Name":"way-out","Services":\#(services)}"#)

@@ -76,7 +76,7 @@ extension Registry {
     /// Nil when the entry does not exist. Routes and certificates that do not exist are left out.
     public func apiGateway(_ name: String) -> APIGateway? {
         guard let entry = self.configEntry(.apiGateway, name).value else { return nil }
-        let listeners = entry.fields.list("Listeners").map { GatewayListener($0) }
+        let listeners = entry.gatewayListeners
         let requests = self.configEntries(.httpRoute, mentioning: name).value.map { HTTPRoute($0) }
         let connections = self.configEntries(.tcpRoute, mentioning: name).value.map { TCPRoute($0) }
         var numbers: [Int] = []
@@ -117,14 +117,19 @@ extension Registry {
     }
 }
 
+extension ConfigEntry {
+    /// Of an `api-gateway`.
+    package var gatewayListeners: [GatewayListener] { self.fields.list("Listeners").map { GatewayListener($0) } }
+}
+
 /// A listener as it is written.
-struct GatewayListener {
-    var name: String
+package struct GatewayListener {
+    package var name: String
     /// `*` for all hosts.
     var host: String
-    var port: Int
-    var isHTTP: Bool
-    var usesTLS: Bool
+    package var port: Int
+    package var isHTTP: Bool
+    package var usesTLS: Bool
     var tls: TLSParameters
     var certificates: [(kind: String, name: String)]
     /// Replaces the tokens that rules demand.

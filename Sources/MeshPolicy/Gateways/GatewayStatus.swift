@@ -114,7 +114,7 @@ private struct GatewayListeners {
     private var routesByPort: [Int: [String]] = [:]
 
     init(_ gateway: ConfigEntry, in registry: Registry) {
-        self.all = gateway.fields.list("Listeners").map { GatewayListener($0) }
+        self.all = gateway.gatewayListeners
         self.byName = Dictionary(grouping: self.all, by: \.name)
         for entry in registry.configEntries(.tcpRoute, mentioning: gateway.name).value {
             let route = TCPRoute(entry)

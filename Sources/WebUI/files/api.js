@@ -156,7 +156,7 @@ export async function watchConnection(signal) {
  * @param {(error: Refusal) => void} refuse called once, instead of `show`, for an answer that repeating does not change
  * @param {number} [every] asks again after so many seconds instead of waiting for a change. A browser has six connections
  *   for all tabs, so a page waits for one or two answers only.
- * @param {number} [quiet] how many seconds that are while no service, node or check changes
+ * @param {number} [quiet] how many seconds that are while no service, node or check changes, unless `show` says otherwise
  */
 export async function follow(path, show, signal, refuse, every = 0, quiet = Math.max(every, 30)) {
   const mark = path.includes('?') ? '&' : '?'
@@ -197,7 +197,7 @@ export async function follow(path, show, signal, refuse, every = 0, quiet = Math
     index = answer.index < index ? 0 : answer.index
     failures = 0
     if (answer.hasLeader) isStale = false
-    seconds = 60
+    seconds = every ? quiet : 60
     // A mistake in one answer's drawing must not end the page's connection.
     try {
       // A large answer is read and drawn only when it differs.
@@ -207,7 +207,7 @@ export async function follow(path, show, signal, refuse, every = 0, quiet = Math
     } catch (error) { reportError(error) }
     // Large answers are asked for less often, so that an open page costs the servers little.
     const least = Math.max(1000 * every, 1000, last.length / 500)
-    if (every) await news(least, 1000 * quiet, signal)
+    if (every) await news(least, 1000 * seconds, signal)
     else await sleep(least, signal)
   }
 }

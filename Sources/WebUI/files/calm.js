@@ -3,6 +3,7 @@
 import { followJournal, get } from './api.js'
 import { h } from './dom.js'
 import { moment } from './history.js'
+import { absences } from './past.js'
 import { to, toNode, toService } from './places.js'
 import { clock, span } from './since.js'
 
@@ -15,7 +16,7 @@ const tops = [10, 6, 0], kinds = ['p', 'w', 'c']
 /**
  * @param {AbortSignal} signal
  * @param {() => void} changed called when there is more to draw
- * @returns {() => any} draws it
+ * @returns {(nodes: number) => any} draws it, for a cluster with so many nodes
  */
 export function calm(signal, changed) {
   /** @type {any[]|undefined} */
@@ -27,12 +28,14 @@ export function calm(signal, changed) {
   get('operator/servers', signal).then(({ value }) => { cluster = value; changed() }, () => {})
   get('connect/ca/roots', signal).then(({ value }) => { roots = value.Roots; changed() }, () => {})
 
-  return () => {
+  return nodes => {
     if (!rows) return null
     const now = Date.now()
     // A journal that is younger, or has more rows than were asked for, tells of a shorter time.
     const begin = rows.length === most ? Math.max(now - day, +new Date(rows[rows.length - 1].Time)) : now - day
-    const { parts, last } = past(rows, begin, now)
+    // Before its first node, there was no cluster.
+    const [gap] = absences(rows.filter(row => row.Kind === 'node'), nodes), born = gap?.[0] === 0 ? Math.min(now, Math.max(begin, gap[1])) : begin
+    const { parts, last } = past(rows, born, now)
     const next = soonest(cluster, roots)
     const fact = (term, ...what) => h('div', { key: term }, h('dt', {}, term), h('dd', {}, what))
     // What has just failed has its width, too.
@@ -42,6 +45,7 @@ export function calm(signal, changed) {
     return h('section', { class: 'calm', 'aria-label': 'The last day', key: 'calm' },
       h('svg', { class: 'sky', viewBox: '0 0 1440 12', preserveAspectRatio: 'none', role: 'img',
         'aria-label': last ? 'When something failed or warned' : 'Nothing failed' },
+      born > begin && h('path', { class: 'n', d: block(0, place(born), 11) }),
       parts.map(({ state, from, to }) => h('path', { class: kinds[state], d: block(Math.min(place(from), 1440 - least), Math.max(place(to), place(from) + least), tops[state]) }))),
       h('div', { class: 'hours', 'aria-hidden': 'true' }, ticks.map(at => h('span', {}, clock(at).slice(0, 5)))),
       h('dl', { class: 'ahead' },

@@ -2,9 +2,11 @@
 
 import { connection, follow, followJournal, get, send, token } from './api.js'
 import { ask } from './dialog.js'
+import { diagnosis, examine, findings } from './doctor.js'
 import { count, h, list, many, patch, sign } from './dom.js'
 import { moment } from './history.js'
 import { size } from './keytree.js'
+import { absences } from './past.js'
 import { to, toNode } from './places.js'
 
 /**
@@ -24,7 +26,7 @@ export function open(main, signal) {
   /** @type {Cluster|undefined} */
   let cluster
   let refusal, nodes, roots, said = ''
-  /** When nodes were lost and found within the last hour; nothing if the token may not see all. @type {any[]|undefined} */
+  /** When nodes were registered, lost and found within the last hour; nothing if the token may not see all. @type {any[]|undefined} */
   let lost
   const page = { title: 'Cluster', heard: '', draw }
 
@@ -32,16 +34,16 @@ export function open(main, signal) {
   follow('health/nodes', value => { nodes = value; draw() }, signal, () => {}, 60)
   follow('connect/ca/roots', value => { roots = value.Roots; draw() }, signal, () => {}, 60)
   followJournal('kind=node&since=1h', 2000, (rows, isFiltered) => {
-    lost = isFiltered ? undefined : rows.filter(row => row.Action === 'lost' || row.Action === 'found')
+    lost = isFiltered ? undefined : rows
     draw()
   }, signal)
 
+  examine(signal, draw)
+
   function draw() {
     if (signal.aborted) return
-    if (refusal && !cluster) {
-      return patch(main, h('h1', {}, 'Cluster'), h('p', {}, refusal.status === 403 ? 'The servers need a token with the right operator:read.' : refusal.message))
-    }
-    if (!cluster) return
+    if (refusal?.status === 403 && !cluster) return patch(main, h('h1', {}, 'Cluster'), h('p', {}, 'The servers need a token with the right operator:read.'))
+    if (!cluster) return (refusal || findings().length) && patch(main, h('header', { class: 'title' }, h('div', {}, h('h1', {}, 'Cluster'), h('p', {}, refusal?.message))), diagnosis())
     const [text, about] = headline(cluster)
     page.title = text
     page.heard = text
@@ -50,14 +52,15 @@ export function open(main, signal) {
       h('header', { class: 'title' }, h('div', {}, h('h1', {}, text), h('p', {}, about, said && h('span', { role: 'status' }, ` ${said}`))),
         h('div', { class: 'tools' }, h('button', { type: 'button', disabled: isOff, onclick: snapshot }, 'Save a snapshot'),
           cluster.Servers.filter(server => server.Voter).length > 1 && h('button', { type: 'button', disabled: isOff, onclick: () => handOver() }, 'Hand over the lead…'))),
-      servers(cluster), h('div', { class: 'three' }, writes(cluster), versions(), ahead(cluster))))
+      diagnosis(), servers(cluster), h('div', { class: 'three' }, writes(cluster), versions(), ahead(cluster))))
   }
 
   /** @param {Cluster} cluster */
-  const servers = cluster => h('section', { 'aria-labelledby': 'servers' },
+  const servers = cluster => h('section', { 'aria-labelledby': 'servers', key: 'servers' },
     h('header', {}, h('h2', { id: 'servers' }, 'Servers'), h('span', { class: 'dim small wide' }, 'last hour')),
     h('table', { class: 'servers' },
       h('thead', {}, h('tr', {}, h('th', { class: 'state', scope: 'col' }, h('span', { class: 'hidden' }, 'Health')), h('th', { scope: 'col' }, 'Server'),
+        h('th', { class: 'wide', scope: 'col' }, 'Serai'),
         h('th', { class: 'num most', scope: 'col' }, 'Entries behind'), h('th', { class: 'num wide', scope: 'col' }, 'Heard'), h('th', { class: 'num', scope: 'col' }, 'A write takes'),
         h('th', { class: 'num wide', scope: 'col' }, 'Disk free'), h('th', { class: 'wide', scope: 'col' }, 'Like this since'), h('th', { class: 'wide hour', scope: 'col' }, 'Answered'))),
       h('tbody', {}, cluster.Servers.map(server => {
@@ -68,6 +71,7 @@ export function open(main, signal) {
           h('td', {}, sign(stateOf(server))),
           h('td', {}, h('a', { href: toNode(server.Name) }, server.Name), h('small', {}, role(server, cluster)),
             !server.Reachable && !server.Leader && cluster.HasLeader && h('button', { type: 'button', class: 'remove', disabled: connection.lost !== null, onclick: () => remove(server) }, 'Remove…')),
+          h('td', { class: 'wide' }, versionOf(nodes?.find(node => node.Name === server.Name)) || h('span', { class: 'dim' }, '?')),
           h('td', { class: 'num most' }, server.Leader ? '' : count(server.EntriesBehind)),
           h('td', { class: 'num wide' }, server.Leader ? '' : server.LastContactMilliseconds >= 86_400_000 ? 'never' : `${ago(server.LastContactMilliseconds)} ago`),
           h('td', { class: 'num' }, time == null ? h('span', { class: 'dim' }, figures ? 'no write' : '?') : isSlow(server) ? h('b', { class: 'warning' }, ms(time)) : ms(time)),
@@ -82,16 +86,18 @@ export function open(main, signal) {
     if (!lost) return null
     const start = Date.now() - 3600_000
     const place = row => Math.max(0, Math.min(60, (+new Date(row.Time) - start) / 60_000))
-    const own = lost.filter(row => row.Node === name).reverse()
+    const all = lost.filter(row => row.Node === name), own = all.filter(row => row.Action === 'lost' || row.Action === 'found').reverse()
+    const [gap] = absences(all, 1), born = gap?.[0] === 0 ? Math.min(59.5, place({ Time: gap[1] })) : 0
     const blocks = []
-    let from = own[0]?.Action === 'found' || !own.length && !isHere ? 0 : undefined
+    // The first answer of a new node is a row, too.
+    let from = own[0]?.Action === 'found' && own[0].Before || !own.length && !isHere ? born : undefined
     for (const row of own) {
       if (row.Action === 'lost') from ??= place(row)
       else if (from !== undefined) { blocks.push([from, place(row)]); from = undefined }
     }
     if (from !== undefined) blocks.push([from, 60])
-    return h('svg', { class: 'sky', viewBox: '0 0 60 12', preserveAspectRatio: 'none', role: 'img', 'aria-label': blocks.length ? `did not answer ${many(blocks.length, 'time')}` : 'answered all hour' },
-      h('path', { class: 'p', d: 'M0 10h60v2h-60z' }), blocks.map(([from, to]) => h('path', { class: 'c', d: `M${from} 0H${Math.max(to, from + 0.5)}V12H${from}z` })))
+    return h('svg', { class: 'sky', viewBox: '0 0 60 12', preserveAspectRatio: 'none', role: 'img', 'aria-label': blocks.length ? `did not answer ${many(blocks.length, 'time')}` : born ? 'answered since it was registered' : 'answered all hour' },
+      h('path', { class: 'n', d: 'M0 11h60v1H0z' }), h('path', { class: 'p', d: `M${born} 10H60v2H${born}z` }), blocks.map(([from, to]) => h('path', { class: 'c', d: `M${from} 0H${Math.max(to, from + 0.5)}V12H${from}z` })))
   }
 
   /** The last hour of writes, a line for each server. @param {Cluster} cluster */
@@ -124,16 +130,17 @@ export function open(main, signal) {
     if (!nodes?.length) return null
     const found = new Map()
     for (const node of nodes) {
-      const version = node.Meta?.['consul-version']
+      const version = versionOf(node)
       if (version) found.set(version, (found.get(version) ?? 0) + 1)
     }
     const rows = [...found].sort(([a], [b]) => b.localeCompare(a, 'en', { numeric: true })).slice(0, 6)
     const all = rows.reduce((sum, [, number]) => sum + number, 0)
-    return all > 0 && h('section', { 'aria-labelledby': 'versions', key: 'versions' }, h('header', {}, h('h2', { id: 'versions' }, `Versions of ${many(all, 'node')}`)),
+    return all > 0 && h('section', { 'aria-labelledby': 'versions', key: 'versions' }, h('header', {}, h('h2', { id: 'versions' }, `Serai on ${many(all, 'node')}`)),
       h('div', { class: 'share' }, rows.map(([version, number]) => [h('span', {}, version),
         h('svg', { viewBox: '0 0 100 1', preserveAspectRatio: 'none', 'aria-hidden': 'true' }, h('path', { d: `M0 0h${Math.max(0.5, number / all * 100)}v1H0z` })),
         h('span', { class: 'num' }, number === all ? count(number) : h('a', { href: `${to('nodes')}?filter=version:${encodeURIComponent(version)}` }, count(number)))])),
-      h('p', { class: 'under' }, 'The version of Consul that they correspond to.'))
+      h('p', { class: 'under' }, found.has('unknown') && 'Releases up to 0.3.0 do not tell their version. ',
+        `To clients of Consul they answer as ${list([...new Set(nodes.map(node => node.Meta?.['consul-version']).filter(Boolean))].slice(0, 4))}.`))
   }
 
   /** @param {Cluster} cluster */
@@ -196,6 +203,9 @@ export function open(main, signal) {
 /** @param {Cluster} cluster @returns {Cluster} */
 const sorted = cluster => ({ ...cluster, Servers: [...cluster.Servers].sort((a, b) => a.Name.localeCompare(b.Name, 'en', { numeric: true })) })
 
+/** The version of Serai on a node. Nothing for a node without an agent. */
+const versionOf = node => node?.Meta?.['serai-version'] ?? (node?.Meta?.['consul-version'] && 'unknown')
+
 /** One slow write makes a quiet minute slow, so two of the last three finished ones must be. @param {Server} server */
 const isSlow = server => (server.Figures?.WriteMilliseconds ?? []).slice(-4, -1).filter(time => (time ?? 0) >= slow).length > 1
 
@@ -217,9 +227,9 @@ function headline(cluster) {
   if (!cluster.HasLeader) return ['The cluster has no leader', `Nothing can be written. ${lost.length ? `${list(lost)} ${lost.length === 1 ? 'does' : 'do'} not answer. ` : ''}${Math.floor(voters / 2) + 1} of ${voters} servers must reach each other.`]
   const can = spare === 0 ? 'can lose no server' : `can lose ${spare === 1 ? 'one server' : `${count(spare)} servers`}`
   if (lost.length) return [`${list(lost)} ${lost.length === 1 ? 'does' : 'do'} not answer`, `The cluster works, and ${can.replace('no server', 'no other server').replace('one server', 'one more')}.`]
-  if (voters === 1) return ['The cluster is well, with its only server', 'While this server is away, nothing can be read or written. Three servers can lose one.']
+  if (voters === 1) return [findings().length ? 'The cluster has only one server' : 'The cluster is well, with its only server', 'While this server is away, nothing can be read or written. Three servers can lose one.']
   const slowly = servers.filter(server => stateOf(server) === 'warning')
-  const text = `The cluster ${slowly.length ? '' : 'is well and '}${can}`
+  const text = `The cluster ${slowly.length || findings().length ? '' : 'is well and '}${can}`
   if (!slowly.length) return [text, `${many(voters, 'server')} vote. ${Math.floor(voters / 2) + 1} of them must agree on each write.`]
   /** @param {Server[]} all @param {string} one @param {string} more */
   const say = (all, one, more) => all.length > 0 && `${list(all.map(server => server.Name))} ${all.length === 1 ? one : more}.`

@@ -130,6 +130,9 @@ const names = { critical: 'fails', warning: 'warns', passing: 'passes', maintena
 export const sign = state => h('svg', { class: `sign ${state}`, role: 'img', 'aria-label': names[state] },
   h('use', { href: `#${state}` }))
 
+/** Marks a service that has routing. @param {{Routing?: string[]}|undefined} line */
+export const routed = line => line?.Routing && h('svg', { class: 'routed', role: 'img', 'aria-label': `has ${list(line.Routing)}` }, h('use', { href: '#routed' }))
+
 /**
  * The health of instances as a skyline, the worst first. Each part has at least 2 px.
  * @param {{critical: number, warning: number, maintenance: number, all: number}} count

@@ -7,18 +7,18 @@ const worst = ['passing', 'warning', 'critical', 'maintenance']
 /**
  * A service of `/v1/health/overview`.
  * @typedef {{Name: string, Kind?: string, Tags?: string[], Instances: number, Critical?: number, Warning?: number,
- *   Maintenance?: number, ByNode?: number, CalledBy?: string[], Says?: Saying[], SaysMore?: number}} Line
+ *   Maintenance?: number, ByNode?: number, CalledBy?: string[], Says?: Saying[], SaysMore?: number, Routing?: string[]}} Line
  * @typedef {{Check: string, Status: string, Output: string, Count: number}} Saying
  * @typedef {{kind: 'service'|'node', name: string, state: string, words: string, says: Saying[], more: number,
- *   line?: Line, hits: Line[],
+ *   line?: Line, instances?: number, hits: Line[],
  *   since?: import('./since.js').Since}} Cause
  */
 
-/** @param {Line} line */
+/** @param {any} line anything that counts its instances as a `Line` does */
 export const stateOf = line =>
   line.Critical ? 'critical' : line.Warning ? 'warning' : line.Maintenance ? 'maintenance' : 'passing'
 
-/** "4 of 6 fail", or only the number of instances when all pass. @param {Line} line @param {string} [what] */
+/** "4 of 6 fail", or only the number of instances when all pass. @param {any} line @param {string} [what] */
 export function words(line, what = '') {
   const all = line.Instances
   const part = number => number < all ? `${count(number)} of ${count(all)}` : all > 1 ? `All ${count(all)}` : what ? 'The only' : '1'
@@ -39,6 +39,12 @@ export const sky = line => ({
  * @type {(overview: any) => Line[]}
  */
 export const troubled = once(overview => overview.Services.filter(line => line.Critical || line.Warning || line.Maintenance))
+
+/** All services, and the names that only have routing. @type {(overview: any) => Line[]} */
+export const allLines = once(overview => overview.Virtual ? [...overview.Services, ...overview.Virtual] : overview.Services)
+const byName = once(overview => new Map(allLines(overview).map(line => [line.Name, line])))
+/** The same by their names. @returns {Map<string, Line>} */
+export const linesOf = overview => overview ? byName(overview) : new Map()
 
 /** Works once for each answer, because the page is drawn again and again. @template T @param {(answer: any) => T} work @returns {(answer: any) => T} */
 function once(work) {

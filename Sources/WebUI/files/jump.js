@@ -2,6 +2,7 @@
 
 import { get } from './api.js'
 import { h, patch } from './dom.js'
+import { allLines } from './health.js'
 import { read, to, toKey, toNode, toService } from './places.js'
 
 /** @typedef {{name: string, what: string, address: string}} Place */
@@ -16,7 +17,7 @@ export function jump(overview, go) {
   /** @type {Place[]} */
   const pages = [...document.querySelectorAll('[data-page]')].map(link => ({ name: link.firstChild?.textContent?.trim() ?? '', what: 'page', address: /** @type {HTMLAnchorElement} */ (link).href }))
   pages.push({ name: 'Keys of the keyboard', what: 'help', address: '?' })
-  const services = (overview?.Services ?? []).map(({ Name }) => ({ name: Name, what: 'service', address: toService(Name) }))
+  const services = (overview ? allLines(overview) : []).map(({ Name }) => ({ name: Name, what: 'service', address: toService(Name) }))
   /** @type {Place[]} */
   let nodes = []
   /** @type {Place[]} */

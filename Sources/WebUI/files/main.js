@@ -1,12 +1,13 @@
 // The frame of all pages: which page is open, the connection, the token, the theme and the keyboard.
 
 import { connection, follow, onConnection, Refusal, tellNews, token, watchConnection } from './api.js'
+import { notice } from './doctor.js'
 import { cut, h, patch } from './dom.js'
 import { causes, stateOf, troubled } from './health.js'
 import { actions, copy, hasLetters, help, jump, nameIn } from './jump.js'
-import { forget, remember, roots } from './past.js'
+import { arrivals, forget, remember, roots } from './past.js'
 import { datacenter, read } from './places.js'
-import { clock, goOn, isUnsure, note } from './since.js'
+import { clock, goOn, isUnsure, note, pause } from './since.js'
 
 /** Each page has a script of its own, so that the first one opens soon. index.html names those that most people need. */
 const scripts = {
@@ -86,6 +87,7 @@ function due() {
 
 function draw() {
   if (!page) return place && notes()
+  if (state.overview) notice(`${connection.isLeaderless} ${!connection.lost} ${state.overview.Nodes.map(node => node.Name)} ${troubled(state.overview).map(line => line.Critical === line.Instances ? line.Name : '').join('')}`)
   if (state.refusal && !state.overview) patch(main, h('h1', {}, 'Nothing to see'), h('p', { class: 'dim' }, state.refusal.message))
   else page.draw({ ...state, isPartial: hasAccessLists && (!token.get() || state.isFiltered) })
   const title = `${page.title} · Serai ${datacenter}`
@@ -144,7 +146,7 @@ addEventListener('pageshow', event => {
 // MARK: what the servers say
 
 let askedAt = 0
-/** Something has changed while something fails, and the journal may tell more of it. */
+/** Something has changed, and the journal may tell more of it. */
 let hasNews = false
 
 async function askJournal(signal) {
@@ -161,6 +163,8 @@ async function askJournal(signal) {
 function start() {
   askedAt = 0
   forget()
+  // What another token sees for the first time has not happened just now.
+  pause()
   following.abort()
   following = new AbortController()
   state.refusal = null
@@ -174,6 +178,8 @@ function watchHealth() {
   follow('health/overview', (overview, isFiltered) => {
     heardAt = Date.now()
     const isNew = overview !== state.overview
+    // The journal knows when they came, and when a failure ended.
+    if (isNew && (arrivals('service', overview.Services) || state.overview && (overview.NodeCount !== state.overview.NodeCount || causes(state.overview).length))) hasNews = true
     Object.assign(state, { overview, isFiltered })
     if (isNew) {
       const states = new Map(troubled(overview).map(line => [`service ${line.Name}`, stateOf(line)]))
@@ -186,7 +192,7 @@ function watchHealth() {
     const isWell = !causes(overview).length
     hasNews ||= isNew && !isWell
     if (!askedAt || (hasNews || isUnsure()) && Date.now() - askedAt > (hasNews ? 5000 : 60_000)) askJournal(following.signal)
-    return isWell || place.page !== 'now' ? 60 : 10
+    return hasNews ? 5 : isWell || place.page !== 'now' ? 60 : 10
   }, watching.signal, error => {
     // Without this token, the page shows at least what everybody may see.
     if (door && error.status === 403 && /ACL not found/.test(error.message) && token.get()) {

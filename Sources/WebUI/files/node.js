@@ -1,8 +1,8 @@
 // One node: whether it answers, what fails on it, its services, and how it is registered.
 
 import { follow, followJournal, get } from './api.js'
-import { count, h, many, patch, sign } from './dom.js'
-import { says, stateOfChecks } from './health.js'
+import { count, h, many, patch, routed, sign } from './dom.js'
+import { linesOf, says, stateOfChecks } from './health.js'
 import { changes, moment } from './history.js'
 import { outputs } from './now.js'
 import { toNode, toService } from './places.js'
@@ -87,12 +87,13 @@ export function open(main, signal, { name = '', section }) {
     return h('section', { 'aria-labelledby': 'services', key: 'services' }, h('header', {}, h('h2', { id: 'services' }, 'Services')),
       words(services.flatMap(one => one.bad)),
       !services.length ? h('p', { class: 'dim' }, 'No service is registered on it.')
-      : h('table', {}, h('thead', {}, h('tr', {}, h('th', { class: 'state', scope: 'col' }, h('span', { class: 'hidden' }, 'Health')),
+      : h('table', { class: 'lined' }, h('thead', {}, h('tr', {}, h('th', { class: 'state', scope: 'col' }, h('span', { class: 'hidden' }, 'Health')),
         h('th', { scope: 'col' }, 'Service'), h('th', { class: 'num', scope: 'col' }, 'Port'), h('th', { scope: 'col' }, 'Checks'))),
         h('tbody', {}, services.map(one => h('tr', { key: one.id },
-          h('td', {}, sign(one.state)), h('td', {}, h('a', { href: toService(one.name) }, one.name), one.id !== one.name && h('small', { class: 'dim' }, ` ${one.id}`)),
+          h('td', {}, sign(one.state)), h('td', { class: 'cut' }, h('div', {}, h('a', { href: toService(one.name), title: one.name }, one.name), routed(linesOf(overview).get(one.name))),
+            one.id !== one.name && h('small', { class: 'dim', title: one.id }, one.id)),
           h('td', { class: 'num' }, one.port || ''),
-          h('td', {}, one.bad.length ? one.bad.map(check => check.Name || check.CheckID).join(', ')
+          h('td', {}, one.bad.length ? h('span', { title: names(one.bad) }, names(one.bad))
             : h('span', { class: 'dim' }, one.state !== 'passing' ? one.state === 'maintenance' ? 'away with the node' : 'fails with the node' : one.checks ? one.checks === 1 ? 'passes' : `${many(one.checks, 'check')} pass` : 'none')))))))
   }
 
@@ -122,6 +123,8 @@ export function open(main, signal, { name = '', section }) {
   }
   return page
 }
+
+const names = checks => checks.map(check => check.Name || check.CheckID).join(', ')
 
 /** The worst service first. The checks of a sidecar count for its service. */
 function instances({ Services, Checks }) {

@@ -4,6 +4,7 @@ import { follow, get } from './api.js'
 import { h, patch, skyline } from './dom.js'
 import { causes, says, words as wordsOf } from './health.js'
 import { beside } from './now.js'
+import { arrivals } from './past.js'
 import { toNode } from './places.js'
 import { marked, rows } from './rows.js'
 import { age, since } from './since.js'
@@ -17,7 +18,9 @@ const byName = (a, b) => a.Name < b.Name ? -1 : a.Name > b.Name ? 1 : 0
 /** Nodes that fail, then nodes with services that fail. */
 const rank = line => ['critical', 'warning', 'maintenance', 'passing'].indexOf(line.Status) + (line.Status === 'passing' && !line.Critical && !line.Warning ? 1 : 0)
 const zone = line => line.Meta.zone ?? line.Meta['availability-zone'] ?? line.Meta.region ?? ''
-const version = line => line.Meta['consul-version'] ?? ''
+/** Releases of Serai up to 0.3.0 only tell the version of Consul that they answer as. */
+const version = line => line.Meta['serai-version'] ?? (consul(line) && 'unknown')
+const consul = line => line.Meta['consul-version'] ?? ''
 
 export function open(main, signal) {
   /** @type {Line[]|undefined} */
@@ -36,7 +39,7 @@ export function open(main, signal) {
     },
     columns: [
       { text: 'Health', order: 'Status' }, { text: 'Node', order: 'Name' }, { text: 'Services', order: 'Services' },
-      { text: 'Since', kind: 'most' }, { text: 'Address', kind: 'wide' }, { text: 'Version', order: 'Version', kind: 'wide' },
+      { text: 'Since', kind: 'most' }, { text: 'Address', kind: 'wide' }, { text: 'Serai', order: 'Version', kind: 'wide' }, { text: 'As Consul', kind: 'wide' },
       { text: 'Zone', order: 'Zone', kind: 'wide' },
     ],
     stateOf: line => line.Status, fits: term => line => fits(line, term), row,
@@ -52,6 +55,7 @@ export function open(main, signal) {
   })
   follow('health/nodes', (value, isFiltered) => {
     for (const line of value) line.Meta ??= {}
+    if (lines !== value) arrivals('node', value)
     lines = value
     isPartial = isFiltered
     draw(lines, isPartial)
@@ -98,7 +102,7 @@ function fits(line, term) {
   const place = term.indexOf(':')
   const [key, text] = [term.slice(0, place), term.slice(place + 1)]
   if (key === 'status') return line.Status.startsWith(text)
-  if (key === 'version') return version(line).startsWith(text)
+  if (key === 'version') return version(line).startsWith(text) || consul(line).startsWith(text)
   if (key === 'zone') return zone(line).toLowerCase().startsWith(text)
   const known = place > 0 ? Object.entries(line.Meta).find(([name]) => name.toLowerCase() === key) : undefined
   if (known) return known[1].toLowerCase().startsWith(text)
@@ -136,5 +140,6 @@ function row(line, place, word) {
     h('td', { class: 'most' }, from?.isExact && age(from.at)),
     h('td', { class: 'wide mono', title: line.Address }, marked(line.Address, word)),
     h('td', { class: 'wide' }, version(line)),
+    h('td', { class: 'wide dim' }, consul(line)),
     h('td', { class: 'wide', title: zone(line) }, zone(line)))
 }

@@ -1,8 +1,9 @@
 // Now: what is wrong, since when, and who is hit by it.
 
-import { count, h, list, many, patch, sign, skyline } from './dom.js'
+import { diagnosis, examine, findings } from './doctor.js'
+import { count, h, many, patch, sign, skyline } from './dom.js'
 import { headline, sky, stateOf, troubled, words } from './health.js'
-import { axis, past, prior, roots } from './past.js'
+import { axis, birth, past, prior, roots } from './past.js'
 import { to, toNode, toService } from './places.js'
 import { age, clock, complete, seen } from './since.js'
 
@@ -12,7 +13,7 @@ const most = 100
 let told = (source, destination) => ''
 
 export function open(main, signal) {
-  /** The last day, which is only shown while all is well. @type {(() => any)|undefined} */
+  /** The last day, which is only shown while all is well. @type {((nodes: number) => any)|undefined} */
   let day
   let isAsked = false
   /** Begins when somebody is hit. */
@@ -22,18 +23,20 @@ export function open(main, signal) {
     const { calm } = await import('./calm.js')
     if (!signal.aborted) day = calm(signal, () => { if (!signal.aborted && page.state) page.draw(page.state) })
   }
-  return {
+  examine(signal, () => { if (page.state) page.draw(page.state) })
+  const page = {
     title: 'Now',
     /** What was drawn last. @type {any} */
     state: null,
     draw(state) {
       const { overview, isPartial } = this.state = state
-      if (!overview) return
+      // Without servers, only the doctor may have an answer.
+      if (!overview) return findings().length && patch(main, h('div', { class: 'now alone' }, h('header', { class: 'title' }, h('h1', {}, trouble())), diagnosis()))
       const all = roots(overview)
       // The latest failure first. `sort` keeps what fails before what warns.
       all.sort((a, b) => (a.state === 'critical' ? 0 : 1) - (b.state === 'critical' ? 0 : 1) || +(b.since?.at ?? 0) - +(a.since?.at ?? 0))
       const isHidden = isPartial && !overview.ServiceCount
-      const text = isHidden ? 'Nothing that you may see' : headline(all, isPartial)
+      const text = !all.length && findings().length ? trouble() : isHidden ? 'Nothing that you may see' : headline(all, isPartial)
       const failing = all.filter(cause => cause.state === 'critical').length
       this.title = failing ? `${count(failing)} failing` : text
       this.heard = text
@@ -45,17 +48,23 @@ export function open(main, signal) {
       }), () => { counting = null })
       const isCalm = !all.length && overview.ServiceCount > 0
       if (isCalm && !isAsked) askDay(this).catch(() => { isAsked = false })
+      // A warning about the cluster must not push a failing service out of sight.
+      const isUrgent = findings().some(one => !all.length || one.Severity === 'critical')
       patch(main, h('div', { class: seen.length ? 'now' : 'now alone' },
         h('header', { class: 'title' }, h('div', {}, h('h1', {}, text), h('p', {}, isHidden ? hidden : rest(overview, all)))),
-        h('div', {}, all.length > 0 && axis(),
+        isUrgent && diagnosis(),
+        h('div', { key: 'causes' }, all.length > 0 && axis(),
           all.slice(0, most).map((cause, place) => article(cause, !isLong || place < 3)),
           all.length > 0 && recovered(all).map(again),
           all.length > most && h('p', {}, `${count(all.length - most)} more are on the page `, h('a', { href: to('services') }, 'Services'), '.'),
-          isCalm && day?.()),
+          isCalm && day?.(overview.NodeCount), !isUrgent && diagnosis()),
         seen.length > 0 && log()))
     },
   }
+  return page
 }
+
+const trouble = () => `The cluster has ${findings().length === 1 ? 'a problem' : many(findings().length, 'problem')}`
 
 /** What has failed stays for a while, so that nobody looks for it. */
 const stay = 600_000
@@ -112,12 +121,12 @@ function article(cause, isOpen) {
  */
 export function beside(cause, ...more) {
   const { kind, name, state, since } = cause
-  const hour = past(cause), changes = prior(cause)
+  const hour = past(cause), changes = prior(cause), born = birth(cause)
   const part = (title, what) => h('div', { key: title }, h('h3', {}, title), what)
   return [
     h('div', { key: 'name' }, h('h2', {}, name), h('p', { class: state !== 'passing' && state }, cause.words, since && ` since ${since.isExact ? clock(since.at) : `before ${clock(since.at).slice(0, 5)}`}`)),
     cause.says.length > 0 && h('div', { key: 'says' }, outputs(cause.says, cause.more)),
-    hour && part('Last hour', hour.line),
+    hour && part('Last hour', [hour.line, born && h('p', { class: 'under' }, `Registered at ${clock(new Date(born))}.`)]),
     cause.hits.length > 0 && part('Hits', hits(cause)),
     changes.length > 0 && part('Changed just before', h('ul', { class: 'prior' }, changes)),
     more,

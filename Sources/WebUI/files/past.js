@@ -3,7 +3,7 @@
 import { get } from './api.js'
 import { h } from './dom.js'
 import { causes } from './health.js'
-import { told } from './history.js'
+import { folded, likeness } from './history.js'
 import { clock, learn, since, span } from './since.js'
 
 const hour = 3600_000, most = 2000
@@ -18,14 +18,65 @@ let others = []
 let isKnown = false
 /** The rows of each service and node in `health`, the latest first. @type {Map<string, any[]>} */
 let owned = new Map()
+/** The same for their registrations. @type {Map<string, any[]>} */
+let registered = new Map()
+/** The names in the last list of each kind. @type {Map<string, Set<string>>} */
+const listed = new Map()
+/** When a name came while the page was open. The journal is asked only seconds later. @type {Map<string, number>} */
+const arrived = new Map()
 
 /** Forgets what another token saw. */
 export function forget() {
   health = []
   others = []
   owned = new Map()
+  registered = new Map()
+  listed.clear()
+  arrived.clear()
   isKnown = false
 }
+
+/** Notes what is new in a list of all services or nodes. True if there is something. @param {string} kind @param {{Name: string}[]} lines */
+export function arrivals(kind, lines) {
+  const before = listed.get(kind), fresh = before ? lines.filter(line => !before.has(line.Name)) : []
+  listed.set(kind, new Set(lines.map(line => line.Name)))
+  for (const [name, at] of arrived) if (at < Date.now() - hour) arrived.delete(name)
+  for (const line of fresh) arrived.set(`${kind} ${line.Name}`, Date.now())
+  return fresh.length > 0
+}
+
+/**
+ * When nothing of something was registered.
+ * @param {any[]} rows of the journal: the registrations of its instances or nodes, the latest first
+ * @param {number} count how many of them there are now
+ * @returns {[number, number][]} from and to, in ms since 1970
+ */
+export function absences(rows, count) {
+  const keyOf = row => `${row.Node} ${row.Name}`, ordered = [...rows].reverse()
+  const first = new Map(rows.map(row => [keyOf(row), row])), last = new Map(ordered.map(row => [keyOf(row), row]))
+  // One that the journal does not name was there all the time.
+  if (count > [...last.values()].filter(row => row.Action !== 'deleted').length) return []
+  const there = new Set([...first.keys()].filter(key => first.get(key).Action !== 'created'))
+  /** @type {[number, number][]} */
+  const found = there.size ? [] : [[0, Infinity]]
+  for (const row of ordered) {
+    const at = +new Date(row.Time), wasEmpty = !there.size
+    if (row.Action === 'deleted') there.delete(keyOf(row))
+    else there.add(keyOf(row))
+    if (wasEmpty && there.size) found[found.length - 1][1] = at
+    else if (!wasEmpty && !there.size) found.push([at, Infinity])
+  }
+  return found
+}
+
+/** @param {{kind: string, name: string, instances?: number, line?: any}} cause @returns {[number, number][]} */
+function absencesOf({ kind, name, instances, line }) {
+  const found = absences(registered.get(`${kind} ${name}`) ?? [], instances ?? line?.Instances ?? 1), at = arrived.get(`${kind} ${name}`)
+  return found.length || !at ? found : [[0, at]]
+}
+
+/** When it was registered, if that was within the last hour. @param {any} cause */
+export const birth = cause => absencesOf(cause).map(([, to]) => to).filter(Number.isFinite).at(-1)
 
 /** Reads what is new in the journal. Older servers have none, and then the page only knows what it has seen. @param {AbortSignal} signal */
 export async function remember(signal) {
@@ -41,14 +92,18 @@ export async function remember(signal) {
   if (signal.aborted) return
   health = found[0]
   others = found[1]
-  owned = new Map()
-  for (const row of health.filter(isHealth)) {
-    const name = owner(row)
-    owned.set(name, owned.get(name) ?? [])
-    owned.get(name)?.push(row)
-  }
+  owned = grouped(health.filter(isHealth), owner)
+  registered = grouped([...health, ...others].filter(row => row.Name && (row.Kind === 'service' || row.Kind === 'node')),
+    row => `${row.Kind} ${row.Service || row.Node}`)
   isKnown = true
   learn(health.filter(isHealth), from, asked)
+}
+
+/** @param {any[]} rows @param {(row: any) => string} keyOf @returns {Map<string, any[]>} in the order of the rows */
+function grouped(rows, keyOf) {
+  const groups = new Map()
+  for (const row of rows) if (!groups.get(keyOf(row))?.push(row)) groups.set(keyOf(row), [row])
+  return groups
 }
 
 const isHealth = row => row.Kind === 'check' || row.Action === 'lost' || row.Action === 'found'
@@ -81,14 +136,15 @@ export function roots(overview) {
 
 const owner = row => row.Kind === 'check' && row.Service ? `service ${row.Service.replace(/-sidecar-proxy$/, '')}` : `node ${row.Node}`
 
+/** The place of a time in the last hour. */
+const minute = time => Math.max(0, Math.min(60, (time - Date.now() + hour) / 60_000))
+
 /**
  * The last hour of something: from where to where it was in which state, in minutes.
  * @param {{state: string, since?: import('./since.js').Since}} cause @param {any[]} changes the latest first
  * @returns {{state: string, from: number, to: number}[]}
  */
 function parts(cause, changes) {
-  const start = Date.now() - hour
-  const minute = time => Math.max(0, Math.min(60, (time - start) / 60_000))
   const rows = [...changes].reverse()
   const last = cause.state === 'passing' ? 60 : cause.since?.isExact ? minute(+cause.since.at) : 0
   const stateOf = text => text === 'lost' ? 'critical' : worst.includes(text) ? text : 'passing'
@@ -116,16 +172,21 @@ function parts(cause, changes) {
 
 /** The shortest part that one can see, in minutes. */
 const least = .7
-const tops = { critical: 0, warning: 6, maintenance: 8, passing: 10 }
-const fills = { critical: 'c', warning: 'w', maintenance: 'n', passing: 'p' }
+const tops = { critical: 0, warning: 6, maintenance: 8, passing: 10, absent: 11 }
+const fills = { critical: 'c', warning: 'w', maintenance: 'n', passing: 'p', absent: 'n' }
 
 /**
  * The last hour as a skyline, and how often it failed. Nothing without a journal.
  * @param {any} cause @param {any[]} [changes] those that concern it, the latest first
+ * @param {[number, number][]} [gaps] when it was not registered
  */
-export function past(cause, changes = owned.get(`${cause.kind} ${cause.name}`) ?? []) {
+export function past(cause, changes = owned.get(`${cause.kind} ${cause.name}`) ?? [], gaps = absencesOf(cause)) {
   if (!isKnown) return null
-  const all = parts(cause, changes)
+  let all = parts(cause, changes)
+  for (const [from, to] of gaps.map(gap => gap.map(minute))) {
+    all = [...all.filter(part => part.from < from).map(part => ({ ...part, to: Math.min(part.to, from) })), { state: 'absent', from, to },
+      ...all.filter(part => part.to > to).map(part => ({ ...part, from: Math.max(part.from, to) }))]
+  }
   const times = all.filter(part => part.state === 'critical').length
   return {
     times,
@@ -151,7 +212,8 @@ export function pastOf(service, { node, id, sidecars, state }, isAlone) {
   const changes = [...beside.filter(row => isAlone || ids.includes(row.ServiceID)), ...owned.get(`node ${node}`) ?? []]
     .sort((a, b) => b.at - a.at)
   if (state === 'passing' && !changes.some(isBad)) return null
-  return past({ state, since: changes[0] && { isExact: true, at: new Date(changes[0].at) } }, changes)?.line
+  const own = registered.get(`service ${service}`)?.filter(row => row.Node === node && row.Name === id) ?? []
+  return past({ state, since: changes[0] && { isExact: true, at: new Date(changes[0].at) } }, changes, absences(own, 1))?.line
 }
 
 /** The axis of all these hours. */
@@ -169,15 +231,8 @@ function touches(row, { kind, name }) {
 export function prior(cause) {
   if (!cause.since?.isExact) return []
   const at = +cause.since.at
-  /** @type {Map<string, {row: any, time: number, times: number}>} */
-  const found = new Map()
   const isNear = row => row.at <= at && row.at >= at - before && touches(row, cause)
-  for (const row of [...others.filter(isNear), ...health.filter(row => !isHealth(row) && isNear(row))]) {
-    const time = at - row.at
-    const key = JSON.stringify([row.Kind, row.Service || row.Name, row.Action, row.Before, row.After, row.By])
-    const known = found.get(key)
-    found.set(key, { ...known && known.time < time ? known : { row, time }, times: (known?.times ?? 0) + 1 })
-  }
-  return [...found.values()].sort((a, b) => a.time - b.time).slice(0, 3).map(({ row, time, times }) =>
-    h('li', { key: String(row.ID) }, h('span', {}, told(row), times > 1 && `, ${times} times`), h('span', { class: 'dim' }, `${span(time)} before`)))
+  const near = [...others.filter(isNear), ...health.filter(row => !isHealth(row) && isNear(row))].sort((a, b) => b.at - a.at)
+  return [...grouped(near, likeness).values()].slice(0, 3).map(rows =>
+    h('li', { key: String(rows[0].ID) }, h('span', {}, folded(rows)), h('span', { class: 'dim' }, `${span(at - rows[0].at)} before`)))
 }

@@ -1,14 +1,15 @@
 // One service: its instances, what failing checks say, who may call it, and how it is registered.
 
-import { follow, followJournal, get } from './api.js'
+import { follow, followJournal, get, token } from './api.js'
 import { count, h, many, patch, sign } from './dom.js'
-import { says, sky, stateOf, stateOfChecks, words } from './health.js'
+import { linesOf, says, stateOf, stateOfChecks, words } from './health.js'
 import { changes, moment } from './history.js'
 import { detail } from './instance.js'
 import { answerOf, deciding } from './intentions.js'
 import { outputs } from './now.js'
 import { pastOf } from './past.js'
 import { datacenter, to, toInstance, toNode, toService } from './places.js'
+import { routing } from './routing.js'
 import { age, clock, since } from './since.js'
 import { traffic } from './traffic.js'
 
@@ -25,10 +26,10 @@ export function open(main, signal, { name, section, instance: chosen }) {
   let rows, sidecars = [], rules, others, refusal, overview, journal, certificates = [], isPlaced = false
   /** Made once for each answer and not for each letter of the search. @type {any[]|null} */
   let instances = null
-  let word = ''
-  const page = { title: name, draw(state) { overview = state.overview; draw() } }
+  let word = '', isPartial = false
+  const page = { title: name, draw(state) { ({ overview, isPartial } = state); draw() } }
   const path = encodeURIComponent(name)
-  const around = traffic(signal, name, draw)
+  const around = traffic(signal, name, draw), ways = routing(signal, name, draw)
 
   follow(`health/service/${path}`, value => {
     if (rows !== value) instances = null
@@ -72,8 +73,28 @@ export function open(main, signal, { name, section, instance: chosen }) {
   function draw() {
     if (signal.aborted) return
     if (refusal) return patch(main, title([h('span', {}, refusal.message || 'The servers refused the request.')]))
-    if (!rows) return
-    if (!rows.length) return patch(main, missing())
+    // The routes stand at the top. If they came later, they would push down what somebody reads.
+    if (!rows || !ways.isKnown) return
+    if (rows.length) drawInstances()
+    else if (ways.exists) drawWithoutInstances()
+    else return patch(main, missing())
+    ways.connect()
+    if (isPlaced) return
+    isPlaced = true
+    const target = { instances: 'instances', intentions: 'callers', topology: 'calls', upstreams: 'calls', tags: 'about', routing: 'routing', services: 'routing' }[section]
+    if (target) document.getElementById(target)?.scrollIntoView()
+  }
+
+  const routes = () => ways.draw(rows[0]?.Service.Kind, isPartial, isPartial && !token.get())
+
+  function drawWithoutInstances() {
+    page.title = name
+    patch(main, h('div', { class: 'service' },
+      title(isPartial ? 'It has no instance that your token may see.' : ways.isGateway ? 'No instance of this gateway is registered.' : 'It has no instance of its own.'), routes(),
+      h('div', { class: 'col' }, changes(journal, name)), h('div', { class: 'col' }, around(overview))))
+  }
+
+  function drawInstances() {
     instances ??= withSidecars(rows, sidecars)
     const line = { Name: name, Instances: instances.length }
     for (const [key, state] of [['Critical', 'critical'], ['Warning', 'warning'], ['Maintenance', 'maintenance']]) {
@@ -85,15 +106,10 @@ export function open(main, signal, { name, section, instance: chosen }) {
     const from = since(`service ${name}`)
     const when = state === 'passing' || !from ? '' : from.isExact ? ` since ${clock(from.at)}, ${age(from.at)}` : ` since before ${clock(from.at).slice(0, 5)}`
     patch(main, h('div', { class: 'service' },
-      title([h('span', { class: state }, state === 'passing' ? `${line.Instances === 1 ? 'Its only instance passes' : `All ${count(line.Instances)} instances pass`}` : words(line, 'instance')), when, '.']),
+      title([h('span', { class: state }, state === 'passing' ? `${line.Instances === 1 ? 'Its only instance passes' : `All ${count(line.Instances)} instances pass`}` : words(line, 'instance')), when, '.']), routes(),
       h('div', { class: 'col' }, chosen && detail(name, instances.find(one => one.node === chosen.node && one.id === chosen.id), chosen), instancesSection(instances)),
       h('div', { class: 'col' }, around(overview) || callsSection(), callersSection(), lives(certificates)),
       h('div', { class: 'col' }, changes(journal, name), aboutSection())))
-    if (!isPlaced) {
-      isPlaced = true
-      const target = { instances: 'instances', intentions: 'callers', topology: 'calls', upstreams: 'calls', tags: 'about' }[section]
-      if (target) document.getElementById(target)?.scrollIntoView()
-    }
   }
 
   const title = about => h('header', { class: 'title' }, h('div', {}, h('h1', {}, name), h('p', {}, about)),
@@ -130,21 +146,23 @@ export function open(main, signal, { name, section, instance: chosen }) {
         oninput: event => { word = event.target.value.trim().toLowerCase(); draw() },
       })),
       !chosen && outputs(texts.slice(0, 5), texts.slice(5).reduce((sum, one) => sum + one.Count, 0)),
-      h('table', {},
+      h('table', { class: 'lined' },
         h('thead', {}, h('tr', {}, h('th', { class: 'state', scope: 'col' }, h('span', { class: 'hidden' }, 'Health')),
-          h('th', { scope: 'col' }, 'Node'), h('th', { class: 'wide', scope: 'col' }, 'Address'),
-          hasIds && h('th', { class: 'most', scope: 'col' }, 'Id'), h('th', { scope: 'col' }, 'Checks'), hasHours && h('th', { class: 'wide past', scope: 'col' }, 'Last hour'))),
+          h('th', { scope: 'col' }, hasIds ? 'Node and id' : 'Node'), h('th', { class: 'most', scope: 'col' }, 'Address'),
+          h('th', { scope: 'col' }, 'Checks'), hasHours && h('th', { class: 'wide past', scope: 'col' }, 'Last hour'))),
         h('tbody', {}, shown.map((one, place) => h('tr', { key: `${one.node} ${one.id}` },
-          h('td', {}, sign(one.state)), h('td', {}, h('a', { href: toNode(one.node) }, one.node)), h('td', { class: 'wide mono' }, one.address),
-          hasIds && h('td', { class: 'most mono' }, one.id), h('td', {}, h('a', { class: 'more', href: toInstance(name, one.node, one.id), 'aria-current': one.node === chosen?.node && one.id === chosen.id ? 'true' : null }, checksOf(one))), hasHours && h('td', { class: 'wide' }, hours[place]))))),
+          h('td', {}, sign(one.state)), h('td', { class: 'cut' }, h('a', { href: toNode(one.node), title: one.node }, one.node), hasIds && h('small', { class: 'dim', title: one.id }, one.id)),
+          h('td', { class: 'most mono' }, h('span', { title: one.address }, one.address)), h('td', {}, h('a', { class: 'more', title: one.state !== 'passing' && checksOf(one), href: toInstance(name, one.node, one.id), 'aria-current': one.node === chosen?.node && one.id === chosen.id ? 'true' : null }, checksOf(one))), hasHours && h('td', { class: 'wide past' }, hours[place]))))),
       fitting.length > most && h('p', { class: 'under' }, `${count(fitting.length - most)} more: search for a node or an address.`),
       word && !fitting.length && h('p', { class: 'under' }, `None of ${count(all.length)} fits.`))
   }
 
   function callersSection() {
+    // A gateway has no sidecar, and the intentions of the services behind it decide.
+    if (rows[0].Service.Kind?.endsWith('-gateway')) return null
     if (!sidecars.length) {
       return h('section', { 'aria-labelledby': 'callers', key: 'callers' }, h('header', {}, h('h2', { id: 'callers' }, 'Who may call it')),
-        h('p', { class: 'dim' }, 'It has no sidecar, so the mesh does not protect it: whoever reaches its port may call it.'))
+        h('p', { class: 'dim' }, isPartial ? 'It has no sidecar that your token may see.' : 'It has no sidecar, so the mesh does not protect it: whoever reaches its port may call it.'))
     }
     // A rule for one caller and all destinations may be less exact than one for all callers and this destination.
     const named = [...new Set((rules ?? []).map(rule => rule.SourceName))].filter(source => source !== '*')
@@ -163,12 +181,12 @@ export function open(main, signal, { name, section, instance: chosen }) {
     const upstreams = sidecars.flatMap(other => other.Service.Proxy?.Upstreams ?? [])
       .filter(upstream => !upstream.Datacenter && !upstream.DestinationPeer && upstream.DestinationType !== 'prepared_query')
     const names = [...new Set(upstreams.map(upstream => upstream.DestinationName))].sort()
-    const lines = new Map((overview?.Services ?? []).map(line => [line.Name, line]))
+    const lines = linesOf(overview)
     return names.length > 0 && h('section', { 'aria-labelledby': 'calls', key: 'calls' }, h('header', {}, h('h2', { id: 'calls' }, 'Calls')),
       h('table', { class: 'rules' }, h('tbody', {}, names.map(other => {
         const line = lines.get(other)
-        return h('tr', { key: other }, h('td', {}, sign(line ? stateOf(line) : 'unknown'), ' ', h('a', { href: toService(other) }, other)),
-          h('td', {}, !line ? 'has no instance' : stateOf(line) === 'passing' ? h('span', { class: 'dim' }, 'its checks pass') : words(line, 'instance')))
+        return h('tr', { key: other }, h('td', {}, sign(line?.Instances ? stateOf(line) : 'unknown'), ' ', h('a', { href: toService(other) }, other)),
+          h('td', {}, !line?.Instances ? 'has no instance' : stateOf(line) === 'passing' ? h('span', { class: 'dim' }, 'its checks pass') : words(line, 'instance')))
       }))))
   }
 
@@ -216,9 +234,9 @@ function lives(all) {
   const from = Math.min(...times.map(time => time[0])), to = Math.max(...times.map(time => time[1]))
   const x = time => ((time - from) / (to - from) * 60).toFixed(2)
   return h('section', { 'aria-labelledby': 'certificates', key: 'certificates' }, h('header', {}, h('h2', { id: 'certificates' }, 'Certificates')),
-    h('table', {}, h('thead', {}, h('tr', {}, h('th', { scope: 'col' }, 'Node'), h('th', { class: 'past', scope: 'col' }, 'Life'), h('th', { scope: 'col' }, 'Ends'))), h('tbody', {}, soonest.map((one, place) => {
+    h('table', { class: 'lined' }, h('thead', {}, h('tr', {}, h('th', { scope: 'col' }, 'Node'), h('th', { class: 'past', scope: 'col' }, 'Life'), h('th', { scope: 'col' }, 'Ends'))), h('tbody', {}, soonest.map((one, place) => {
       const [begin, end] = times[place]
-      return h('tr', { key: one.Node }, h('td', {}, one.Node), h('td', {}, h('svg', { class: 'sky', viewBox: '0 0 60 12', preserveAspectRatio: 'none', 'aria-hidden': 'true' },
+      return h('tr', { key: one.Node }, h('td', { class: 'cut' }, h('span', { title: one.Node }, one.Node)), h('td', { class: 'past' }, h('svg', { class: 'sky', viewBox: '0 0 60 12', preserveAspectRatio: 'none', 'aria-hidden': 'true' },
         h('path', { class: 'p', d: `M${x(begin)} 10H${x(end)}V12H${x(begin)}z` }), h('path', { class: 'n', d: `M${x(begin + (end - begin) * .5)} 6H${x(begin + (end - begin) * .7)}V12H${x(begin + (end - begin) * .5)}z` }),
         h('path', { class: 't', d: `M${x(Date.now())} 0V12` }))), h('td', {}, moment(new Date(end))))
     }))))

@@ -1,8 +1,8 @@
 // Services: one line each, those that fail first.
 
 import { get } from './api.js'
-import { h, many, skyline } from './dom.js'
-import { sky, stateOf, words } from './health.js'
+import { h, list, many, routed, skyline } from './dom.js'
+import { allLines, sky, stateOf, words } from './health.js'
 import { beside, hidden } from './now.js'
 import { hasPast, past } from './past.js'
 import { toService } from './places.js'
@@ -44,9 +44,10 @@ export function open(main, signal) {
       const state = stateOf(line), callers = new Set(line.CalledBy ?? [])
       return beside({
         kind: 'service', name: line.Name, state, says: line.Says ?? [], more: line.SaysMore ?? 0, since: since(`service ${line.Name}`),
-        words: state === 'passing' ? `${many(line.Instances, 'instance')} pass${line.Instances === 1 ? 'es' : ''}` : words(line, 'instance'),
+        instances: line.Instances, words: !line.Instances ? 'No instance of its own' : state === 'passing' ? `${many(line.Instances, 'instance')} pass${line.Instances === 1 ? 'es' : ''}` : words(line, 'instance'),
         hits: callers.size ? lines.filter(other => callers.has(other.Name)) : [],
-      }, line.Tags && h('div', { key: 'Tags' }, h('h3', {}, 'Tags'), h('p', {}, line.Tags.join(', '))))
+      }, line.Routing && h('div', { key: 'Routing' }, h('h3', {}, 'Routing'), h('p', {}, list(line.Routing))),
+      line.Tags && h('div', { key: 'Tags' }, h('h3', {}, 'Tags'), h('p', {}, line.Tags.join(', '))))
     },
   })
   requests(signal, (found, why) => {
@@ -59,7 +60,7 @@ export function open(main, signal) {
     title: 'Services',
     draw({ overview, isPartial }) {
       if (!overview) return
-      lines = overview.Services
+      lines = allLines(overview)
       draw(lines, isPartial)
     },
   }
@@ -85,6 +86,7 @@ function fits(term, named) {
   if (kind === 'tag') return line => (line.Tags ?? []).some(tag => tag.toLowerCase().startsWith(text))
   if (kind === 'status') return line => stateOf(line).startsWith(text)
   if (kind === 'kind') return line => (line.Kind ?? '').startsWith(text)
+  if (kind === 'routing') return line => (line.Routing ?? []).some(word => word.startsWith(text))
   if (kind === 'node') return () => true
   return line => line.Name.toLowerCase().includes(term)
 }
@@ -131,11 +133,12 @@ function row(line, place, word, traffic) {
   const state = stateOf(line)
   const from = since(`service ${line.Name}`)
   return h('tr', { 'data-state': state, 'aria-rowindex': place },
-    h('td', {}, skyline(sky(line))),
-    h('td', { title: line.Name }, h('a', { href: toService(line.Name) }, marked(line.Name, word))),
-    h('td', {}, state === 'passing' ? words(line) : h('b', { class: state }, words(line))),
+    h('td', {}, line.Instances > 0 && skyline(sky(line))),
+    h('td', { title: line.Name, class: line.Routing && 'marked' }, h('a', { href: toService(line.Name) }, marked(line.Name, word)), routed(line)),
+    h('td', {}, !line.Instances ? h('span', { class: 'dim' }, 'none') : state === 'passing' ? words(line) : h('b', { class: state }, words(line))),
     h('td', { class: 'most' }, state !== 'passing' && from?.isExact && age(from.at)),
-    h('td', { class: 'wide hours' }, (state !== 'passing' || hasPast(`service ${line.Name}`)) && past({ kind: 'service', name: line.Name, state, since: from })?.line),
+    h('td', { class: 'wide hours' }, (state !== 'passing' || hasPast(`service ${line.Name}`)) && past({ kind: 'service', name: line.Name, state, since: from, instances: line.Instances })?.line),
     traffic && traffic.map(text => h('td', { class: 'num wide' }, text)),
-    h('td', { class: 'wide' }, (line.Tags ?? []).map(tag => h('span', { class: 'tag' }, tag))))
+    h('td', { class: 'wide' }, [...line.Kind?.endsWith('-gateway') ? [line.Kind.replace('-', ' ')] : [], ...line.Routing ?? []].map(word => h('span', { class: 'tag own' }, word)),
+      (line.Tags ?? []).map(tag => h('span', { class: 'tag' }, tag))))
 }

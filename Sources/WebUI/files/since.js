@@ -77,6 +77,8 @@ export function learn(rows, from, asked) {
     const to = row.After || 'passing'
     const key = `${row.Kind} ${row.Node} ${row.Name}`
     if (!last.has(key)) last.set(key, { name, to, at: new Date(row.Time) })
+    // What passes from its first moment has not become well again.
+    if (to === (row.Before || 'passing')) continue
     // Many instances that fail together are one line.
     const later = changes.at(-1)
     if (later?.name === name && later.to === to) later.at = new Date(row.Time)

@@ -1,8 +1,8 @@
 // Requests between services, and who calls a service, as a graph. The servers know the neighbours, and what the sidecars count.
 
 import { follow, get } from './api.js'
-import { count, h, sign } from './dom.js'
-import { stateOf } from './health.js'
+import { count, h, routed, sign } from './dom.js'
+import { linesOf, stateOf } from './health.js'
 import { to, toService } from './places.js'
 
 /** A Prometheus can be asked. */
@@ -43,23 +43,40 @@ async function measure(labels, query, pause, signal, show) {
   }
 }
 
-/** The same from the servers, as the sidecars have counted. @param {AbortSignal} signal @param {Parameters<typeof measure>[4]} show */
-async function counted(signal, show) {
+/** The parts of a page share one question. @type {WeakMap<AbortSignal, {shows: Function[], last?: any[]}>} */
+const asking = new WeakMap()
+const seconds = 300
+
+/**
+ * What the sidecars have counted in the last minutes, for each pair and subset.
+ * @param {AbortSignal} signal @param {(pairs: any[]|undefined, problem: string) => void} show
+ */
+export async function calls(signal, show) {
+  const known = asking.get(signal), own = known ?? { shows: [] }
+  own.shows.push(show)
+  if (known) return known.last && show(known.last[0], known.last[1])
+  asking.set(signal, own)
   while (!signal.aborted) {
     if (!document.hidden) {
-      try {
-        const { value } = await get('internal/traffic?since=5m', signal)
-        if (signal.aborted) return
-        show(value.Pairs.length ? new Map(value.Pairs.map(pair => [`${pair.Source} ${pair.Destination}`,
-          [pair.Requests / value.Seconds, pair.Failures / value.Seconds]])) : undefined, '')
-      } catch (error) {
-        if (signal.aborted) return
-        show(undefined, error.status === 404 ? '' : error.message)
-      }
+      const last = await get(`internal/traffic?subsets&since=${seconds}s`, signal)
+        .then(({ value }) => [value.Pairs, ''], error => [undefined, error.status === 404 ? '' : error.message])
+      if (signal.aborted) return
+      asking.set(signal, Object.assign(own, { last }))
+      for (const one of own.shows) one(...last)
     }
     await new Promise(done => setTimeout(done, pause))
   }
 }
+
+/** The same as `measure`, from `calls`. @param {AbortSignal} signal @param {Parameters<typeof measure>[4]} show */
+const counted = (signal, show) => calls(signal, (all, problem) => {
+  const rates = new Map()
+  for (const pair of all ?? []) {
+    const key = `${pair.Source} ${pair.Destination}`, [rate, failing] = rates.get(key) ?? [0, 0]
+    rates.set(key, [rate + pair.Requests / seconds, failing + pair.Failures / seconds])
+  }
+  show(rates.size ? rates : undefined, problem)
+})
 
 /** @param {number} rate requests per second */
 export const amount = rate => rate && rate < .05 ? '< 0.1' : rate < 10 ? String(Math.round(rate * 10) / 10) : count(Math.round(rate))
@@ -90,10 +107,14 @@ export function traffic(signal, name, changed) {
   let near
   /** Requests per second and failing ones, by pair. @type {Map<string, [number, number]>|undefined} */
   let rates
-  let problem = ''
+  let problem = '', isCounting = false
 
   follow(`internal/ui/service-topology/${encodeURIComponent(name)}?kind=${hasMetrics ? '' : '&traffic'}`, value => {
     near = value
+    if (!hasMetrics && !isCounting && (near.Upstreams.length || near.Downstreams.length)) {
+      isCounting = true
+      counted(signal, take)
+    }
     changed()
   }, signal, () => {}, 10)
   const take = (found, why) => {
@@ -104,7 +125,7 @@ export function traffic(signal, name, changed) {
   if (hasMetrics) {
     measure(['consul_source_service', 'consul_destination_service'],
       sum => ['destination', 'source'].map(end => sum(`consul_${end}_service=${JSON.stringify(name)}`)).join(' or '), pause, signal, take)
-  } else counted(signal, take)
+  }
 
   const side = (rows, pairOf) => rows.map(row => {
     const [rate = 0, failing = 0] = rates?.get(pairOf(row.Name)) ?? rates?.get(pairOf(row.Name).toLowerCase()) ?? []
@@ -113,7 +134,7 @@ export function traffic(signal, name, changed) {
 
   function item(one, lines) {
     const line = lines.get(one.name), [from, destination] = one.pair.split(' ')
-    return h('li', { key: one.name }, h('span', {}, sign(line ? stateOf(line) : 'unknown'), ' ', h('a', { href: toService(one.name) }, one.name)),
+    return h('li', { key: one.name }, h('span', {}, sign(line?.Instances ? stateOf(line) : 'unknown'), h('a', { href: toService(one.name), title: one.name }, one.name), routed(line)),
       !one.isAllowed ? h('small', {}, h('a', { class: 'refused', href: `${to('intentions')}?${new URLSearchParams({ source: from, destination })}` }, 'may not call'))
       : rates && h('small', { class: one.share >= .05 ? 'critical' : 'dim' }, told(one.rate, one.share)))
   }
@@ -121,7 +142,7 @@ export function traffic(signal, name, changed) {
   /** A line for each pair that something joins. Its width is the rate. */
   function wires(shown, rows, isLeft) {
     const middle = rows * height / 2, most = Math.max(1, ...shown.map(one => one.rate))
-    return h('div', {}, h('h3', { class: 'wide' }, '\u00a0'), h('svg', { class: 'wires', viewBox: `0 0 48 ${rows * height}`, height: rows * height, preserveAspectRatio: 'none', 'aria-hidden': 'true' },
+    return h('div', {}, h('p', { class: 'wide above' }, '\u00a0'), h('svg', { class: 'wires', viewBox: `0 0 48 ${rows * height}`, height: rows * height, preserveAspectRatio: 'none', 'aria-hidden': 'true' },
       shown.map((one, place) => {
         const own = (place + .5) * height, end = middle + (place - (shown.length - 1) / 2) * 8
         return one.isAllowed && h('path', { class: one.share >= .05 ? 'bad' : '', 'stroke-width': 1 + Math.round(4 * one.rate / most),
@@ -132,7 +153,7 @@ export function traffic(signal, name, changed) {
   /** @param {any} overview @returns {any} nothing while there are no neighbours to show */
   return overview => {
     if (!near?.Upstreams.length && !near?.Downstreams.length) return null
-    const lines = new Map((overview?.Services ?? []).map(line => [line.Name, line]))
+    const lines = linesOf(overview)
     const callers = side(near.Downstreams, other => `${other} ${name}`), calls = side(near.Upstreams, other => `${name} ${other}`)
     const rows = Math.max(3, Math.min(most, callers.length), Math.min(most, calls.length))
     const list = (title, all, type) => h('div', { class: type }, h('h3', {}, title),
@@ -141,7 +162,7 @@ export function traffic(signal, name, changed) {
     const total = callers.reduce((sum, one) => sum + one.rate, 0)
     return h('section', { 'aria-labelledby': 'calls', key: 'traffic' }, h('header', {}, h('h2', { id: 'calls' }, 'Around it'), rates && h('span', { class: 'dim small' }, 'requests per second')),
       h('div', { class: 'flow' }, list('Called by', callers), wires(callers.slice(0, most), rows, true),
-        h('div', { class: 'mid' }, h('h3', { class: 'wide' }, '\u00a0'), h('div', { class: 'me' }, h('b', {}, name), rates && h('small', { class: 'dim' }, amount(total)))),
+        h('div', { class: 'mid' }, h('p', { class: 'wide above' }, '\u00a0'), h('div', { class: 'me' }, h('b', { title: name }, name), rates && h('small', { class: 'dim' }, amount(total)))),
         wires(calls.slice(0, most), rows, false), list('Calls', calls, 'calls')),
       problem ? h('p', { class: 'under' }, `No numbers: ${problem}`)
       : !hasMetrics && h('p', { class: 'under' }, rates ? 'In the last 5 minutes.' : 'No requests in the last 5 minutes.'))
