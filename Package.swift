@@ -152,6 +152,17 @@ let modules: [Module] = [
         name: "Cluster",
         imports: [
             "Diagnosis",
+    Module(
+        name: "KeyRotation",
+        imports: [
+            "Units", "JSON", "Protocol", "Registry", "MeshPolicy", "PreparedQueries", "AccessPolicy", "Certificates",
+            "ClusterAPI", "Authentication",
+        ],
+        products: [logging], optimized: false),
+    Module(
+        name: "Cluster",
+        imports: [
+            "KeyRotation",
             "Cryptography", "Units", "Protocol", "Raft", "Registry", "AccessPolicy", "Replica", "Threads", "Storage",
             "Certificates", "Transport", "ClusterAPI", "Journal", "Authentication", "RaftRecovery",
         ],

@@ -464,7 +464,7 @@ AREAS: list[Area] = [keys, catalog, dns, mesh, access, agent]
 
 #: The routes without a row, as regular expressions, and why they have none.
 WITHOUT_ROW = {
-    r"GET /(ui/\*)?|\S+ /v1/(status|operator/(autopilot|keyring|raft|servers)).*|GET /v1/\w+/datacenters"
+    r"GET /(ui/\*)?|\S+ /v1/(status|operator/(autopilot|cluster-key|keyring|raft|servers)).*|GET /v1/\w+/datacenters"
     r"|\S+ /v1/agent/(force-leave|host|join|leave|members|metrics|monitor|reload|self|token|version).*"
     r"|GET /v1/internal/(debug/.*|server|acl/agent|ui/metrics-proxy/\*)": "about processes, not about rows",
     r"\S+ /v1/(agent/connect/(ca/.*|xds)|connect/ca/.*|internal/connect/.*|internal/ui/certificates/\*)"

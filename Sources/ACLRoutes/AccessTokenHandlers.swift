@@ -87,7 +87,7 @@ enum AccessTokenHandlers {
         try self.refuseSecret(draft.token.id, in: registry, api)
         var token: AccessToken
         do throws(AccessRecordError) {
-            let hash = draft.secret.isEmpty ? "" : secrets.hash(draft.secret)
+            let hash = draft.secret.isEmpty ? "" : secrets.hash(draft.secret, in: registry)
             token = try draft.created(in: registry, secretHash: hash, at: SystemClock.wallTime())
         } catch {
             guard try await api.hasWritten(AccessToken.kind, accessor, request) else { throw APIError(error) }
@@ -109,7 +109,6 @@ enum AccessTokenHandlers {
         try checkID(path, of: "token")
         try self.refuseSecret(path, in: try await api.view(.default).registry, api)
         let secrets = try api.server.tokenSecrets
-        let hash = draft.secret.isEmpty ? "" : secrets.hash(draft.secret)
         let now = SystemClock.wallTime()
         let accessor = path.lowercased()
         try await api.change(AccessToken.kind, accessor, request) { registry throws(AccessRecordError) in
@@ -117,7 +116,10 @@ enum AccessTokenHandlers {
                 throw AccessRecordError("Cannot find token \"\(path)\"")
             }
             // The anonymous token has no record before its first change. Clients send back the secret that they have read.
-            if existing.id == ReservedID.anonymous { existing.secretHash = secrets.hash(AccessToken.anonymousSecret) }
+            if existing.id == ReservedID.anonymous {
+                existing.secretHash = secrets.hash(AccessToken.anonymousSecret, in: registry)
+            }
+            let hash = draft.secret.isEmpty ? "" : secrets.hash(draft.secret, in: registry)
             return try draft.updated(existing, in: registry, secretHash: hash).hashed.document
         }
         return try await self.reply(accessor, api, request)
@@ -187,7 +189,7 @@ enum AccessTokenHandlers {
     /// learn whether they have guessed a secret.
     private static func refuseSecret(_ id: String, in registry: Registry, _ api: HTTPAPI) throws(APIError) {
         if id.isEmpty || registry.accessToken(id).value != nil { return }
-        let hash = try api.server.tokenSecrets.hash(id)
+        let hash = try api.server.tokenSecrets.hash(id, in: registry)
         guard let token = registry.accessToken(withSecretHash: hash).value else { return }
         throw APIError(
             400, "a SecretID was given in place of an AccessorID: it belongs to the token with AccessorID \(token.id)")

@@ -29,7 +29,9 @@ final class AgentDoctor: Sendable {
         switch role {
         case .server(let server):
             // The rules of the server's features, one on each line.
-            let checks: [Examiner.Check] = []
+            let checks: [Examiner.Check] = [
+                { _ in Remarks(findings: server.keyFindings) }
+            ]
             let examiner: Examiner = Examiner(
                 server, callers: callers, check: check, authority: access.authority, checks: checks)
             self.gatherer = Gatherer(server, check: check, examiner: examiner)

@@ -1,4 +1,5 @@
 import Certificates
+import Cluster
 import Glibc
 import Logging
 import NIOPosix
@@ -7,19 +8,24 @@ import NIOPosix
 /// data directory also contains it, but only the agent's user may look there. Commands of all users find it in this folder,
 /// so they trust the cluster's nodes.
 enum PublishedAuthority {
-    /// Returns when the node has its certificate and the file is written, or when the task is cancelled.
+    /// Writes the file when the node has its certificate, and again when it trusts other CAs. Runs until cancelled.
     static func write(_ role: Facilities.Role, _ logger: Logger) async {
         // There may be several folders, separated by colons.
         guard let variable = getenv("RUNTIME_DIRECTORY"),
             let folder = String(cString: variable).split(separator: ":").first, folder.hasPrefix("/")
         else { return }
-        var credentials = role.credentials
-        while credentials == nil {
-            do { try await Task.sleep(nanoseconds: 500_000_000) } catch { return }
-            credentials = role.credentials
-        }
-        guard let text = credentials?.authorityPEM else { return }
         let path = "\(folder)/\(NodeCredentials.authorityFileName)"
+        let changes: AsyncStream<Void> =
+            switch role {
+            case .server(let server): server.credentialChanges
+            case .agent(let link): link.credentialChanges
+            }
+        await self.write(role.credentials, to: path, logger)
+        for await _ in changes { await self.write(role.credentials, to: path, logger) }
+    }
+
+    private static func write(_ credentials: NodeCredentials?, to path: String, _ logger: Logger) async {
+        guard let text = credentials?.authorityPEM else { return }
         do {
             try await NIOThreadPool.singleton.runIfActive {
                 try SecretFile.write(Array(text.utf8), to: path, mode: 0o644)

@@ -95,6 +95,7 @@ extension RunningAgent {
             logger.warning("the join token has no effect, because auto_config.enabled is set")
         }
         settings.joinToken = settings.introduction == nil ? token : nil
+        if settings.introduction == nil { settings.readJoinToken = { try configuration.readJoinToken() } }
         settings.joinTokenFile = configuration.joinTokenFile
         settings.hasCoordinates = configuration.hasCoordinates
         settings.joinTime = configuration.joinTime

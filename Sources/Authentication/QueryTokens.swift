@@ -24,7 +24,7 @@ extension PreparedQuery {
         return query
     }
 
-    fileprivate func openedToken(_ secrets: TokenSecrets) throws(ClusterError) -> String {
+    package func openedToken(_ secrets: TokenSecrets) throws(ClusterError) -> String {
         try secrets.open(self.token, "the token of query \(self.id)", context: self.context)
     }
 

@@ -176,7 +176,8 @@ public final class ServerCallers: CallerDirectory {
         let isAnonymous = secret.isEmpty || secret == AccessToken.anonymousSecret
         let stored =
             isAnonymous
-            ? registry.anonymousAccessToken : registry.accessToken(withSecretHash: self.secrets.hash(secret)).value
+            ? registry.anonymousAccessToken
+            : registry.accessToken(withSecretHash: self.secrets.hash(secret, in: registry)).value
         guard let stored else { return nil }
         let rights = registry.accessRights(
             of: stored, in: self.cluster.identity.datacenter, defaultPolicy: self.settings.defaultPolicy,

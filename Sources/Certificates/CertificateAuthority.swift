@@ -32,7 +32,23 @@ public struct CertificatePolicy: Sendable, Equatable {
 /// The cluster's own CA for RPC between servers and agents. Each server derives it from the cluster secret. Key, subject,
 /// serial number and validity are the same on all servers, so it does not matter which server issued a certificate. Only the
 /// signature on the CA's own certificate differs, because ECDSA uses a random number. Nothing depends on that signature.
+///
+/// While the secret is being replaced, this value also has the CA of the second secret.
 public struct CertificateAuthority: Sendable {
+    /// The CA of one secret.
+    private struct Issuer {
+        let key: PrivateKey
+        let certificate: Certificate
+        var crossCertificates: [[UInt8]]
+
+        init(_ secret: ClusterSecret) throws(CertificatesError) {
+            let key = try secret.authorityKey()
+            self.key = key
+            self.certificate = try CertificateAuthority.certificate(of: secret, key.publicKey, signer: key)
+            self.crossCertificates = secret.history.crossCertificates
+        }
+    }
+
     /// A lower-case UUID.
     public let clusterID: String
     /// The self-signed CA certificate.
@@ -40,45 +56,77 @@ public struct CertificateAuthority: Sendable {
     /// The SHA-256 of the CA's SubjectPublicKeyInfo, 32 bytes. It is the same on every server and in every join token.
     public let pin: [UInt8]
     public let policy: CertificatePolicy
-    private let secret: ClusterSecret
-    private let key: PrivateKey
-    private let certificate: Certificate
+    package let secret: ClusterSecret
+    private let issuer: Issuer
+    private let other: Issuer?
 
     public init(
         _ secret: ClusterSecret, policy: CertificatePolicy = CertificatePolicy()
     ) throws(CertificatesError) {
         if let complaint = policy.complaint { throw .invalidSetting(complaint) }
-        let key = try secret.authorityKey()
-        let certificate = try rethrowing({ .malformedCertificate($0) }) {
-            try Self.selfSigned(secret, key)
-        }
         self.clusterID = secret.clusterID
         self.secret = secret
-        self.key = key
-        self.certificate = certificate
+        self.issuer = try Issuer(secret)
         self.policy = policy
-        self.certificateDER = certificate.der
-        self.pin = publicKeyHash(certificate.publicKey)
+        self.certificateDER = self.issuer.certificate.der
+        self.pin = publicKeyHash(self.issuer.certificate.publicKey)
+        guard let second = secret.other else {
+            self.other = nil
+            return
+        }
+        var other = try Issuer(second)
+        if secret.step == .issuing { other.crossCertificates = try Self.crossCertificates(of: second, after: secret) }
+        self.other = other
     }
 
     /// The common name of the CA is this and the cluster's id.
     static let namePrefix = "Serai RPC CA "
     private static let lifetime: Int64 = 100 * 365 * UnixSeconds.day
 
-    private static func selfSigned(_ secret: ClusterSecret, _ key: PrivateKey) throws -> Certificate {
+    /// All CAs of a cluster have the same name. The first one allows no CA below it, but one of its own name does not count
+    /// (RFC 5280 §4.2.1.9). Go counts it all the same, so later CAs have no such limit.
+    private static func certificate(
+        of secret: ClusterSecret, _ key: PublicKey, signer: PrivateKey
+    ) throws(CertificatesError) -> Certificate {
         let name = DistinguishedName([
             .organization("Serai"), .commonName(Self.namePrefix + secret.clusterID),
         ])
-        return try Certificate(
-            subject: name, publicKey: key.publicKey, serialNumber: [1],
-            notBefore: secret.createdAt.adding(seconds: -UnixSeconds.day).rawValue,
-            notAfter: secret.createdAt.adding(seconds: Self.lifetime).rawValue,
-            extensions: [
-                .authority(pathLength: 0),
-                .usage([.certificateSigning, .revocationListSigning]),
-                .subjectKey(key.publicKey.identifier),
-            ],
-            issuer: name, issuerKey: key)
+        let isRoot = signer.publicKey == key
+        let number = Array(bigEndianBytes(Int64(secret.number)).drop { $0 == 0 })
+        return try rethrowing({ .malformedCertificate($0) }) {
+            try Certificate(
+                subject: name, publicKey: key, serialNumber: isRoot ? number : nil,
+                notBefore: secret.createdAt.adding(seconds: -UnixSeconds.day).rawValue,
+                notAfter: secret.createdAt.adding(seconds: Self.lifetime).rawValue,
+                extensions: [
+                    .authority(pathLength: secret.number == 1 ? 0 : nil),
+                    .usage([.certificateSigning, .revocationListSigning]),
+                    .subjectKey(key.identifier),
+                ] + (secret.number == 1 ? [] : [.authorityKey(signer.publicKey.identifier)]),
+                issuer: name, issuerKey: signer)
+        }
+    }
+
+    /// The CA of `new` signed by that of `old`, and then those of `old`. They give the old CA no power over those who trust
+    /// only the new one.
+    static func crossCertificates(
+        of new: ClusterSecret, after old: ClusterSecret
+    ) throws(CertificatesError) -> [[UInt8]] {
+        let signed = try self.certificate(of: new, new.authorityKey().publicKey, signer: old.authorityKey())
+        return Array(([signed.der] + old.history.crossCertificates).prefix(KeyHistory.crossCertificatesMax))
+    }
+
+    /// The `NodeCredentials.trustStep` that a client agent gets by a renewal.
+    public var trustStep: UInt64 {
+        let (number, last) = (self.secret.number, self.secret.finalNumber)
+        return NodeCredentials.trustStep(
+            issuer: self.secret.step == .issuing ? last : number,
+            trusted: [self.secret.step == .switching ? number - 1 : number, last])
+    }
+
+    /// The trusted CAs beside this one.
+    private func authorities(beside issuer: Issuer) -> [[UInt8]] {
+        [self.issuer, self.other].compactMap { $0?.certificate }.filter { $0 != issuer.certificate }.map(\.der)
     }
 
     /// Encrypts the cluster's secrets.
@@ -88,7 +136,8 @@ public struct CertificateAuthority: Sendable {
     public var verifier: CertificateVerifier {
         get throws(CertificatesError) {
             try CertificateVerifier(
-                clusterID: self.clusterID, caDER: self.certificateDER, clockSkew: self.policy.clockSkew)
+                clusterID: self.clusterID, authorities: [self.certificateDER] + self.authorities(beside: self.issuer),
+                clockSkew: self.policy.clockSkew)
         }
     }
 
@@ -99,8 +148,10 @@ public struct CertificateAuthority: Sendable {
     public func issue(
         _ identity: NodeIdentity, key nodeKey: NodeKey, names: ServedNames = .none, now: UnixSeconds = .now()
     ) throws(CertificatesError) -> NodeCredentials {
-        let der = try self.sign(nodeKey.key.publicKey, identity, names, now: now)
-        return try NodeCredentials(certificateDER: der, key: nodeKey, caDER: self.certificateDER)
+        let der = try self.sign(nodeKey.key.publicKey, identity, names, by: self.issuer, now: now)
+        return try NodeCredentials(
+            certificateDER: der, key: nodeKey, caDER: self.certificateDER,
+            otherCAsDER: self.authorities(beside: self.issuer), crossCertificatesDER: self.issuer.crossCertificates)
     }
 
     /// Signs a PKCS #10 request for `identity`. The request proves that the sender has the private key. The caller must
@@ -109,6 +160,13 @@ public struct CertificateAuthority: Sendable {
     public func sign(
         csrDER: [UInt8], as identity: NodeIdentity, granting: (ServedNames) -> ServedNames = { _ in .none },
         now: UnixSeconds = .now()
+    ) throws(CertificatesError) -> [UInt8] {
+        try self.sign(csrDER: csrDER, as: identity, granting: granting, by: self.issuer, now: now)
+    }
+
+    private func sign(
+        csrDER: [UInt8], as identity: NodeIdentity, granting: (ServedNames) -> ServedNames, by issuer: Issuer,
+        now: UnixSeconds
     ) throws(CertificatesError) -> [UInt8] {
         guard csrDER.count <= Self.requestBytesMax else { throw .signingRefused("csr_der: too large") }
         guard let request = try? CertificateRequest(der: csrDER) else {
@@ -122,7 +180,7 @@ public struct CertificateAuthority: Sendable {
             throw .signingRefused("csr_der: the common name is not '\(identity.name)'")
         }
         let wishes = try Self.wishes(in: request)
-        return try self.sign(request.publicKey, identity, granting(wishes), now: now)
+        return try self.sign(request.publicKey, identity, granting(wishes), by: issuer, now: now)
     }
 
     private static let requestBytesMax = 16 * 1024
@@ -138,12 +196,12 @@ public struct CertificateAuthority: Sendable {
     }
 
     private func sign(
-        _ publicKey: PublicKey, _ identity: NodeIdentity, _ names: ServedNames, now: UnixSeconds
+        _ publicKey: PublicKey, _ identity: NodeIdentity, _ names: ServedNames, by issuer: Issuer, now: UnixSeconds
     ) throws(CertificatesError) -> [UInt8] {
         guard identity.clusterID == self.clusterID else {
             throw .foreignCluster(expected: self.clusterID, found: identity.clusterID)
         }
-        guard publicKey != self.key.publicKey else {
+        guard publicKey != issuer.key.publicKey else {
             throw .signingRefused("the key of the CA can't be used for a node")
         }
         let certificate = try rethrowing({ .malformedCertificate($0) }) {
@@ -157,9 +215,9 @@ public struct CertificateAuthority: Sendable {
                     .extendedUsage([.clientAuthentication, .serverAuthentication]),
                     .names([.uri(identity.uri)] + names.alternativeNames),
                     .subjectKey(publicKey.identifier),
-                    .authorityKey(self.key.publicKey.identifier),
+                    .authorityKey(issuer.key.publicKey.identifier),
                 ],
-                issuer: self.certificate.subject, issuerKey: self.key)
+                issuer: issuer.certificate.subject, issuerKey: issuer.key)
         }
         return certificate.der
     }
@@ -192,11 +250,16 @@ public struct CertificateAuthority: Sendable {
             let token = try JoinToken.parse(request.token, expecting: .agent, now: now)
             try token.verify(with: self.secret, expecting: .agent, now: now)
         }
+        // A joining agent expects the CA that this server shows, and an older agent trusts only the CA of its own certificate.
+        let getsNewCA = self.secret.step == .issuing && requester != nil && request.trustsSeveral
+        let issuer = getsNewCA ? self.other ?? self.issuer : self.issuer
         var answer = PeerSignedCertificate()
         let certificate = try self.sign(
-            csrDER: Array(request.csrDer), as: identity, granting: { granting(identity, $0) }, now: now)
+            csrDER: Array(request.csrDer), as: identity, granting: { granting(identity, $0) }, by: issuer, now: now)
         answer.certificateDer = Data(certificate)
-        answer.caDer = Data(self.certificateDER)
+        answer.caDer = Data(issuer.certificate.der)
+        answer.otherCaDer = self.authorities(beside: issuer).map { Data($0) }
+        answer.crossDer = issuer.crossCertificates.map { Data($0) }
         answer.clusterID = self.clusterID
         return answer
     }

@@ -1,11 +1,26 @@
 import Cryptography
 import Units
 
+/// Names one of the CAs that a cluster has had.
+public struct AuthorityID: Sendable, Hashable {
+    /// The number of the cluster's key from which it is derived. It is the serial number of its certificate.
+    public let number: UInt32
+    /// The SHA-256 of its SubjectPublicKeyInfo.
+    public let pin: [UInt8]
+
+    init(_ certificate: Certificate) {
+        let serial = certificate.serialNumber
+        self.number = serial.count > 4 ? 0 : serial.reduce(0) { $0 << 8 | UInt32($1) }
+        self.pin = publicKeyHash(certificate.publicKey)
+    }
+}
+
 /// Decides whether a certificate chain belongs to a node of this cluster, and to which one. A chain has a single step, because
 /// the cluster's CA signs node certificates directly. This is the only check between a TCP connection and the cluster.
 public struct CertificateVerifier: Sendable {
     private enum Trust: Sendable {
-        case authority(Certificate)
+        /// One, or two while the cluster's key is being replaced.
+        case authorities([Certificate])
         /// The SHA-256 of the CA's SubjectPublicKeyInfo. The peer must send the CA certificate itself.
         case pin([UInt8])
     }
@@ -20,9 +35,16 @@ public struct CertificateVerifier: Sendable {
     public init(
         clusterID: String, caDER: [UInt8], clockSkew: Int64 = CertificatePolicy().clockSkew
     ) throws(CertificatesError) {
+        try self.init(clusterID: clusterID, authorities: [caDER], clockSkew: clockSkew)
+    }
+
+    /// Trusts each of these CA certificates.
+    public init(
+        clusterID: String, authorities: [[UInt8]], clockSkew: Int64 = CertificatePolicy().clockSkew
+    ) throws(CertificatesError) {
         self.clusterID = clusterID
         self.clockSkew = clockSkew
-        self.trust = .authority(try Self.parse(caDER))
+        self.trust = .authorities(try authorities.map(Self.parse))
     }
 
     /// Trusts a CA by the hash of its public key. Joining nodes use this with their token.
@@ -39,23 +61,22 @@ public struct CertificateVerifier: Sendable {
         try self.check(chainDER: chainDER, now: now).identity
     }
 
-    /// Like `verify`, but also returns the time from which the certificate is no longer accepted here.
+    /// Like `verify`, but also returns the time from which the certificate is no longer accepted here, and its CA.
     public func check(
         chainDER: [[UInt8]], now: UnixSeconds = .now()
-    ) throws(CertificatesError) -> (identity: NodeIdentity, acceptedUntil: UnixSeconds) {
+    ) throws(CertificatesError) -> (identity: NodeIdentity, acceptedUntil: UnixSeconds, authority: AuthorityID) {
         guard let leafDER = chainDER.first else { throw .untrustedCertificate("no certificate presented") }
         guard chainDER.count <= Self.chainLengthMax else { throw .untrustedCertificate("the chain is too long") }
         let leaf = try Self.parse(leafDER)
-        let authority = try self.authority(in: chainDER)
+        let authority = try self.authority(of: leaf, in: chainDER)
         try self.checkAuthority(authority, now)
-        try Self.checkIssued(leaf, by: authority)
         try self.checkTime(leaf, now)
         try Self.checkUse(leaf)
         let identity = try Self.identity(of: leaf)
         guard identity.clusterID == self.clusterID else {
             throw .foreignCluster(expected: self.clusterID, found: identity.clusterID)
         }
-        return (identity, UnixSeconds(leaf.notAfter).adding(seconds: self.clockSkew))
+        return (identity, UnixSeconds(leaf.notAfter).adding(seconds: self.clockSkew), AuthorityID(authority))
     }
 
     private static let chainLengthMax = 4
@@ -70,14 +91,42 @@ public struct CertificateVerifier: Sendable {
         }
     }
 
-    private func authority(in chainDER: [[UInt8]]) throws(CertificatesError) -> Certificate {
+    /// The trusted CA that has signed the leaf.
+    private func authority(of leaf: Certificate, in chainDER: [[UInt8]]) throws(CertificatesError) -> Certificate {
+        let trusted = try self.trusted(in: chainDER)
+        let named = trusted.filter { $0.subject == leaf.issuer }
+        if named.isEmpty { throw .untrustedCertificate("issued by another CA") }
+        if let signer = named.first(where: { leaf.isSigned(by: $0.publicKey) }) { return signer }
+        let numbers = trusted.map { AuthorityID($0).number }
+        if let claimed = self.claimedNumber(in: chainDER) {
+            if numbers.allSatisfy({ $0 < claimed }) { throw .keyReplaced }
+            if numbers.allSatisfy({ $0 > claimed }) {
+                throw .untrustedCertificate("its CA belongs to key \(claimed) of this cluster, which was replaced")
+            }
+        }
+        throw .untrustedCertificate("not signed by the cluster's CA")
+    }
+
+    /// The number of the CA of this cluster that a chain contains. Nothing proves it, so it may only choose an error.
+    private func claimedNumber(in chainDER: [[UInt8]]) -> UInt32? {
+        let certificates = chainDER.dropFirst().compactMap { try? Self.parse($0) }
+        let name = CertificateAuthority.namePrefix + self.clusterID
+        return certificates.first { $0.subject.commonName == name }.map { AuthorityID($0).number }
+    }
+
+    private func trusted(in chainDER: [[UInt8]]) throws(CertificatesError) -> [Certificate] {
         switch self.trust {
-        case .authority(let certificate):
-            return certificate
+        case .authorities(let certificates):
+            return certificates
         case .pin(let pin):
             for der in chainDER.dropFirst() {
                 let certificate = try Self.parse(der)
-                if publicKeyHash(certificate.publicKey) == pin { return certificate }
+                if publicKeyHash(certificate.publicKey) == pin { return [certificate] }
+            }
+            if self.claimedNumber(in: chainDER) ?? 0 > 1 {
+                throw .untrustedCertificate(
+                    "the join token was made with a key that was replaced; create a new one on a server: serai cluster token "
+                        + "-role agent -key DATA/cluster.key")
             }
             throw .untrustedCertificate(
                 "the join token belongs to another cluster; create one on a server of this cluster: serai cluster token -role agent "
@@ -93,13 +142,6 @@ public struct CertificateVerifier: Sendable {
             (try? authority.extensions.keyUsage())?.contains(.certificateSigning) == true
         else { throw .untrustedCertificate("the CA certificate may not sign certificates") }
         try self.checkTime(authority, now)
-    }
-
-    private static func checkIssued(_ leaf: Certificate, by authority: Certificate) throws(CertificatesError) {
-        guard leaf.issuer == authority.subject else { throw .untrustedCertificate("issued by another CA") }
-        guard leaf.isSigned(by: authority.publicKey) else {
-            throw .untrustedCertificate("not signed by the cluster's CA")
-        }
     }
 
     private func checkTime(_ certificate: Certificate, _ now: UnixSeconds) throws(CertificatesError) {

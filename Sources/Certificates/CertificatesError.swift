@@ -20,6 +20,8 @@ public enum CertificatesError: Error, Equatable, Sendable, CustomStringConvertib
     case malformedCertificate(String)
     /// The cluster's CA has issued no certificate of the chain.
     case untrustedCertificate(String)
+    /// The other side says that the cluster has a newer CA than those that this side trusts.
+    case keyReplaced
     case certificateExpired(notAfter: UnixSeconds, now: UnixSeconds)
     case certificateNotYetValid(notBefore: UnixSeconds, now: UnixSeconds)
     case malformedIdentity(String)
@@ -45,6 +47,7 @@ public enum CertificatesError: Error, Equatable, Sendable, CustomStringConvertib
         case .foreignCluster(let expected, let found): "belongs to cluster \(found), this cluster is \(expected)"
         case .malformedCertificate(let reason): "malformed certificate: \(reason)"
         case .untrustedCertificate(let reason): "certificate not trusted: \(reason)"
+        case .keyReplaced: "certificate not trusted: the cluster's key and its CA were replaced"
         case .certificateExpired(let notAfter, let now):
             "certificate expired at \(notAfter) (now \(now), unix seconds): renew it, or check the clock"
         case .certificateNotYetValid(let notBefore, let now):

@@ -47,12 +47,12 @@ public struct JoinProof: Sendable, CustomStringConvertible {
     /// - Parameter authorities: certificates in DER. One of them must be the CA of a cluster. All others are ignored, so
     ///   that no other CA can vouch for a server.
     public init(_ introduction: Introduction, trusting authorities: [[UInt8]]) throws(CertificatesError) {
-        var clusters: [String: [UInt8]] = [:]
+        var clusters: [String: [[UInt8]]] = [:]
         for der in authorities {
             guard let name = (try? CertificateVerifier.parse(der))?.subject.commonName,
                 name.hasPrefix(CertificateAuthority.namePrefix)
             else { continue }
-            clusters[String(name.dropFirst(CertificateAuthority.namePrefix.count))] = der
+            clusters[String(name.dropFirst(CertificateAuthority.namePrefix.count)), default: []].append(der)
         }
         guard let cluster = clusters.first, clusters.count == 1 else {
             throw .invalidSetting(
@@ -60,7 +60,7 @@ public struct JoinProof: Sendable, CustomStringConvertible {
             )
         }
         self.text = introduction.text
-        self.verifier = try CertificateVerifier(clusterID: cluster.key, caDER: cluster.value)
+        self.verifier = try CertificateVerifier(clusterID: cluster.key, authorities: cluster.value)
         self.isIntroduction = true
     }
 

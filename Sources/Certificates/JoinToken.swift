@@ -91,7 +91,7 @@ public struct JoinToken: Sendable, Equatable {
     }
 
     private static func decode(_ text: String) throws(CertificatesError) -> JoinToken {
-        guard text.utf8.count <= 1024 else { throw .malformedToken("too long") }
+        guard text.utf8.count <= 4000 else { throw .malformedToken("too long") }
         let trimmed = text.split(whereSeparator: \.isWhitespace)
         guard trimmed.count == 1, let word = trimmed.first else { throw .malformedToken("must be one word") }
         guard let role = NodeRole.allCases.first(where: { word.hasPrefix(Self.prefix($0)) }) else {
@@ -114,11 +114,7 @@ public struct JoinToken: Sendable, Equatable {
         else { throw .malformedToken("too short") }
         var secret: ClusterSecret?
         if role == .server {
-            guard let created = reader.readInt64(), let bytes = reader.read(ClusterSecret.secretLength) else {
-                throw .malformedToken("too short")
-            }
-            secret = try ClusterSecret(
-                clusterID: ClusterSecret.uuidText(uuid), createdAt: UnixSeconds(created), secret: bytes)
+            secret = try ClusterSecret(clusterID: ClusterSecret.uuidText(uuid), tokenBytes: &reader)
         }
         guard let mac = reader.read(32), reader.isAtEnd else { throw .malformedToken("wrong length") }
         self.role = role
@@ -148,7 +144,7 @@ public struct JoinToken: Sendable, Equatable {
             throw .malformedToken("its cluster id or id is malformed")
         }
         var bytes = uuid + pin + idBytes + bigEndianBytes(expiry.rawValue)
-        if let secret { bytes += bigEndianBytes(secret.createdAt.rawValue) + secret.secret }
+        if let secret { bytes += secret.tokenBytes }
         return bytes
     }
 

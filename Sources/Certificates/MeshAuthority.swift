@@ -142,6 +142,29 @@ public struct MeshAuthority: Sendable {
         self.state.hidesSecrets = hidesSecrets ? true : nil
     }
 
+    // MARK: - A new key of the cluster
+
+    /// The state with all secrets sealed by the key in use. Nil if they are already.
+    /// - Parameter index: the modify index of the stored document.
+    public func sealedAgain(at index: UInt64) throws(CertificatesError) -> MeshAuthorityState? {
+        let present = self.sealer.withoutOtherKeys
+        func again(_ sealed: Data, _ context: String) throws(CertificatesError) -> Data {
+            if (try? present.open([UInt8](sealed), context: context)) != nil { return sealed }
+            return Data(try present.seal(self.sealer.open([UInt8](sealed), context: context), context: context))
+        }
+        var state = self.state
+        for (position, root) in state.roots.enumerated() {
+            guard let key = root.sealedKey else { continue }
+            state.roots[position].sealedKey = try again(key, Self.place(of: MeshCertificate(pem: root.certificate)))
+        }
+        let signer = try MeshCertificate(pem: state.signer.certificates[0])
+        state.signer.sealedKey = try again(state.signer.sealedKey, Self.place(of: signer))
+        if let config = state.sealedConfig { state.sealedConfig = try again(config, Self.configPlace) }
+        if state == self.state { return nil }
+        state.noteIndex(index)
+        return state
+    }
+
     // MARK: - Changes
 
     /// Applies new settings. Other keys or certificates bring a new intermediate, and a new root unless they name one

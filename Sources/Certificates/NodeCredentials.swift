@@ -1,8 +1,10 @@
 import Cryptography
+import Protocol
 import Units
 
 /// A node's P-256 key. It is created once for each data directory and stays the same when the certificate is renewed. A
-/// renewal thus replaces a single file, and a crash can't leave a certificate without its key.
+/// renewal thus replaces a single file, and a crash can't leave a certificate without its key. Only a server, which signs
+/// its own certificate, makes another one when the cluster's key is replaced.
 public struct NodeKey: Sendable {
     let key: PrivateKey
     /// In PKCS #8. Secret.
@@ -53,14 +55,21 @@ public struct NodeKey: Sendable {
 }
 
 /// A node's credentials: its certificate, its key, and the CA certificate for checking others. In the data directory,
-/// these are `node.pem`, `node-key.pem` (mode 0600) and `ca.pem`.
+/// these are `node.pem`, `node-key.pem` (mode 0600) and `ca.pem`. A replacement of the cluster's key adds `cross-signed.pem`.
 public struct NodeCredentials: Sendable {
     public let identity: NodeIdentity
     /// Empty in certificates that versions up to 0.2.0 have signed for client agents.
     public let names: ServedNames
     public let certificateDER: [UInt8]
     public let key: NodeKey
+    /// The CA that has signed the certificate.
     public let caDER: [UInt8]
+    /// Trusted, too, while the cluster's key is being replaced.
+    public let otherCAsDER: [[UInt8]]
+    /// The CA of `caDER`, then those of `otherCAsDER`.
+    public let authorities: [AuthorityID]
+    /// They lead from `caDER` to the CAs before it, for clients of HTTPS that still have one of those.
+    public let crossCertificatesDER: [[UInt8]]
     public let notBefore: UnixSeconds
     /// When other nodes stop accepting this certificate, apart from the tolerated clock difference.
     public let expiry: UnixSeconds
@@ -69,10 +78,14 @@ public struct NodeCredentials: Sendable {
 
     public static let certificateFileName = "node.pem"
     public static let authorityFileName = "ca.pem"
+    private static let crossFileName = "cross-signed.pem"
 
     /// Throws `.malformedKey` when the certificate belongs to another key. Does not check the expiry, because an
     /// expired certificate still names the node.
-    public init(certificateDER: [UInt8], key: NodeKey, caDER: [UInt8]) throws(CertificatesError) {
+    public init(
+        certificateDER: [UInt8], key: NodeKey, caDER: [UInt8], otherCAsDER: [[UInt8]] = [],
+        crossCertificatesDER: [[UInt8]] = []
+    ) throws(CertificatesError) {
         let certificate = try CertificateVerifier.parse(certificateDER)
         guard certificate.publicKey == key.key.publicKey else {
             throw .malformedKey("the certificate belongs to another key; join again")
@@ -87,53 +100,101 @@ public struct NodeCredentials: Sendable {
         self.key = key
         self.caDER = caDER
         // Detect a wrong CA certificate now rather than at the first connection.
-        _ = try self.verifier().verify(chainDER: [certificateDER], now: self.notBefore)
+        _ = try CertificateVerifier(clusterID: self.identity.clusterID, caDER: caDER)
+            .verify(chainDER: [certificateDER], now: self.notBefore)
+        let issuer = try CertificateVerifier.parse(caDER)
+        let others = try otherCAsDER.map(CertificateVerifier.parse).filter { $0.subject == issuer.subject }
+        self.otherCAsDER = others.map(\.der)
+        self.authorities = ([issuer] + others).map(AuthorityID.init)
+        self.crossCertificatesDER = try crossCertificatesDER.map(CertificateVerifier.parse)
+            .drop { $0.publicKey != issuer.publicKey }.map(\.der)
+    }
+
+    /// Reads the answer of a server.
+    public init(_ answer: PeerSignedCertificate, key: NodeKey) throws(CertificatesError) {
+        try self.init(
+            certificateDER: Array(answer.certificateDer), key: key, caDER: Array(answer.caDer),
+            otherCAsDER: answer.otherCaDer.prefix(1).map { Array($0) },
+            crossCertificatesDER: answer.crossDer.prefix(KeyHistory.crossCertificatesMax).map { Array($0) })
+    }
+
+    /// The number of the cluster's key whose CA has signed the certificate.
+    public var keyNumber: UInt32 { self.authorities[0].number }
+
+    /// Grows when a node trusts a new CA, when it gets a certificate of it, and when it forgets the old one.
+    public var trustStep: UInt64 { Self.trustStep(issuer: self.keyNumber, trusted: self.authorities.map(\.number)) }
+
+    static func trustStep(issuer: UInt32, trusted: [UInt32]) -> UInt64 {
+        UInt64(issuer) + UInt64(trusted.min() ?? issuer) + UInt64(trusted.max() ?? issuer)
+    }
+
+    /// False if `other` comes from this CA, or from one that it has replaced. Whoever has a leaked key can write any number
+    /// into its CA, so the number alone does not tell.
+    public func isSucceeded(by other: NodeCredentials) -> Bool {
+        guard other.keyNumber > self.keyNumber, other.authorities[0].pin != self.authorities[0].pin,
+            let key = try? CertificateVerifier.parse(other.caDER).publicKey
+        else { return false }
+        return !self.crossCertificatesDER.contains { (try? CertificateVerifier.parse($0))?.isSigned(by: key) == true }
     }
 
     /// Checks the certificates of other nodes.
     public func verifier(
         clockSkew: Int64 = CertificatePolicy().clockSkew
     ) throws(CertificatesError) -> CertificateVerifier {
-        try CertificateVerifier(clusterID: self.identity.clusterID, caDER: self.caDER, clockSkew: clockSkew)
+        try CertificateVerifier(
+            clusterID: self.identity.clusterID, authorities: [self.caDER] + self.otherCAsDER, clockSkew: clockSkew)
     }
 
-    /// Creates the directory and writes the three files, `node.pem` last. Each is durable when this returns. Blocks.
+    /// Creates the directory and writes the files. Each is durable when this returns. After a crash in between, `ca.pem`
+    /// has the CA of `node.pem`, whether that is the old or the new one. Blocks.
     public func save(in directory: String) throws(CertificatesError) {
+        func write(_ certificates: [[UInt8]], _ name: String) throws(CertificatesError) {
+            try SecretFile.write(
+                Array(certificates.map(Self.pem).joined().utf8), to: "\(directory)/\(name)", mode: 0o644)
+        }
         try SecretFile.makeDirectory(directory)
         try SecretFile.write(Array(self.key.pem.utf8), to: "\(directory)/\(NodeKey.fileName)")
-        try SecretFile.write(Array(self.authorityPEM.utf8), to: "\(directory)/\(Self.authorityFileName)", mode: 0o644)
-        let certificate = Self.pem(self.certificateDER)
-        try SecretFile.write(Array(certificate.utf8), to: "\(directory)/\(Self.certificateFileName)", mode: 0o644)
+        let trusted = [self.caDER] + self.otherCAsDER
+        let leaving = ((try? Self.readPEM("\(directory)/\(Self.authorityFileName)")) ?? [])
+            .filter { !self.authorities.contains(AuthorityID($0)) }
+        try write(trusted + leaving.map(\.der), Self.authorityFileName)
+        if !self.crossCertificatesDER.isEmpty { try write(self.crossCertificatesDER, Self.crossFileName) }
+        try write([self.certificateDER], Self.certificateFileName)
+        if !leaving.isEmpty { try write(trusted, Self.authorityFileName) }
     }
 
     /// Nil when there is no `node.pem`, because this node has not joined yet. Blocks.
     public static func load(from directory: String) throws(CertificatesError) -> NodeCredentials? {
-        let certificate: [UInt8]
+        let certificate: Certificate
         do {
-            certificate = try Self.readPEM("\(directory)/\(Self.certificateFileName)")
+            certificate = try Self.readPEM("\(directory)/\(Self.certificateFileName)")[0]
         } catch .fileMissing {
             return nil
         }
         let keyText = try SecretFile.text("\(directory)/\(NodeKey.fileName)", secret: true)
+        var trusted = try Self.readPEM("\(directory)/\(Self.authorityFileName)")
+        let issuer = trusted.remove(at: trusted.firstIndex { certificate.isSigned(by: $0.publicKey) } ?? 0)
+        var cross: [Certificate] = []
+        if AuthorityID(issuer).number > 1 { cross = (try? Self.readPEM("\(directory)/\(Self.crossFileName)")) ?? [] }
         return try NodeCredentials(
-            certificateDER: certificate, key: try NodeKey(pem: keyText),
-            caDER: try Self.readPEM("\(directory)/\(Self.authorityFileName)"))
+            certificateDER: certificate.der, key: try NodeKey(pem: keyText), caDER: issuer.der,
+            otherCAsDER: trusted.map(\.der), crossCertificatesDER: cross.map(\.der))
     }
 
-    /// The CA's certificate, which is no secret.
-    public var authorityPEM: String { Self.pem(self.caDER) }
+    /// The certificates of the trusted CAs, which are no secret.
+    public var authorityPEM: String { ([self.caDER] + self.otherCAsDER).map(Self.pem).joined() }
 
     static func pem(_ der: [UInt8]) -> String {
         PEM(label: Certificate.pemLabel, bytes: der).text + "\n"
     }
 
-    private static func readPEM(_ path: String) throws(CertificatesError) -> [UInt8] {
+    /// Returns at least one certificate.
+    private static func readPEM(_ path: String) throws(CertificatesError) -> [Certificate] {
         let text = try SecretFile.text(path, secret: false)
-        do {
-            return try PEM(text).bytes
-        } catch {
+        guard let blocks = try? PEM.all(in: text), !blocks.isEmpty else {
             throw .fileDamaged(path: path, reason: "not a certificate in PEM")
         }
+        return try blocks.map(\.bytes).map(CertificateVerifier.parse)
     }
 }
 

@@ -58,8 +58,19 @@ struct PendingLogin: Codable, Equatable {
 
     /// Anybody may begin a login. So each state has a key of its own: the cluster's key itself may seal only 2^32 values.
     private static func key(_ salt: [UInt8], _ sealer: Sealer) -> SecretBytes {
-        let secret = sealer.keyedHash(of: Hex.encode(salt), context: "login-state")
-        return HKDF.derive(from: SecretBytes(Array(secret.utf8)), info: Array("serai login state".utf8))
+        Self.key(from: sealer.keyedHash(of: Hex.encode(salt), context: Self.context))
+    }
+
+    /// A login may have begun before the cluster's key was replaced.
+    private static func recentKey(_ salt: [UInt8], _ sealer: Sealer) -> SecretBytes? {
+        let earliest = UnixSeconds.now().adding(seconds: -Self.seconds)
+        return sealer.recentKeyedHash(of: Hex.encode(salt), context: Self.context, since: earliest).map(Self.key(from:))
+    }
+
+    private static let context = "login-state"
+
+    private static func key(from hash: String) -> SecretBytes {
+        HKDF.derive(from: SecretBytes(Array(hash.utf8)), info: Array("serai login state".utf8))
     }
 
     func sealed(_ sealer: Sealer) throws(IdentityError) -> String {
@@ -79,9 +90,10 @@ struct PendingLogin: Codable, Equatable {
             return nil
         }
         let salt = Array(bytes.prefix(Self.saltBytes))
-        guard
-            let content = try? SealedBox.open(
-                bytes.dropFirst(Self.saltBytes), key: Self.key(salt, sealer), place: salt),
+        func open(_ key: SecretBytes) -> [UInt8]? {
+            try? SealedBox.open(bytes.dropFirst(Self.saltBytes), key: key, place: salt)
+        }
+        guard let content = open(Self.key(salt, sealer)) ?? Self.recentKey(salt, sealer).flatMap(open),
             let login = try? JSONDecoder().decode(Self.self, from: Data(content))
         else { return nil }
         self = login

@@ -52,6 +52,11 @@ package struct OperatorRoutes {
                 .put, "/v1/operator/autopilot/configuration", AutopilotHandlers.configure, of: .operator,
                 needs: .single(.write, .operator)),
             Route(
+                .get, "/v1/operator/cluster-key", KeyHandlers.status, of: .operator, needs: .single(.read, .operator)),
+            Route(
+                .put, "/v1/operator/cluster-key", KeyHandlers.replace, of: .operator, needs: .single(.write, .acl),
+                retry: .always),
+            Route(
                 .get, "/v1/operator/keyring", AutopilotHandlers.keyring, of: .operator, needs: .single(.read, .keyring)),
             Route(
                 .post, "/v1/operator/keyring", AutopilotHandlers.keyring, of: .operator,

@@ -44,6 +44,7 @@ final class AcceptorHandler: ChannelInboundHandler {
     private var deadline: Scheduled<Void>?
     private var isDraining = false
     private var isSecured = false
+    private var hasAskedToReconnect = false
     private var joinRequests = 0
     /// The generation of the peer, and the version of the gate that has last accepted it.
     private var accepted: (claim: GenerationGate.Claim, version: UInt64)?
@@ -125,7 +126,7 @@ final class AcceptorHandler: ChannelInboundHandler {
     private static func text(_ error: any Error) -> String {
         guard SocketFailure.isDistrust(error) else { return SocketFailure.text(error) }
         return "the other side does not trust this cluster's certificate: it belongs to another cluster and needs a "
-            + "new join token, or its clock is wrong"
+            + "new join token, or it has missed a new key of this cluster, or its clock is wrong"
     }
 
     private var isClosed: Bool {
@@ -210,7 +211,9 @@ final class AcceptorHandler: ChannelInboundHandler {
         self.phase = .ready(peer)
         self.reader.limit = self.surroundings.settings.frameBytes.rawValue
         self.deadline?.cancel()
-        self.surroundings.registry.identified(self.number, as: identity)
+        let accepted = AcceptedPeer(
+            remote: peer, peerKey: self.verified.authority?.number ?? 0, ownKey: self.verified.ownKey)
+        self.surroundings.registry.identified(self.number, as: accepted)
         self.logger.debug("peer accepted", metadata: ["address": "\(peer.rpcAddress)"])
         self.surroundings.handler.peerUp(peer)
         self.watch(context)
@@ -248,9 +251,21 @@ final class AcceptorHandler: ChannelInboundHandler {
             } else if let reason = self.surroundings.security.complaint(about: self.verified, peer) {
                 self.turnAway(reason, context)
             } else if self.keepsGeneration(peer.identity, context) {
+                if self.surroundings.security.hasChangedAuthority(since: self.verified) { self.askToReconnect(context) }
                 self.watch(context)
             }
         }
+    }
+
+    /// Only the connecting side can replace a connection without a gap. Older versions ignore the frame.
+    private func askToReconnect(_ context: ChannelHandlerContext) {
+        var frame = PeerFrame()
+        frame.reconnect = PeerReconnect()
+        guard !self.hasAskedToReconnect, let bytes = frame.encoded() else { return }
+        self.hasAskedToReconnect = true
+        var buffer = context.channel.allocator.buffer(integer: UInt32(bytes.count))
+        buffer.writeBytes(bytes)
+        self.liveness.write(buffer, to: context)
     }
 
     private static let joinRequestsMax = 4
@@ -280,6 +295,7 @@ final class AcceptorHandler: ChannelInboundHandler {
         case .request(let request): self.received(request, call: frame.call, from: peer.identity, context)
         case .cancel: self.replies?.cancel(frame.call)
         case .hello: self.turnAway("a second greeting arrived", context)
+        case .reconnect: break
         case .response: self.turnAway("an answer arrived, but no request was sent", context)
         case nil:
             // The frame comes from a newer version. Ignore one-way frames, but answer calls.

@@ -86,6 +86,11 @@ struct CallTable: Sendable {
         return (expired.sorted().compactMap { self.abandon($0) }, next)
     }
 
+    /// The numbers of the calls that have been written.
+    var sent: [UInt64] { self.calls.filter(\.value.isSent).keys.sorted() }
+
+    func contains(_ number: UInt64) -> Bool { self.calls[number] != nil }
+
     /// The connection is lost, so all calls end.
     mutating func removeAll() -> [Call] {
         let all = self.calls.sorted { $0.key < $1.key }.map(\.value)

@@ -89,6 +89,10 @@ final class InitiatorHandler: ChannelInboundHandler {
     func handlerRemoved(context: ChannelHandlerContext) { self.ended(context) }
 
     func errorCaught(context: ChannelHandlerContext, error: any Error) {
+        let security = self.connection.surroundings.security
+        if let advice = security.noteFailure(with: self.verified, isDistrusted: SocketFailure.isDistrust(error)) {
+            return self.fail(.refused(address: self.connection.address, reason: advice), context)
+        }
         self.fail(self.verified.failure ?? SocketFailure.text(error), context)
     }
 
@@ -198,6 +202,7 @@ final class InitiatorHandler: ChannelInboundHandler {
         switch (self.phase, message.kind) {
         case (.greeting(let identity), .hello(let hello)): self.greeted(hello, identity, context)
         case (.ready, .response(let response)): self.connection.answered(message.call, response)
+        case (.ready(let peer), .reconnect): self.connection.renew(peer)
         // A one-way frame of a newer version.
         case (.ready, nil) where message.call == 0: break
         case (.closed, _): break
@@ -219,6 +224,9 @@ final class InitiatorHandler: ChannelInboundHandler {
             {
                 self.fail(.refused(address: self.connection.address, reason: reason), context)
                 return
+            }
+            if self.connection.surroundings.security.hasChangedAuthority(since: self.verified) {
+                self.connection.renew(peer)
             }
             // While data waits to be written, a keep-alive is unnecessary.
             if self.liveness.keepAliveIsDue(), context.channel.isWritable {

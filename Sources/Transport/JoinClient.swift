@@ -81,8 +81,7 @@ public enum JoinClient {
 
         /// Accepts an answer only if the certificate has the requested identity and comes from the trusted CA.
         func credentials(_ answer: PeerSignedCertificate) throws(CertificatesError) -> NodeCredentials {
-            let credentials = try NodeCredentials(
-                certificateDER: Array(answer.certificateDer), key: self.key, caDER: Array(answer.caDer))
+            let credentials = try NodeCredentials(answer, key: self.key)
             let chain = [credentials.certificateDER, credentials.caDER]
             guard try self.proof.verifier.verify(chainDER: chain, now: self.now) == self.identity else {
                 throw .untrustedCertificate("it is for \(credentials.identity), not for \(self.identity)")
@@ -234,7 +233,7 @@ private final class JoinHandler: ChannelInboundHandler {
         case .response(let response): self.answer.succeed(response)
         case .hello(let hello) where !hello.refusal.isEmpty:
             self.answer.fail(TransportError.refused(address: self.address, reason: hello.refusal))
-        case .hello, .raft, .request, .cancel, nil:
+        case .hello, .raft, .request, .cancel, .reconnect, nil:
             self.answer.fail(TransportError.unreachable(address: self.address, reason: "an unexpected frame arrived"))
         }
     }

@@ -14,13 +14,13 @@ extension PeerConnection {
 
     /// Closes the connection permanently. Waiting calls fail with `.shutDown`, or with `.connectionLost` if they were sent.
     func close() {
-        let (calls, channel) = self.state.withLockedValue { state in
+        let (calls, channels) = self.state.withLockedValue { state in
             state.phase = .closed
             state.raft.removeAll()
             defer { state.channel = nil }
-            return (state.calls.removeAll(), state.channel)
+            return (state.calls.removeAll(), [state.channel] + state.former.values.map(\.channel))
         }
-        channel?.close(promise: nil)
+        for channel in channels { channel?.close(promise: nil) }
         for call in calls {
             call.completion(
                 .failure(call.isSent ? .connectionLost(reason: "closed by this side", sent: true) : .shutDown))
@@ -59,11 +59,9 @@ extension PeerConnection {
 
     private func prepare(_ channel: any Channel, _ attempt: UInt64) -> EventLoopFuture<Void> {
         channel.eventLoop.makeCompletedFuture {
-            let peer = VerifiedPeer()
-            let security = self.surroundings.security
+            let (contexts, peer, verification) = self.surroundings.security.handshake()
             let tls = try NIOSSLClientHandler(
-                context: security.contexts.client, serverHostname: nil,
-                customVerificationCallback: security.verification(into: peer))
+                context: contexts.client, serverHostname: nil, customVerificationCallback: verification)
             try channel.pipeline.syncOperations.addHandlers(
                 tls, InitiatorHandler(self, attempt: attempt, verified: peer))
         }
@@ -126,6 +124,7 @@ extension PeerConnection {
 
     /// An established connection was lost.
     func connectionLost(_ peer: RemotePeer, reason: String) {
+        if self.endFormer(peer, reason: reason) { return }
         self.lost(peer, reason: reason) { .connectionLost(reason: reason, sent: $0) }
     }
 
@@ -158,6 +157,47 @@ extension PeerConnection {
         let (grown, overflow) = least.multipliedReportingOverflow(by: 1 << doublings)
         let full = overflow ? settings.backoffMax.rawValue : min(grown, settings.backoffMax.rawValue)
         return Nanoseconds(UInt64.random(in: full / 2...full)).timeAmount
+    }
+
+    // MARK: Replacing a channel
+
+    /// Opens a new channel, because one end has a certificate of another CA. New calls wait for it. The old channel still
+    /// brings the answers to those that were sent on it. Nobody gets an event that the peer is down.
+    func renew(_ peer: RemotePeer) {
+        let isInUse = self.state.withLockedValue { state in
+            guard case .ready(_, let current) = state.phase, current.connection == peer.connection,
+                let channel = state.channel
+            else { return false }
+            let earlier = Set(state.former.values.flatMap(\.calls))
+            state.former[peer.connection] = (channel, state.calls.sent.filter { !earlier.contains($0) })
+            (state.phase, state.channel, state.drainIsScheduled) = (.away, nil, false)
+            return true
+        }
+        guard isInUse else { return }
+        self.connect()
+        self.closeFormer(peer, by: .now() + self.surroundings.settings.farewell.timeAmount)
+    }
+
+    /// Closes a replaced channel when its calls are answered, or at the deadline. Calls that take longer wait for a change,
+    /// and their callers repeat them.
+    private func closeFormer(_ peer: RemotePeer, by deadline: NIODeadline) {
+        self.eventLoop.scheduleTask(in: .milliseconds(250)) {
+            let former = self.state.withLockedValue { state in
+                state.former[peer.connection].map { ($0.channel, $0.calls.contains(where: state.calls.contains)) }
+            }
+            guard let (channel, hasCalls) = former else { return }
+            if hasCalls, .now() < deadline { return self.closeFormer(peer, by: deadline) }
+            channel.close(promise: nil)
+        }
+    }
+
+    /// - Returns: false if the peer's channel was not replaced.
+    private func endFormer(_ peer: RemotePeer, reason: String) -> Bool {
+        let completions = self.state.withLockedValue { state in
+            state.former.removeValue(forKey: peer.connection)?.calls.compactMap { state.calls.answered($0) }
+        }
+        for completion in completions ?? [] { completion(.failure(.connectionLost(reason: reason, sent: true))) }
+        return completions != nil
     }
 
     // MARK: Answers

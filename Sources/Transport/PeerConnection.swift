@@ -47,6 +47,8 @@ public final class PeerConnection: Sendable {
         var isAttemptOver = true
         /// The channel that was chosen for this attempt.
         var channel: (any Channel)?
+        /// The channels that `renew` has replaced, by `RemotePeer.connection`, with the calls that were sent on each.
+        var former: [UInt64: (channel: any Channel, calls: [UInt64])] = [:]
     }
 
     /// The `host:port` that was given to the pool.

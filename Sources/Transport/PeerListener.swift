@@ -56,10 +56,8 @@ public final class PeerListener: Sendable {
                 throw TransportError.overloaded("too many connections")
             }
             channel.closeFuture.whenComplete { _ in surroundings.registry.remove(number) }
-            let peer = VerifiedPeer()
-            let tls = NIOSSLServerHandler(
-                context: surroundings.security.contexts.server,
-                customVerificationCallback: surroundings.security.verification(into: peer))
+            let (contexts, peer, verification) = surroundings.security.handshake()
+            let tls = NIOSSLServerHandler(context: contexts.server, customVerificationCallback: verification)
             try channel.pipeline.syncOperations.addHandlers(
                 tls, AcceptorHandler(surroundings, verified: peer, number: number))
         }
@@ -68,6 +66,9 @@ public final class PeerListener: Sendable {
     /// Closes all connections of one node, for example after it was revoked. The node can reconnect unless it is refused.
     public func disconnect(_ node: NodeID) { self.accepted.close { $0?.nodeID == node } }
 
+    /// The connections whose peers are known.
+    public var peers: [AcceptedPeer] { self.accepted.peers }
+
     /// Stops listening and closes every connection. Returns when the listening socket is closed.
     public func shutdown() async {
         try? await self.channel.close().get()
@@ -75,11 +76,21 @@ public final class PeerListener: Sendable {
     }
 }
 
+/// A connection that another node has opened.
+public struct AcceptedPeer: Sendable {
+    public let remote: RemotePeer
+    /// The numbers of the cluster's keys whose CAs have signed the certificates of the two ends.
+    public let peerKey: UInt32
+    public let ownKey: UInt32
+}
+
 /// The accepted connections of a listener. Their number is limited.
 final class AcceptedConnections: Sendable {
     private struct Connection: Sendable {
         let channel: any Channel
-        var identity: NodeIdentity?
+        var peer: AcceptedPeer?
+
+        var identity: NodeIdentity? { self.peer?.remote.identity }
     }
 
     private struct State: Sendable {
@@ -109,11 +120,13 @@ final class AcceptedConnections: Sendable {
         }
     }
 
-    func identified(_ number: UInt64, as identity: NodeIdentity) {
+    var peers: [AcceptedPeer] { self.state.withLockedValue { $0.open.values.compactMap(\.peer) } }
+
+    func identified(_ number: UInt64, as peer: AcceptedPeer) {
         self.state.withLockedValue { state in
             guard let connection = state.open[number] else { return }
             if connection.identity == nil { state.strangers -= 1 }
-            state.open[number]?.identity = identity
+            state.open[number]?.peer = peer
         }
     }
 

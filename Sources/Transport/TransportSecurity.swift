@@ -22,6 +22,7 @@ public final class TransportSecurity: Sendable {
     }
 
     private let current: NIOLockedValueBox<Contexts>
+    private let newer = AsyncStream.makeStream(of: Bool.self, bufferingPolicy: .bufferingNewest(1))
     private let now: @Sendable () -> UnixSeconds
     private let refusal: @Sendable (NodeIdentity) -> String?
     private let clusterLevel: @Sendable () -> UInt32
@@ -45,8 +46,8 @@ public final class TransportSecurity: Sendable {
 
     public var credentials: NodeCredentials { self.contexts.credentials }
 
-    /// Uses a renewed certificate for all later handshakes. Existing connections stay open. The identity must be the
-    /// same as at the start of this process.
+    /// Uses a renewed certificate for all later handshakes. Existing connections stay open. If the certificate has another
+    /// CA, new connections replace them within seconds. The identity must be the same as at the start of this process.
     public func update(_ credentials: NodeCredentials) throws(TransportError) {
         let identity = self.contexts.credentials.identity
         guard credentials.identity == identity else {
@@ -76,16 +77,49 @@ public final class TransportSecurity: Sendable {
         if let until = peer.acceptedUntil, until < self.now() {
             return "the certificate of \(remote.identity) has expired"
         }
+        if let authority = peer.authority, !self.credentials.authorities.contains(authority) {
+            return "the cluster's key was replaced, and \(remote.identity.name) has no certificate of the new CA. "
+                + "It needs this version of Serai and a new join token (serai cluster token). Keep its data directory"
+        }
         return self.refusalText(for: remote.identity, level: remote.featureLevel)
     }
 
-    /// Stores in `peer` what the peer's certificates prove.
-    func verification(into peer: VerifiedPeer) -> NIOSSLCustomVerificationCallback {
-        let verifier = self.contexts.verifier
-        let now = self.now
-        return { certificates, promise in
-            promise.succeed(peer.verify(certificates, with: verifier, now: now()))
-        }
+    /// Begins a handshake. The callback stores in `peer` what the peer's certificates prove.
+    func handshake() -> (contexts: Contexts, peer: VerifiedPeer, verification: NIOSSLCustomVerificationCallback) {
+        let (contexts, now) = (self.contexts, self.now)
+        let peer = VerifiedPeer(ownKey: contexts.credentials.keyNumber)
+        return (contexts, peer, { $1.succeed(peer.verify($0, with: contexts.verifier, now: now())) })
+    }
+
+    // MARK: A new key of the cluster
+
+    /// True if this node has got a certificate of another CA since the handshake.
+    func hasChangedAuthority(since peer: VerifiedPeer) -> Bool { self.credentials.keyNumber != peer.ownKey }
+
+    /// Has an element after a connection has failed because the server has a newer CA than this node. It is true if this node
+    /// trusts that CA. If not, nothing proves what the server says. Only one task may read this.
+    public var newerAuthorities: AsyncStream<Bool> { self.newer.stream }
+
+    /// Call this when a connection to a server has failed.
+    /// - Parameter isDistrusted: the server has refused this node's certificate.
+    /// - Returns: what the operator must do, if this node has missed a replacement of the cluster's key.
+    func noteFailure(with peer: VerifiedPeer, isDistrusted: Bool) -> String? {
+        if self.hasChangedAuthority(since: peer) { return nil }
+        let isTrusted = isDistrusted && peer.identity?.role == .server && peer.authority?.number ?? 0 > peer.ownKey
+        guard isTrusted || peer.claimsNewerKey else { return nil }
+        self.newer.continuation.yield(isTrusted)
+        let role = self.identity.role
+        return role == .server && isTrusted ? nil : Self.adviceAfterNewKey(for: role)
+    }
+
+    public static func adviceAfterNewKey(for role: NodeRole) -> String {
+        let start =
+            "the cluster's key was replaced without this node. Make a join token on a server that has the new key: "
+            + "serai cluster token -role \(role) -key DATA/cluster.key. Put it into the join_token_file of this node"
+        return role == .server
+            ? start + ", and restart it. Keep its data directory"
+            : start + "; with auto_config, give it the new ca.pem and a JWT instead. It then comes back by itself, "
+                + "with its services. Keep its data directory"
     }
 
     // MARK: Making contexts
@@ -144,37 +178,55 @@ final class VerifiedPeer: Sendable {
     private enum Outcome: Sendable {
         /// The peer showed no certificate, or the handshake has not reached that point.
         case unknown
-        case verified(NodeIdentity, acceptedUntil: UnixSeconds)
-        case failed(String)
+        case verified(NodeIdentity, acceptedUntil: UnixSeconds, AuthorityID)
+        case failed(String, claimsNewerKey: Bool)
     }
 
     private let outcome = NIOLockedValueBox(Outcome.unknown)
+    /// The number of the cluster's key behind the certificate that this side shows; 0 if it shows none.
+    let ownKey: UInt32
+
+    init(ownKey: UInt32 = 0) { self.ownKey = ownKey }
 
     func verify(
         _ certificates: [NIOSSLCertificate], with verifier: CertificateVerifier, now: UnixSeconds
     ) -> NIOSSLVerificationResult {
         do {
             let found = try verifier.check(chainDER: try certificates.map { try $0.toDERBytes() }, now: now)
-            self.outcome.withLockedValue { $0 = .verified(found.identity, acceptedUntil: found.acceptedUntil) }
+            self.outcome.withLockedValue {
+                $0 = .verified(found.identity, acceptedUntil: found.acceptedUntil, found.authority)
+            }
             return .certificateVerified
         } catch {
-            self.outcome.withLockedValue { $0 = .failed("\(error)") }
+            self.outcome.withLockedValue {
+                $0 = .failed("\(error)", claimsNewerKey: error as? CertificatesError == .keyReplaced)
+            }
             return .failed
         }
     }
 
     var identity: NodeIdentity? {
-        guard case .verified(let identity, _) = self.outcome.withLockedValue({ $0 }) else { return nil }
+        guard case .verified(let identity, _, _) = self.outcome.withLockedValue({ $0 }) else { return nil }
         return identity
     }
 
     var acceptedUntil: UnixSeconds? {
-        guard case .verified(_, let until) = self.outcome.withLockedValue({ $0 }) else { return nil }
+        guard case .verified(_, let until, _) = self.outcome.withLockedValue({ $0 }) else { return nil }
         return until
     }
 
+    var authority: AuthorityID? {
+        guard case .verified(_, _, let authority) = self.outcome.withLockedValue({ $0 }) else { return nil }
+        return authority
+    }
+
+    var claimsNewerKey: Bool {
+        guard case .failed(_, let claims) = self.outcome.withLockedValue({ $0 }) else { return false }
+        return claims
+    }
+
     var failure: String? {
-        guard case .failed(let reason) = self.outcome.withLockedValue({ $0 }) else { return nil }
+        guard case .failed(let reason, _) = self.outcome.withLockedValue({ $0 }) else { return nil }
         return reason
     }
 }

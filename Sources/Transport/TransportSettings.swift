@@ -16,6 +16,8 @@ public struct TransportSettings: Sendable, Equatable {
     public var idleTimeout: Nanoseconds = .seconds(10)
     /// The interval at which the connecting side sends a keep-alive.
     public var keepAliveInterval: Nanoseconds = .seconds(3)
+    /// How long a connection may still bring answers after one with newer certificates has replaced it.
+    public var farewell: Nanoseconds = .seconds(5)
     /// The smallest and the largest wait before reconnecting. The wait doubles, with random variation.
     public var backoffMin: Nanoseconds = .milliseconds(50)
     public var backoffMax: Nanoseconds = .seconds(1)

@@ -227,6 +227,8 @@ extension AccessRow {
         .init("PUT /v1/operator/autopilot/configuration", "operator:write"),
         .init("GET /v1/operator/autopilot/health", "operator:read", answer: nil),
         .init("GET /v1/operator/autopilot/state", "operator:read", answer: nil),
+        .init("GET /v1/operator/cluster-key", "operator:read", answer: nil),
+        .init("PUT /v1/operator/cluster-key", "acl:write", answer: nil),
         .init("GET /v1/operator/keyring", "keyring:read", answer: nil),
         .init("POST /v1/operator/keyring", "keyring:write", answer: nil),
         .init("PUT /v1/operator/keyring", "keyring:write", answer: nil),

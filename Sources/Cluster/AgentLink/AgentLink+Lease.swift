@@ -100,6 +100,7 @@ extension AgentLink {
             if self.settings.hasCoordinates, response.error.isEmpty {
                 self.coordinates.begin(at: response.ack.hasCoordinate ? Coordinate(response.ack.coordinate) : nil)
             }
+            if response.error.isEmpty { self.state.withLock { $0.trust.step = response.ack.trustStep } }
             return .success(response)
         } catch {
             return .failure(error)
@@ -139,9 +140,11 @@ extension AgentLink {
             let credentials: NodeCredentials = wire.security.credentials
             let names: ServedNames = ServedNames(
                 of: credentials.identity, datacenter: self.settings.datacenter, wishes: self.settings.servedNames)
-            if self.state.withLock({ $0.renewalTimes.attemptIsDue(credentials, names: names, now: .now()) }) {
-                await self.renew(wire, at: server)
+            let isDue: Bool = self.state.withLock {
+                $0.trust.attemptIsDue(credentials, at: SystemClock.now())
+                    || $0.renewalTimes.attemptIsDue(credentials, names: names, now: .now())
             }
+            if isDue { await self.renew(wire, at: server) }
         }
     }
 }

@@ -23,7 +23,8 @@ public final class AgentLink: Sendable {
     let state: Mutex<State>
     /// Nil after `stop`.
     private let lock: Mutex<HeldLock?>
-    private let key: NodeKey
+    let key: NodeKey
+    let credentialNotices = AsyncStream.makeStream(of: Void.self, bufferingPolicy: .bufferingNewest(1))
     let nodeID: NodeID
     let generations: GenerationGate
     /// Each input answers a directive or reports the end of a connection, so there are few.
@@ -47,6 +48,7 @@ public final class AgentLink: Sendable {
         /// True if the agent is about to stop and has found no server. Calls fail at once then.
         var hasGivenUp: Bool = false
         var renewalTimes: RenewalTimes = RenewalTimes()
+        var trust: WantedTrust = WantedTrust()
         /// The wishes that the last renewal did not bring.
         var missingNames: [String] = []
         /// The addresses in the file of known servers.
@@ -150,7 +152,8 @@ public final class AgentLink: Sendable {
     /// Nil until the cluster has admitted this agent.
     public var credentials: NodeCredentials? { self.state.withLock { $0.wire }?.security.credentials }
 
-    private func use(_ credentials: NodeCredentials) throws(StartError) {
+    func use(_ credentials: NodeCredentials) throws(StartError) {
+        defer { self.credentialNotices.continuation.yield() }
         do throws(TransportError) {
             if let wire = self.state.withLock({ $0.wire }) {
                 try wire.security.update(credentials)
@@ -231,12 +234,14 @@ public final class AgentLink: Sendable {
             request.signCertificate.name = self.settings.nodeName
             request.signCertificate.nodeID = self.nodeID.rawValue
             request.signCertificate.role = NodeRole.agent.rawValue
+            request.signCertificate.trustsSeveral = true
             let response = try await wire.pool.call(request, to: server, timeout: .seconds(5))
             guard case .certificate(let signed) = response.kind else {
                 throw TransportError.joinRefused(response.error)
             }
-            let renewed = try NodeCredentials(
-                certificateDER: Array(signed.certificateDer), key: self.key, caDER: Array(signed.caDer))
+            let renewed = try NodeCredentials(signed, key: self.key)
+            // This server is at an earlier step of a replacement of the cluster's key than one before it.
+            if renewed.trustStep < wire.security.credentials.trustStep { return }
             let directory = self.settings.dataDirectory
             try await self.files.run { try renewed.save(in: directory) }
             try self.use(renewed)
@@ -279,6 +284,7 @@ public final class AgentLink: Sendable {
         if self.state.withLock({ $0.wire == nil }) { await self.joinCluster() }
         guard let wire = self.state.withLock({ $0.wire }) else { return }
         self.keep(Task { await self.maintain(wire) })
+        self.keep(Task { await self.joinAfterNewKeys(wire) })
         await self.keepLease(wire)
     }
 

@@ -6,7 +6,7 @@ import Units
 extension Server: AgentPorts {
     var agentService: AgentService<Server> { AgentService(self) }
 
-    package var clusterID: String { self.authority.clusterID }
+    package var clusterID: String { self.presentAuthority.withLock { $0.clusterID } }
     package var guardsViews: Bool { self.handlers.withLock { $0.callers != nil } }
 
     package func withLeases<Value: Sendable>(_ body: (inout AgentLeases) -> Value) -> Value {

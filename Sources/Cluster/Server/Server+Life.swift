@@ -1,5 +1,6 @@
 import Certificates
 import ClusterAPI
+import KeyRotation
 import Logging
 import NIOCore
 import Protocol
@@ -118,6 +119,8 @@ extension Server {
         self.keep(Task { await self.reportLeases() })
         self.keep(Task { await self.nameHistories() })
         self.keep(Task { await self.renewCertificate() })
+        self.keep(Task { await self.keyRotation.run() })
+        self.keep(Task { await self.followNewerKeys() })
         self.keep(Task { await self.removeOverdueServices() })
         self.keep(Task { await self.removeExpiredTokens() })
         self.keep(Task { await self.sealStoredSecrets() })
@@ -321,16 +324,8 @@ extension Server {
         let current = self.security.credentials
         if times.attemptIsDue(current, now: now) {
             do {
-                let authority = self.authority
-                let settings = self.settings
-                let renewed = try await self.files.run {
-                    let renewed = try ServerFiles.issue(
-                        authority, current.identity, current.key, settings, now: now)
-                    try renewed.save(in: settings.dataDirectory)
-                    return renewed
-                }
-                try self.security.update(renewed)
-                self.logger.info("certificate renewed", metadata: ["until": "\(renewed.expiry)"])
+                try await self.files.run { try self.certify(with: self.authority, now: now) }
+                self.logger.info("certificate renewed", metadata: ["until": "\(self.credentials.expiry)"])
             } catch {
                 self.logger.error("the certificate could not be renewed", metadata: ["error": "\(error)"])
             }

@@ -2,6 +2,7 @@ import AccessPolicy
 import Authentication
 import Certificates
 import ClusterAPI
+import KeyRotation
 import Logging
 import NIOCore
 import Protocol
@@ -157,6 +158,10 @@ extension Server {
         case .leaseKeep(let keep): await self.keepLease(keep, from: peer)
         case .status: await self.answerStatus()
         case .signCertificate(let request): self.sign(request, for: peer)
+        case .keys(let keys):
+            peer.role == .server
+                ? await self.keyRotation.answer(keys, from: peer.nodeID)
+                : .failure(403, "only servers may send this request")
         case .nodeCatalog(let request): await self.answer(request)
         case .view(let request): await self.agentService.answer(request)
         case .outputs(let report): self.note(report, from: peer)
@@ -174,6 +179,7 @@ extension Server {
         case .probe(let probe):
             if let founding = self.life.withLock({ $0.founding }) { return founding.answer(probe) }
             return self.answerProbe()
+        case .keys: break
         case .prepare(let prepare): return await self.answer(prepare, from: peer)
         case .sessionRenew, .leaseReport, .joinCluster, .raftAdmin:
             guard self.loop.isRunning else { return RefusalWire.response(to: .notLeader(nil), mayApply: false) }
@@ -184,6 +190,7 @@ extension Server {
         case .leaseReport(let report):
             self.agentService.take(leasesOf: report.names)
             return Self.acknowledged
+        case .keys: return .failure(400, Self.unknownRequest)
         case .joinCluster(let join): return await self.admit(join.member.member, from: peer)
         case .raftAdmin(let admin): return await self.administer(admin, askedBy: peer.nodeID, named: peer.name)
         case .propose, .http, .dns, .leaseKeep, .status, .signCertificate, .nodeCatalog, .view, .outputs, .probe,
@@ -324,7 +331,10 @@ extension Server {
 
     private func keepLease(_ keep: PeerLeaseKeep, from peer: NodeIdentity) async -> PeerResponse {
         guard keep.node == peer.name else { return .failure(403, "a node may renew only its own lease") }
-        return await self.agentService.answer(keep, from: peer.nodeID)
+        var response = await self.agentService.answer(keep, from: peer.nodeID)
+        let step = self.presentAuthority.withLock { $0.secret.finalNumber > 1 ? $0.trustStep : 0 }
+        if case .ack = response.kind { response.ack.trustStep = step }
+        return response
     }
 
     private func admit(_ member: Member, from peer: NodeIdentity) async -> PeerResponse {

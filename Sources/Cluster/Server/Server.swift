@@ -1,6 +1,7 @@
 import Certificates
 import ClusterAPI
 import Journal
+import KeyRotation
 import Logging
 import NIOCore
 import Protocol
@@ -19,7 +20,11 @@ public final class Server: Sendable {
     public let identity: LocalIdentity
     public let nodeID: NodeID
     let settings: ServerSettings
-    let authority: CertificateAuthority
+    /// Only the thread `files` changes it.
+    let presentAuthority: Mutex<CertificateAuthority>
+    package let sealer: Sealer
+    package let keyMemory = KeyRotation.Memory()
+    let credentialNotices = AsyncStream.makeStream(of: Void.self, bufferingPolicy: .bufferingNewest(1))
     public let tokenSecrets: TokenSecrets
     let security: TransportSecurity
     let generations: GenerationGate
@@ -102,8 +107,10 @@ public final class Server: Sendable {
             dnsPort: settings.dnsPort)
         self.nodeID = files.nodeID
         self.settings = settings
-        self.authority = files.authority
-        self.tokenSecrets = TokenSecrets(files.authority.sealer)
+        self.presentAuthority = Mutex(files.authority)
+        let sealer = files.authority.sealer
+        self.sealer = sealer
+        self.tokenSecrets = TokenSecrets(sealer)
         self.security = security
         self.generations = generations
         self.loop = loop
@@ -122,7 +129,7 @@ public final class Server: Sendable {
             directory: settings.dataDirectory, logger: logger, report: { loop.report($0) }, fatal: settings.fatal)
         self.storageLoop = storageLoop
         let journal = Journal(
-            path: "\(ServerFiles.logDirectory(settings.dataDirectory))/journal.db", sealer: files.authority.sealer,
+            path: "\(ServerFiles.logDirectory(settings.dataDirectory))/journal.db", sealer: sealer,
             retention: settings.journalRetention, logger: logger)
         self.journal = journal
         self.snapshotLoop = SnapshotLoop(
@@ -190,8 +197,6 @@ extension Server: ServerAccess {
     ) -> @Sendable () -> Void {
         self.router.waitForChange(of: watches, after: index, timeout: timeout, completion: completion)
     }
-
-    package var sealer: Sealer { self.authority.sealer }
 
     public func journal(_ query: JournalQuery) async throws(ClusterError) -> [JournalRow] {
         try await self.journal.rows(query)

@@ -100,7 +100,7 @@ struct ServerFiles: Sendable {
                 "the data directory belongs to the server '\(name)', not to '\(settings.nodeName)': to rename a server, run "
                     + "serai leave under the old name, and start it with an empty data directory")
         }
-        var files = try Self.certified(log, secret, identity, settings)
+        var files = try Self.certified(log, Self.newest(secret, settings), identity, settings)
         do throws(StorageError) {
             let (stored, cluster) = (GenerationFiles(in: settings.dataDirectory), files.credentials.identity.clusterID)
             files.generations = (try stored.read(.log, of: cluster), try stored.read(.newest, of: cluster))
@@ -197,27 +197,12 @@ struct ServerFiles: Sendable {
             let key = try NodeKey.loadOrCreate(in: settings.dataDirectory)
             let identity = try NodeIdentity(
                 clusterID: secret.clusterID, role: .server, name: settings.nodeName, nodeID: id)
-            let credentials = try Self.issue(authority, identity, key, settings)
-            var files = ServerFiles(log: log, authority: authority, credentials: credentials, nodeID: id)
-            do throws(CertificatesError) {
-                try credentials.save(in: settings.dataDirectory)
-            } catch {
-                // A server starts even if its disk is full: the key exists, and the server signs a new certificate at
-                // every start.
-                files.unsaved = error
-            }
-            return files
+            let last = try? NodeCredentials.load(from: settings.dataDirectory)
+            let (credentials, unsaved) = try Self.certify(
+                identity, by: authority, key: key, keyNumber: last?.keyNumber ?? 0, settings)
+            return ServerFiles(log: log, authority: authority, credentials: credentials, nodeID: id, unsaved: unsaved)
         } catch {
             throw .key("\(error)")
         }
-    }
-
-    /// A server signs its own certificate, because it has the secret.
-    static func issue(
-        _ authority: CertificateAuthority, _ identity: NodeIdentity, _ key: NodeKey, _ settings: ServerSettings,
-        now: UnixSeconds = .now()
-    ) throws(CertificatesError) -> NodeCredentials {
-        let names = ServedNames(of: identity, datacenter: settings.datacenter, wishes: settings.servedNames)
-        return try authority.issue(identity, key: key, names: names, now: now)
     }
 }

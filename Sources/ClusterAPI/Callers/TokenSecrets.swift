@@ -1,5 +1,7 @@
+import AccessPolicy
 import Certificates
 import Cryptography
+import Registry
 
 /// Protects the secrets of tokens with the cluster's key, which every server has. The replicated state contains only
 /// sealed secrets, and keyed hashes to find them by.
@@ -11,8 +13,19 @@ public struct TokenSecrets: Sendable {
     /// For the simulator, whose runs must be repeatable.
     package init(key: [UInt8]) { self.sealer = Sealer(key: SecretBytes(key)) }
 
-    /// The name under which the token with this secret is stored.
-    public func hash(_ secret: String) -> String { self.sealer.keyedHash(of: secret, context: "acl-token") }
+    private static let hashContext = "acl-token"
+
+    /// The name under which a new token with this secret is stored.
+    public func hash(_ secret: String) -> String { self.sealer.keyedHash(of: secret, context: Self.hashContext) }
+
+    /// The name under which a state has the token with this secret, or else `hash(_:)`. They differ until the token is
+    /// sealed again after a new key of the cluster, or after the restore of an older backup.
+    public func hash(_ secret: String, in registry: Registry) -> String {
+        func isStored(_ hash: String) -> Bool { registry.document(AccessToken.kind, hash).value != nil }
+        let hash = self.hash(secret)
+        if isStored(hash) { return hash }
+        return self.sealer.otherKeyedHashes(of: secret, context: Self.hashContext).first(where: isStored) ?? hash
+    }
 
     public func seal(_ secret: String, accessor: String) throws(ClusterError) -> String {
         try self.seal(secret, "the token's secret", context: Self.context(accessor))

@@ -109,9 +109,10 @@ public final class ServerTLS: Sendable {
     /// report it.
     private static func use(_ credentials: NodeCredentials, in state: inout State) throws {
         if state.ofNode == credentials.certificateDER { return }
-        state.configuration.certificateChain = [
-            .certificate(try NIOSSLCertificate(bytes: credentials.certificateDER, format: .der))
-        ]
+        state.configuration.certificateChain = try ([credentials.certificateDER] + credentials.crossCertificatesDER).map
+        {
+            .certificate(try NIOSSLCertificate(bytes: $0, format: .der))
+        }
         state.configuration.privateKey = .privateKey(
             try NIOSSLPrivateKey(bytes: Array(credentials.key.pem.utf8), format: .pem))
         state.context = try NIOSSLContext(configuration: state.configuration)

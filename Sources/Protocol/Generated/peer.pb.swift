@@ -78,6 +78,15 @@ public nonisolated struct PeerFrame: Sendable {
     set {kind = .cancel(newValue)}
   }
 
+  /// the accepting side has a certificate of a new CA
+  public var reconnect: PeerReconnect {
+    get {
+      if case .reconnect(let v)? = kind {return v}
+      return PeerReconnect()
+    }
+    set {kind = .reconnect(newValue)}
+  }
+
   public var unknownFields = SwiftProtobuf.UnknownStorage()
 
   public nonisolated enum OneOf_Kind: Equatable, Sendable {
@@ -87,6 +96,8 @@ public nonisolated struct PeerFrame: Sendable {
     case response(PeerResponse)
     /// the requester no longer waits for `call`
     case cancel(PeerCancel)
+    /// the accepting side has a certificate of a new CA
+    case reconnect(PeerReconnect)
 
   }
 
@@ -196,6 +207,16 @@ public nonisolated struct PeerGenerationContent: Sendable {
 }
 
 public nonisolated struct PeerCancel: Sendable {
+  // SwiftProtobuf.Message conformance is added in an extension below. See the
+  // `Message` and `Message+*Additions` files in the SwiftProtobuf library for
+  // methods supported on all messages.
+
+  public var unknownFields = SwiftProtobuf.UnknownStorage()
+
+  public init() {}
+}
+
+public nonisolated struct PeerReconnect: Sendable {
   // SwiftProtobuf.Message conformance is added in an extension below. See the
   // `Message` and `Message+*Additions` files in the SwiftProtobuf library for
   // methods supported on all messages.
@@ -680,6 +701,15 @@ public nonisolated struct PeerRequest: Sendable {
     set {kind = .signCertificate(newValue)}
   }
 
+  /// between servers: the cluster's key and its replacement
+  public var keys: PeerKeyRequest {
+    get {
+      if case .keys(let v)? = kind {return v}
+      return PeerKeyRequest()
+    }
+    set {kind = .keys(newValue)}
+  }
+
   public var raftAdmin: PeerRaftAdmin {
     get {
       if case .raftAdmin(let v)? = kind {return v}
@@ -743,6 +773,8 @@ public nonisolated struct PeerRequest: Sendable {
     /// to the leader: take this server in
     case joinCluster(PeerJoinCluster)
     case signCertificate(PeerSignCertificate)
+    /// between servers: the cluster's key and its replacement
+    case keys(PeerKeyRequest)
     case raftAdmin(PeerRaftAdmin)
     case status(PeerStatus)
     /// agent: what the catalog holds of its own node
@@ -843,6 +875,14 @@ public nonisolated struct PeerResponse: @unchecked Sendable {
     set {_uniqueStorage()._kind = .certificate(newValue)}
   }
 
+  public var keys: PeerKeyAnswer {
+    get {
+      if case .keys(let v)? = _storage._kind {return v}
+      return PeerKeyAnswer()
+    }
+    set {_uniqueStorage()._kind = .keys(newValue)}
+  }
+
   public var raftStatus: PeerRaftStatus {
     get {
       if case .raftStatus(let v)? = _storage._kind {return v}
@@ -900,6 +940,7 @@ public nonisolated struct PeerResponse: @unchecked Sendable {
     case probe(PeerProbeAnswer)
     case prepare(PeerPrepareAnswer)
     case certificate(PeerSignedCertificate)
+    case keys(PeerKeyAnswer)
     case raftStatus(PeerRaftStatus)
     case status(PeerStatusAnswer)
     case nodeCatalog(PeerNodeCatalog)
@@ -935,6 +976,9 @@ public nonisolated struct PeerAck: Sendable {
 
   /// since the state was last known to be the leader's
   public var lastContactNs: UInt64 = 0
+
+  /// an agent whose credentials have a lower one renews them; 0 until the first new key
+  public var trustStep: UInt64 = 0
 
   public var unknownFields = SwiftProtobuf.UnknownStorage()
 
@@ -1269,6 +1313,9 @@ public nonisolated struct PeerSignCertificate: Sendable {
 
   public var role: String = String()
 
+  /// the sender takes other_ca_der, so its CA may be another than that of the servers
+  public var trustsSeveral: Bool = false
+
   public var unknownFields = SwiftProtobuf.UnknownStorage()
 
   public init() {}
@@ -1286,6 +1333,101 @@ public nonisolated struct PeerSignedCertificate: Sendable {
   public var clusterID: String = String()
 
   public var serverAddresses: [String] = []
+
+  /// trusted, too, while the cluster's key is being replaced
+  public var otherCaDer: [Data] = []
+
+  /// each CA signed by the one before it, newest first
+  public var crossDer: [Data] = []
+
+  public var unknownFields = SwiftProtobuf.UnknownStorage()
+
+  public init() {}
+}
+
+/// With an order it is for the leader. Without, the leader compares its cluster.key with the receiver's.
+public nonisolated struct PeerKeyRequest: Sendable {
+  // SwiftProtobuf.Message conformance is added in an extension below. See the
+  // `Message` and `Message+*Additions` files in the SwiftProtobuf library for
+  // methods supported on all messages.
+
+  public var receiver: UInt64 = 0
+
+  /// of the sender's cluster.key
+  public var digest: Data = Data()
+
+  /// secret: that file, if the receiver's is known to differ
+  public var file: String = String()
+
+  public var order: PeerKeyOrder {
+    get {_order ?? PeerKeyOrder()}
+    set {_order = newValue}
+  }
+  /// Returns true if `order` has been explicitly set.
+  public var hasOrder: Bool {self._order != nil}
+  /// Clears the value of `order`. Subsequent reads from it will return its default value.
+  public mutating func clearOrder() {self._order = nil}
+
+  public var unknownFields = SwiftProtobuf.UnknownStorage()
+
+  public init() {}
+
+  fileprivate var _order: PeerKeyOrder? = nil
+}
+
+public nonisolated struct PeerKeyOrder: Sendable {
+  // SwiftProtobuf.Message conformance is added in an extension below. See the
+  // `Message` and `Message+*Additions` files in the SwiftProtobuf library for
+  // methods supported on all messages.
+
+  /// of the key that the cluster shall get; 0 asks only for the state
+  public var number: UInt32 = 0
+
+  public var onlyPrepares: Bool = false
+
+  /// the names of nodes that are not waited for
+  public var without: [String] = []
+
+  public var unknownFields = SwiftProtobuf.UnknownStorage()
+
+  public init() {}
+}
+
+public nonisolated struct PeerKeyAnswer: Sendable {
+  // SwiftProtobuf.Message conformance is added in an extension below. See the
+  // `Message` and `Message+*Additions` files in the SwiftProtobuf library for
+  // methods supported on all messages.
+
+  public var digest: Data = Data()
+
+  /// secret: only if the digests differ
+  public var file: String = String()
+
+  public var connections: [PeerKeyConnection] = []
+
+  /// to an order: JSON
+  public var status: Data = Data()
+
+  public var unknownFields = SwiftProtobuf.UnknownStorage()
+
+  public init() {}
+}
+
+/// An accepted connection, with the numbers of the keys whose CAs have signed the certificates of its ends.
+public nonisolated struct PeerKeyConnection: Sendable {
+  // SwiftProtobuf.Message conformance is added in an extension below. See the
+  // `Message` and `Message+*Additions` files in the SwiftProtobuf library for
+  // methods supported on all messages.
+
+  public var name: String = String()
+
+  public var ofServer: Bool = false
+
+  public var featureLevel: UInt32 = 0
+
+  public var peerKey: UInt32 = 0
+
+  public var ownKey: UInt32 = 0
 
   public var unknownFields = SwiftProtobuf.UnknownStorage()
 
@@ -1635,7 +1777,7 @@ fileprivate nonisolated let _protobuf_package = "serai.peer"
 
 nonisolated extension PeerFrame: SwiftProtobuf.Message, SwiftProtobuf._MessageImplementationBase, SwiftProtobuf._ProtoNameProviding {
   public static let protoMessageName: String = _protobuf_package + ".Frame"
-  public static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{1}call\0\u{1}hello\0\u{1}raft\0\u{1}request\0\u{1}response\0\u{1}cancel\0")
+  public static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{1}call\0\u{1}hello\0\u{1}raft\0\u{1}request\0\u{1}response\0\u{1}cancel\0\u{2}'reconnect\0")
 
   public mutating func decodeMessage<D: SwiftProtobuf.Decoder>(decoder: inout D) throws {
     while let fieldNumber = try decoder.nextFieldNumber() {
@@ -1709,6 +1851,19 @@ nonisolated extension PeerFrame: SwiftProtobuf.Message, SwiftProtobuf._MessageIm
           self.kind = .cancel(v)
         }
       }()
+      case 45: try {
+        var v: PeerReconnect?
+        var hadOneofValue = false
+        if let current = self.kind {
+          hadOneofValue = true
+          if case .reconnect(let m) = current {v = m}
+        }
+        try decoder.decodeSingularMessageField(value: &v)
+        if let v = v {
+          if hadOneofValue {try decoder.handleConflictingOneOf()}
+          self.kind = .reconnect(v)
+        }
+      }()
       default: break
       }
     }
@@ -1742,6 +1897,10 @@ nonisolated extension PeerFrame: SwiftProtobuf.Message, SwiftProtobuf._MessageIm
     case .cancel?: try {
       guard case .cancel(let v)? = self.kind else { preconditionFailure() }
       try visitor.visitSingularMessageField(value: v, fieldNumber: 6)
+    }()
+    case .reconnect?: try {
+      guard case .reconnect(let v)? = self.kind else { preconditionFailure() }
+      try visitor.visitSingularMessageField(value: v, fieldNumber: 45)
     }()
     case nil: break
     }
@@ -1958,6 +2117,25 @@ nonisolated extension PeerCancel: SwiftProtobuf.Message, SwiftProtobuf._MessageI
   }
 
   public static func ==(lhs: PeerCancel, rhs: PeerCancel) -> Bool {
+    if lhs.unknownFields != rhs.unknownFields {return false}
+    return true
+  }
+}
+
+nonisolated extension PeerReconnect: SwiftProtobuf.Message, SwiftProtobuf._MessageImplementationBase, SwiftProtobuf._ProtoNameProviding {
+  public static let protoMessageName: String = _protobuf_package + ".Reconnect"
+  public static let _protobuf_nameMap = SwiftProtobuf._NameMap()
+
+  public mutating func decodeMessage<D: SwiftProtobuf.Decoder>(decoder: inout D) throws {
+    // Load everything into unknown fields
+    while try decoder.nextFieldNumber() != nil {}
+  }
+
+  public func traverse<V: SwiftProtobuf.Visitor>(visitor: inout V) throws {
+    try unknownFields.traverse(visitor: &visitor)
+  }
+
+  public static func ==(lhs: PeerReconnect, rhs: PeerReconnect) -> Bool {
     if lhs.unknownFields != rhs.unknownFields {return false}
     return true
   }
@@ -2800,7 +2978,7 @@ nonisolated extension PeerReadIndexResponse: SwiftProtobuf.Message, SwiftProtobu
 
 nonisolated extension PeerRequest: SwiftProtobuf.Message, SwiftProtobuf._MessageImplementationBase, SwiftProtobuf._ProtoNameProviding {
   public static let protoMessageName: String = _protobuf_package + ".Request"
-  public static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{3}timeout_ms\0\u{1}token\0\u{1}propose\0\u{1}http\0\u{1}dns\0\u{3}session_renew\0\u{3}lease_report\0\u{3}lease_keep\0\u{1}probe\0\u{1}prepare\0\u{3}join_cluster\0\u{3}sign_certificate\0\u{3}raft_admin\0\u{1}status\0\u{3}node_catalog\0\u{1}view\0\u{2}\u{4}outputs\0")
+  public static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{3}timeout_ms\0\u{1}token\0\u{1}propose\0\u{1}http\0\u{1}dns\0\u{3}session_renew\0\u{3}lease_report\0\u{3}lease_keep\0\u{1}probe\0\u{1}prepare\0\u{3}join_cluster\0\u{3}sign_certificate\0\u{3}raft_admin\0\u{1}status\0\u{3}node_catalog\0\u{1}view\0\u{2}\u{4}outputs\0\u{2}\u{19}keys\0")
 
   public mutating func decodeMessage<D: SwiftProtobuf.Decoder>(decoder: inout D) throws {
     while let fieldNumber = try decoder.nextFieldNumber() {
@@ -3005,6 +3183,19 @@ nonisolated extension PeerRequest: SwiftProtobuf.Message, SwiftProtobuf._Message
           self.kind = .outputs(v)
         }
       }()
+      case 45: try {
+        var v: PeerKeyRequest?
+        var hadOneofValue = false
+        if let current = self.kind {
+          hadOneofValue = true
+          if case .keys(let m) = current {v = m}
+        }
+        try decoder.decodeSingularMessageField(value: &v)
+        if let v = v {
+          if hadOneofValue {try decoder.handleConflictingOneOf()}
+          self.kind = .keys(v)
+        }
+      }()
       default: break
       }
     }
@@ -3082,6 +3273,10 @@ nonisolated extension PeerRequest: SwiftProtobuf.Message, SwiftProtobuf._Message
       guard case .outputs(let v)? = self.kind else { preconditionFailure() }
       try visitor.visitSingularMessageField(value: v, fieldNumber: 20)
     }()
+    case .keys?: try {
+      guard case .keys(let v)? = self.kind else { preconditionFailure() }
+      try visitor.visitSingularMessageField(value: v, fieldNumber: 45)
+    }()
     case nil: break
     }
     try unknownFields.traverse(visitor: &visitor)
@@ -3098,7 +3293,7 @@ nonisolated extension PeerRequest: SwiftProtobuf.Message, SwiftProtobuf._Message
 
 nonisolated extension PeerResponse: SwiftProtobuf.Message, SwiftProtobuf._MessageImplementationBase, SwiftProtobuf._ProtoNameProviding {
   public static let protoMessageName: String = _protobuf_package + ".Response"
-  public static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{1}error\0\u{3}error_code\0\u{1}result\0\u{1}http\0\u{1}dns\0\u{3}session_renewed\0\u{1}ack\0\u{1}probe\0\u{1}prepare\0\u{1}certificate\0\u{3}raft_status\0\u{1}status\0\u{3}node_catalog\0\u{1}view\0\u{4}\u{2}not_proposed\0\u{2}\u{4}outputs\0")
+  public static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{1}error\0\u{3}error_code\0\u{1}result\0\u{1}http\0\u{1}dns\0\u{3}session_renewed\0\u{1}ack\0\u{1}probe\0\u{1}prepare\0\u{1}certificate\0\u{3}raft_status\0\u{1}status\0\u{3}node_catalog\0\u{1}view\0\u{4}\u{2}not_proposed\0\u{2}\u{4}outputs\0\u{2}\u{19}keys\0")
 
   fileprivate class _StorageClass {
     var _error: String = String()
@@ -3309,6 +3504,19 @@ nonisolated extension PeerResponse: SwiftProtobuf.Message, SwiftProtobuf._Messag
             _storage._kind = .outputs(v)
           }
         }()
+        case 45: try {
+          var v: PeerKeyAnswer?
+          var hadOneofValue = false
+          if let current = _storage._kind {
+            hadOneofValue = true
+            if case .keys(let m) = current {v = m}
+          }
+          try decoder.decodeSingularMessageField(value: &v)
+          if let v = v {
+            if hadOneofValue {try decoder.handleConflictingOneOf()}
+            _storage._kind = .keys(v)
+          }
+        }()
         default: break
         }
       }
@@ -3381,9 +3589,17 @@ nonisolated extension PeerResponse: SwiftProtobuf.Message, SwiftProtobuf._Messag
       if _storage._notProposed != false {
         try visitor.visitSingularBoolField(value: _storage._notProposed, fieldNumber: 16)
       }
-      try { if case .outputs(let v)? = _storage._kind {
+      switch _storage._kind {
+      case .outputs?: try {
+        guard case .outputs(let v)? = _storage._kind else { preconditionFailure() }
         try visitor.visitSingularMessageField(value: v, fieldNumber: 20)
-      } }()
+      }()
+      case .keys?: try {
+        guard case .keys(let v)? = _storage._kind else { preconditionFailure() }
+        try visitor.visitSingularMessageField(value: v, fieldNumber: 45)
+      }()
+      default: break
+      }
     }
     try unknownFields.traverse(visitor: &visitor)
   }
@@ -3408,7 +3624,7 @@ nonisolated extension PeerResponse: SwiftProtobuf.Message, SwiftProtobuf._Messag
 
 nonisolated extension PeerAck: SwiftProtobuf.Message, SwiftProtobuf._MessageImplementationBase, SwiftProtobuf._ProtoNameProviding {
   public static let protoMessageName: String = _protobuf_package + ".Ack"
-  public static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{1}coordinate\0\u{1}history\0\u{1}applied\0\u{3}last_contact_ns\0")
+  public static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{1}coordinate\0\u{1}history\0\u{1}applied\0\u{3}last_contact_ns\0\u{4})trust_step\0")
 
   public mutating func decodeMessage<D: SwiftProtobuf.Decoder>(decoder: inout D) throws {
     while let fieldNumber = try decoder.nextFieldNumber() {
@@ -3420,6 +3636,7 @@ nonisolated extension PeerAck: SwiftProtobuf.Message, SwiftProtobuf._MessageImpl
       case 2: try { try decoder.decodeSingularFixed64Field(value: &self.history) }()
       case 3: try { try decoder.decodeSingularUInt64Field(value: &self.applied) }()
       case 4: try { try decoder.decodeSingularUInt64Field(value: &self.lastContactNs) }()
+      case 45: try { try decoder.decodeSingularUInt64Field(value: &self.trustStep) }()
       default: break
       }
     }
@@ -3442,6 +3659,9 @@ nonisolated extension PeerAck: SwiftProtobuf.Message, SwiftProtobuf._MessageImpl
     if self.lastContactNs != 0 {
       try visitor.visitSingularUInt64Field(value: self.lastContactNs, fieldNumber: 4)
     }
+    if self.trustStep != 0 {
+      try visitor.visitSingularUInt64Field(value: self.trustStep, fieldNumber: 45)
+    }
     try unknownFields.traverse(visitor: &visitor)
   }
 
@@ -3450,6 +3670,7 @@ nonisolated extension PeerAck: SwiftProtobuf.Message, SwiftProtobuf._MessageImpl
     if lhs.history != rhs.history {return false}
     if lhs.applied != rhs.applied {return false}
     if lhs.lastContactNs != rhs.lastContactNs {return false}
+    if lhs.trustStep != rhs.trustStep {return false}
     if lhs.unknownFields != rhs.unknownFields {return false}
     return true
   }
@@ -4127,7 +4348,7 @@ nonisolated extension PeerJoinCluster: SwiftProtobuf.Message, SwiftProtobuf._Mes
 
 nonisolated extension PeerSignCertificate: SwiftProtobuf.Message, SwiftProtobuf._MessageImplementationBase, SwiftProtobuf._ProtoNameProviding {
   public static let protoMessageName: String = _protobuf_package + ".SignCertificate"
-  public static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{3}csr_der\0\u{1}token\0\u{1}name\0\u{3}node_id\0\u{1}role\0")
+  public static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{3}csr_der\0\u{1}token\0\u{1}name\0\u{3}node_id\0\u{1}role\0\u{4}(trusts_several\0")
 
   public mutating func decodeMessage<D: SwiftProtobuf.Decoder>(decoder: inout D) throws {
     while let fieldNumber = try decoder.nextFieldNumber() {
@@ -4140,6 +4361,7 @@ nonisolated extension PeerSignCertificate: SwiftProtobuf.Message, SwiftProtobuf.
       case 3: try { try decoder.decodeSingularStringField(value: &self.name) }()
       case 4: try { try decoder.decodeSingularUInt64Field(value: &self.nodeID) }()
       case 5: try { try decoder.decodeSingularStringField(value: &self.role) }()
+      case 45: try { try decoder.decodeSingularBoolField(value: &self.trustsSeveral) }()
       default: break
       }
     }
@@ -4161,6 +4383,9 @@ nonisolated extension PeerSignCertificate: SwiftProtobuf.Message, SwiftProtobuf.
     if !self.role.isEmpty {
       try visitor.visitSingularStringField(value: self.role, fieldNumber: 5)
     }
+    if self.trustsSeveral != false {
+      try visitor.visitSingularBoolField(value: self.trustsSeveral, fieldNumber: 45)
+    }
     try unknownFields.traverse(visitor: &visitor)
   }
 
@@ -4170,6 +4395,7 @@ nonisolated extension PeerSignCertificate: SwiftProtobuf.Message, SwiftProtobuf.
     if lhs.name != rhs.name {return false}
     if lhs.nodeID != rhs.nodeID {return false}
     if lhs.role != rhs.role {return false}
+    if lhs.trustsSeveral != rhs.trustsSeveral {return false}
     if lhs.unknownFields != rhs.unknownFields {return false}
     return true
   }
@@ -4177,7 +4403,7 @@ nonisolated extension PeerSignCertificate: SwiftProtobuf.Message, SwiftProtobuf.
 
 nonisolated extension PeerSignedCertificate: SwiftProtobuf.Message, SwiftProtobuf._MessageImplementationBase, SwiftProtobuf._ProtoNameProviding {
   public static let protoMessageName: String = _protobuf_package + ".SignedCertificate"
-  public static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{3}certificate_der\0\u{3}ca_der\0\u{3}cluster_id\0\u{3}server_addresses\0")
+  public static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{3}certificate_der\0\u{3}ca_der\0\u{3}cluster_id\0\u{3}server_addresses\0\u{4})other_ca_der\0\u{3}cross_der\0")
 
   public mutating func decodeMessage<D: SwiftProtobuf.Decoder>(decoder: inout D) throws {
     while let fieldNumber = try decoder.nextFieldNumber() {
@@ -4189,6 +4415,8 @@ nonisolated extension PeerSignedCertificate: SwiftProtobuf.Message, SwiftProtobu
       case 2: try { try decoder.decodeSingularBytesField(value: &self.caDer) }()
       case 3: try { try decoder.decodeSingularStringField(value: &self.clusterID) }()
       case 4: try { try decoder.decodeRepeatedStringField(value: &self.serverAddresses) }()
+      case 45: try { try decoder.decodeRepeatedBytesField(value: &self.otherCaDer) }()
+      case 46: try { try decoder.decodeRepeatedBytesField(value: &self.crossDer) }()
       default: break
       }
     }
@@ -4207,6 +4435,12 @@ nonisolated extension PeerSignedCertificate: SwiftProtobuf.Message, SwiftProtobu
     if !self.serverAddresses.isEmpty {
       try visitor.visitRepeatedStringField(value: self.serverAddresses, fieldNumber: 4)
     }
+    if !self.otherCaDer.isEmpty {
+      try visitor.visitRepeatedBytesField(value: self.otherCaDer, fieldNumber: 45)
+    }
+    if !self.crossDer.isEmpty {
+      try visitor.visitRepeatedBytesField(value: self.crossDer, fieldNumber: 46)
+    }
     try unknownFields.traverse(visitor: &visitor)
   }
 
@@ -4215,6 +4449,192 @@ nonisolated extension PeerSignedCertificate: SwiftProtobuf.Message, SwiftProtobu
     if lhs.caDer != rhs.caDer {return false}
     if lhs.clusterID != rhs.clusterID {return false}
     if lhs.serverAddresses != rhs.serverAddresses {return false}
+    if lhs.otherCaDer != rhs.otherCaDer {return false}
+    if lhs.crossDer != rhs.crossDer {return false}
+    if lhs.unknownFields != rhs.unknownFields {return false}
+    return true
+  }
+}
+
+nonisolated extension PeerKeyRequest: SwiftProtobuf.Message, SwiftProtobuf._MessageImplementationBase, SwiftProtobuf._ProtoNameProviding {
+  public static let protoMessageName: String = _protobuf_package + ".KeyRequest"
+  public static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{1}receiver\0\u{1}digest\0\u{1}file\0\u{1}order\0")
+
+  public mutating func decodeMessage<D: SwiftProtobuf.Decoder>(decoder: inout D) throws {
+    while let fieldNumber = try decoder.nextFieldNumber() {
+      // The use of inline closures is to circumvent an issue where the compiler
+      // allocates stack space for every case branch when no optimizations are
+      // enabled. https://github.com/apple/swift-protobuf/issues/1034
+      switch fieldNumber {
+      case 1: try { try decoder.decodeSingularUInt64Field(value: &self.receiver) }()
+      case 2: try { try decoder.decodeSingularBytesField(value: &self.digest) }()
+      case 3: try { try decoder.decodeSingularStringField(value: &self.file) }()
+      case 4: try { try decoder.decodeSingularMessageField(value: &self._order) }()
+      default: break
+      }
+    }
+  }
+
+  public func traverse<V: SwiftProtobuf.Visitor>(visitor: inout V) throws {
+    // The use of inline closures is to circumvent an issue where the compiler
+    // allocates stack space for every if/case branch local when no optimizations
+    // are enabled. https://github.com/apple/swift-protobuf/issues/1034 and
+    // https://github.com/apple/swift-protobuf/issues/1182
+    if self.receiver != 0 {
+      try visitor.visitSingularUInt64Field(value: self.receiver, fieldNumber: 1)
+    }
+    if !self.digest.isEmpty {
+      try visitor.visitSingularBytesField(value: self.digest, fieldNumber: 2)
+    }
+    if !self.file.isEmpty {
+      try visitor.visitSingularStringField(value: self.file, fieldNumber: 3)
+    }
+    try { if let v = self._order {
+      try visitor.visitSingularMessageField(value: v, fieldNumber: 4)
+    } }()
+    try unknownFields.traverse(visitor: &visitor)
+  }
+
+  public static func ==(lhs: PeerKeyRequest, rhs: PeerKeyRequest) -> Bool {
+    if lhs.receiver != rhs.receiver {return false}
+    if lhs.digest != rhs.digest {return false}
+    if lhs.file != rhs.file {return false}
+    if lhs._order != rhs._order {return false}
+    if lhs.unknownFields != rhs.unknownFields {return false}
+    return true
+  }
+}
+
+nonisolated extension PeerKeyOrder: SwiftProtobuf.Message, SwiftProtobuf._MessageImplementationBase, SwiftProtobuf._ProtoNameProviding {
+  public static let protoMessageName: String = _protobuf_package + ".KeyOrder"
+  public static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{1}number\0\u{3}only_prepares\0\u{1}without\0")
+
+  public mutating func decodeMessage<D: SwiftProtobuf.Decoder>(decoder: inout D) throws {
+    while let fieldNumber = try decoder.nextFieldNumber() {
+      // The use of inline closures is to circumvent an issue where the compiler
+      // allocates stack space for every case branch when no optimizations are
+      // enabled. https://github.com/apple/swift-protobuf/issues/1034
+      switch fieldNumber {
+      case 1: try { try decoder.decodeSingularUInt32Field(value: &self.number) }()
+      case 2: try { try decoder.decodeSingularBoolField(value: &self.onlyPrepares) }()
+      case 3: try { try decoder.decodeRepeatedStringField(value: &self.without) }()
+      default: break
+      }
+    }
+  }
+
+  public func traverse<V: SwiftProtobuf.Visitor>(visitor: inout V) throws {
+    if self.number != 0 {
+      try visitor.visitSingularUInt32Field(value: self.number, fieldNumber: 1)
+    }
+    if self.onlyPrepares != false {
+      try visitor.visitSingularBoolField(value: self.onlyPrepares, fieldNumber: 2)
+    }
+    if !self.without.isEmpty {
+      try visitor.visitRepeatedStringField(value: self.without, fieldNumber: 3)
+    }
+    try unknownFields.traverse(visitor: &visitor)
+  }
+
+  public static func ==(lhs: PeerKeyOrder, rhs: PeerKeyOrder) -> Bool {
+    if lhs.number != rhs.number {return false}
+    if lhs.onlyPrepares != rhs.onlyPrepares {return false}
+    if lhs.without != rhs.without {return false}
+    if lhs.unknownFields != rhs.unknownFields {return false}
+    return true
+  }
+}
+
+nonisolated extension PeerKeyAnswer: SwiftProtobuf.Message, SwiftProtobuf._MessageImplementationBase, SwiftProtobuf._ProtoNameProviding {
+  public static let protoMessageName: String = _protobuf_package + ".KeyAnswer"
+  public static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{1}digest\0\u{1}file\0\u{1}connections\0\u{1}status\0")
+
+  public mutating func decodeMessage<D: SwiftProtobuf.Decoder>(decoder: inout D) throws {
+    while let fieldNumber = try decoder.nextFieldNumber() {
+      // The use of inline closures is to circumvent an issue where the compiler
+      // allocates stack space for every case branch when no optimizations are
+      // enabled. https://github.com/apple/swift-protobuf/issues/1034
+      switch fieldNumber {
+      case 1: try { try decoder.decodeSingularBytesField(value: &self.digest) }()
+      case 2: try { try decoder.decodeSingularStringField(value: &self.file) }()
+      case 3: try { try decoder.decodeRepeatedMessageField(value: &self.connections) }()
+      case 4: try { try decoder.decodeSingularBytesField(value: &self.status) }()
+      default: break
+      }
+    }
+  }
+
+  public func traverse<V: SwiftProtobuf.Visitor>(visitor: inout V) throws {
+    if !self.digest.isEmpty {
+      try visitor.visitSingularBytesField(value: self.digest, fieldNumber: 1)
+    }
+    if !self.file.isEmpty {
+      try visitor.visitSingularStringField(value: self.file, fieldNumber: 2)
+    }
+    if !self.connections.isEmpty {
+      try visitor.visitRepeatedMessageField(value: self.connections, fieldNumber: 3)
+    }
+    if !self.status.isEmpty {
+      try visitor.visitSingularBytesField(value: self.status, fieldNumber: 4)
+    }
+    try unknownFields.traverse(visitor: &visitor)
+  }
+
+  public static func ==(lhs: PeerKeyAnswer, rhs: PeerKeyAnswer) -> Bool {
+    if lhs.digest != rhs.digest {return false}
+    if lhs.file != rhs.file {return false}
+    if lhs.connections != rhs.connections {return false}
+    if lhs.status != rhs.status {return false}
+    if lhs.unknownFields != rhs.unknownFields {return false}
+    return true
+  }
+}
+
+nonisolated extension PeerKeyConnection: SwiftProtobuf.Message, SwiftProtobuf._MessageImplementationBase, SwiftProtobuf._ProtoNameProviding {
+  public static let protoMessageName: String = _protobuf_package + ".KeyConnection"
+  public static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{1}name\0\u{3}of_server\0\u{3}feature_level\0\u{3}peer_key\0\u{3}own_key\0")
+
+  public mutating func decodeMessage<D: SwiftProtobuf.Decoder>(decoder: inout D) throws {
+    while let fieldNumber = try decoder.nextFieldNumber() {
+      // The use of inline closures is to circumvent an issue where the compiler
+      // allocates stack space for every case branch when no optimizations are
+      // enabled. https://github.com/apple/swift-protobuf/issues/1034
+      switch fieldNumber {
+      case 1: try { try decoder.decodeSingularStringField(value: &self.name) }()
+      case 2: try { try decoder.decodeSingularBoolField(value: &self.ofServer) }()
+      case 3: try { try decoder.decodeSingularUInt32Field(value: &self.featureLevel) }()
+      case 4: try { try decoder.decodeSingularUInt32Field(value: &self.peerKey) }()
+      case 5: try { try decoder.decodeSingularUInt32Field(value: &self.ownKey) }()
+      default: break
+      }
+    }
+  }
+
+  public func traverse<V: SwiftProtobuf.Visitor>(visitor: inout V) throws {
+    if !self.name.isEmpty {
+      try visitor.visitSingularStringField(value: self.name, fieldNumber: 1)
+    }
+    if self.ofServer != false {
+      try visitor.visitSingularBoolField(value: self.ofServer, fieldNumber: 2)
+    }
+    if self.featureLevel != 0 {
+      try visitor.visitSingularUInt32Field(value: self.featureLevel, fieldNumber: 3)
+    }
+    if self.peerKey != 0 {
+      try visitor.visitSingularUInt32Field(value: self.peerKey, fieldNumber: 4)
+    }
+    if self.ownKey != 0 {
+      try visitor.visitSingularUInt32Field(value: self.ownKey, fieldNumber: 5)
+    }
+    try unknownFields.traverse(visitor: &visitor)
+  }
+
+  public static func ==(lhs: PeerKeyConnection, rhs: PeerKeyConnection) -> Bool {
+    if lhs.name != rhs.name {return false}
+    if lhs.ofServer != rhs.ofServer {return false}
+    if lhs.featureLevel != rhs.featureLevel {return false}
+    if lhs.peerKey != rhs.peerKey {return false}
+    if lhs.ownKey != rhs.ownKey {return false}
     if lhs.unknownFields != rhs.unknownFields {return false}
     return true
   }

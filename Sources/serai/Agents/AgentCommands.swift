@@ -46,7 +46,7 @@ struct VersionCommand: AsyncParsableCommand {
 struct ClusterCommand: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "cluster", abstract: "Creates a cluster's key and join tokens, without a running agent",
-        subcommands: [ClusterInit.self, ClusterToken.self])
+        subcommands: [ClusterInit.self, ClusterToken.self, ClusterRotateKey.self, ClusterKeyStatus.self])
 }
 
 struct ClusterInit: AsyncParsableCommand {

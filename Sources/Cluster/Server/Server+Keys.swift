@@ -1,0 +1,138 @@
+import Certificates
+import ClusterAPI
+import KeyRotation
+import Logging
+import Protocol
+import Raft
+import Synchronization
+import Transport
+import Units
+
+// The cluster's key on this server, and the certificate that the server makes from it.
+extension Server: KeyRotationPorts, KeyAccess {
+    /// It changes when the cluster's key is replaced, so don't keep it.
+    package var authority: CertificateAuthority { self.presentAuthority.withLock { $0 } }
+    var keyRotation: KeyRotation { KeyRotation(self, logger: self.logger) }
+    package var leaderID: NodeID? { self.leader?.member.id }
+
+    /// Has an element after each change of `credentials`. Only one task may read it.
+    public var credentialChanges: AsyncStream<Void> { self.credentialNotices.stream }
+
+    public func keyStatus(after order: PeerKeyOrder) async throws(ClusterError) -> KeyStatus {
+        try await self.keyRotation.status(after: order)
+    }
+
+    package var keyServers: [KeyServer] {
+        let configuration = self.standing.configuration
+        return configuration.allMembers.map { member in
+            KeyServer(id: member.id, name: member.name, isVoter: configuration.voters.contains { $0.id == member.id })
+        }
+    }
+
+    package var keyConnections: [PeerKeyConnection] {
+        (self.life.withLock { $0.listener }?.peers ?? []).map { peer in
+            var connection = PeerKeyConnection()
+            (connection.name, connection.ofServer) = (peer.remote.identity.name, peer.remote.identity.role == .server)
+            connection.featureLevel = peer.remote.featureLevel
+            (connection.peerKey, connection.ownKey) = (peer.peerKey, peer.ownKey)
+            return connection
+        }
+    }
+
+    package func ask(_ keys: PeerKeyRequest, of server: NodeID, timeout: Nanoseconds) async -> PeerResponse? {
+        guard let address = self.address(of: server) else { return nil }
+        var request = PeerRequest()
+        request.keys = keys
+        return try? await self.pool.call(request, to: address, timeout: timeout)
+    }
+
+    package func adopt(_ offered: ClusterSecret) async throws {
+        try await self.files.run {
+            let before = self.authority.secret
+            let secret = before.merged(with: offered)
+            if secret == before { return }
+            let authority = try CertificateAuthority(secret)
+            try secret.save(to: "\(self.settings.dataDirectory)/\(ClusterSecret.fileName)")
+            self.sealer.take(secret)
+            try self.certify(with: authority, now: .now())
+            self.presentAuthority.withLock { $0 = authority }
+            guard secret.step != before.step || secret.number != before.number else { return }
+            self.logger.notice(
+                secret.step == nil
+                    ? "the cluster's key was replaced: save the new cluster.key, and make new join tokens"
+                    : "the cluster's key is being replaced",
+                metadata: ["key": "\(secret.finalNumber)", "step": "\(secret.step.map { "\($0)" } ?? "done")"])
+        }
+    }
+
+    /// Signs a new certificate for this server and uses it. Call this on the thread `files`.
+    func certify(with authority: CertificateAuthority, now: UnixSeconds) throws {
+        let present = self.security.credentials
+        let (credentials, unsaved) = try ServerFiles.certify(
+            present.identity, by: authority, key: present.key, keyNumber: present.keyNumber, self.settings, now: now)
+        try self.security.update(credentials)
+        self.credentialNotices.continuation.yield()
+        guard let unsaved else { return }
+        self.logger.warning("the certificate could not be saved, but it is in use", metadata: ["error": "\(unsaved)"])
+    }
+
+    /// Follows other servers that went on with a replacement while this one was away. Runs until cancelled.
+    func followNewerKeys() async {
+        var hasTold = false
+        for await isTrusted in self.security.newerAuthorities {
+            guard isTrusted else {
+                if !hasTold { self.logger.error("\(TransportSecurity.adviceAfterNewKey(for: .server))") }
+                hasTold = true
+                continue
+            }
+            // No server has a certificate of the new CA before the step `switching`.
+            do {
+                var secret = self.authority.secret
+                while secret.finalNumber > secret.number { secret = try secret.advanced() }
+                try await self.adopt(secret)
+            } catch {
+                self.logger.warning("the cluster's new key can't be stored", metadata: ["reason": "\(error)"])
+            }
+        }
+    }
+}
+
+extension ServerFiles {
+    /// The stored secret, or that of the join token if the cluster's key was replaced while this server was away.
+    static func newest(_ stored: ClusterSecret, _ settings: ServerSettings) throws(StartError) -> ClusterSecret {
+        guard let offered = settings.joinToken.flatMap({ try? JoinToken.parse($0, expecting: .server) })?.clusterSecret,
+            offered.number > stored.number
+        else { return stored }
+        let secret = stored.merged(with: offered)
+        do throws(CertificatesError) {
+            try secret.save(to: "\(settings.dataDirectory)/\(ClusterSecret.fileName)")
+        } catch {
+            throw .key("\(error)")
+        }
+        return secret
+    }
+
+    /// A server signs its own certificate, because it has the secret. With a new secret it also makes a new key for itself:
+    /// whoever has copied `cluster.key` from its disk has `node-key.pem`, too, and certificates are public.
+    ///
+    /// - Parameter keyNumber: of the secret behind the last certificate for `key`; 0 if there is none.
+    /// - Returns: also why the files could not be written. The server works without them, even with a full disk.
+    static func certify(
+        _ identity: NodeIdentity, by authority: CertificateAuthority, key: NodeKey, keyNumber: UInt32,
+        _ settings: ServerSettings, now: UnixSeconds = .now()
+    ) throws(CertificatesError) -> (credentials: NodeCredentials, unsaved: CertificatesError?) {
+        let directory = settings.dataDirectory
+        let needsKey = authority.secret.number > max(1, keyNumber)
+        let names = ServedNames(of: identity, datacenter: settings.datacenter, wishes: settings.servedNames)
+        let credentials = try authority.issue(identity, key: needsKey ? .generate() : key, names: names, now: now)
+        // The node's key seals this file.
+        let mesh = needsKey ? try? MeshFile(in: directory).read() : nil
+        do throws(CertificatesError) {
+            try credentials.save(in: directory)
+            if let mesh { try MeshFile(in: directory).write(mesh) }
+            return (credentials, nil)
+        } catch {
+            return (credentials, error)
+        }
+    }
+}

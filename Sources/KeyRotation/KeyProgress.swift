@@ -1,0 +1,140 @@
+import Certificates
+import ClusterAPI
+import Protocol
+import Registry
+import Units
+
+/// A member of the Raft configuration.
+package struct KeyServer: Sendable {
+    package var id: NodeID
+    package var name: String
+    package var isVoter: Bool
+
+    package init(id: NodeID, name: String, isVoter: Bool) { (self.id, self.name, self.isVoter) = (id, name, isVoter) }
+}
+
+/// What the leader has heard from a server.
+package struct KeyReport: Sendable {
+    package enum Outcome: Sendable {
+        case answered(PeerKeyAnswer)
+        case silent
+        case tooOld
+        case failed(String)
+    }
+
+    package var server: KeyServer
+    package var outcome: Outcome
+
+    package init(_ server: KeyServer, _ outcome: Outcome) { (self.server, self.outcome) = (server, outcome) }
+}
+
+/// Decides whom a step of the replacement waits for. It does no I/O.
+package struct KeyProgress: Sendable {
+    package let secret: ClusterSecret
+    package private(set) var waiting: [KeyStatus.Wait] = []
+    /// The client agents that have connected with a certificate of the new CA.
+    package private(set) var certified: Set<String>
+
+    /// The lowest feature level of nodes that can take a new CA.
+    package static let level: UInt32 = 5
+    private static let tooOld = "has a version that can't take a new CA: upgrade it"
+
+    /// - Parameters:
+    ///   - secret: that of the leader.
+    ///   - agents: the client agents in the catalog, and whether each is alive.
+    ///   - certified: as in an earlier round. An agent with its new certificate may go off.
+    ///   - without: is not obeyed for servers unless most voters have taken the step.
+    package init(
+        _ secret: ClusterSecret, reports: [KeyReport], agents: [String: Bool], certified: Set<String> = [],
+        without: Set<String> = []
+    ) {
+        self.secret = secret
+        self.certified = certified
+        guard secret.finalNumber > 1 else { return }
+        let digest = secret.digest
+        var connections: [PeerKeyConnection] = []
+        var (waits, voters): ([String: KeyStatus.Wait], Int) = ([:], 0)
+        for report in reports {
+            if case .answered(let answer) = report.outcome {
+                connections += answer.connections
+                if Array(answer.digest) == digest {
+                    voters += report.server.isVoter ? 1 : 0
+                    continue
+                }
+            }
+            // After the last step, a server that is down has its new certificate, and hears of the end when it returns.
+            if case .silent = report.outcome, secret.step == nil { continue }
+            waits[report.server.name] = Self.wait(for: report)
+        }
+        let hasMajority = 2 * voters > reports.count { $0.server.isVoter }
+        let others =
+            secret.step == .issuing ? self.uncertified(agents, connections) : self.oldConnections(among: connections)
+        waits.merge(others.map { ($0.node, $0) }) { first, _ in first }
+        self.waiting = waits.values
+            .filter { !without.contains($0.node) || ($0.isServer && !hasMajority) || secret.step == nil }
+            .sorted { $0.isServer != $1.isServer ? $0.isServer : $0.node < $1.node }
+    }
+
+    package var step: KeyStatus.Step {
+        switch self.secret.step {
+        case .prepared: .prepared
+        case .sharing: .sharing
+        case .issuing: .issuing
+        case .switching: .switching
+        case nil: self.waiting.isEmpty ? .none : .retiring
+        }
+    }
+
+    package var mayAdvance: Bool { self.waiting.isEmpty && self.secret.step != nil && self.secret.step != .prepared }
+
+    private static func wait(for report: KeyReport) -> KeyStatus.Wait {
+        let (reason, isMissing): (String, Bool) =
+            switch report.outcome {
+            case .answered: ("has not taken this step yet", false)
+            case .silent: ("does not answer the leader: start it", true)
+            case .tooOld: (Self.tooOld, true)
+            case .failed(let text): ("can't take this step: \(text)", false)
+            }
+        return KeyStatus.Wait(report.server.name, isServer: true, reason, isMissing: isMissing)
+    }
+
+    private mutating func uncertified(_ agents: [String: Bool], _ all: [PeerKeyConnection]) -> [KeyStatus.Wait] {
+        var levels: [String: UInt32] = [:]
+        for connection in all where !connection.ofServer {
+            levels[connection.name] = connection.featureLevel
+            if connection.peerKey == self.secret.finalNumber { self.certified.insert(connection.name) }
+        }
+        return Set(agents.keys).union(levels.keys).subtracting(self.certified).map { name in
+            let (reason, isMissing): (String, Bool) =
+                switch levels[name] {
+                case let level? where level < Self.level: (Self.tooOld, true)
+                case nil where agents[name] == false: ("is off, or reaches no server: start it", true)
+                case nil: ("is not connected to a server", false)
+                case .some: ("has no certificate of the new CA yet", false)
+                }
+            return KeyStatus.Wait(name, isServer: false, reason, isMissing: isMissing)
+        }
+    }
+
+    /// Before `switching`, the key in use is the old one, so there are none.
+    private func oldConnections(among all: [PeerKeyConnection]) -> [KeyStatus.Wait] {
+        all.filter { min($0.peerKey, $0.ownKey) < self.secret.number }.map {
+            let isOld = $0.featureLevel < Self.level
+            return KeyStatus.Wait(
+                $0.name, isServer: $0.ofServer, isOld ? Self.tooOld : "still has a connection under the old CA",
+                isMissing: isOld)
+        }
+    }
+
+    /// The nodes with a lease that are no servers and may still connect, and whether each is alive.
+    package static func agents(in registry: Registry, servers: [KeyServer]) -> [String: Bool] {
+        var agents: [String: Bool] = [:]
+        for node in registry.allNodes().value where !servers.contains(where: { $0.name == node.name }) {
+            guard let id = NodeID(uuid: node.id), !registry.isRevoked(id),
+                let check = registry.check(Registry.agentCheckID, onNode: node.name)
+            else { continue }
+            agents[node.name] = check.status != .critical
+        }
+        return agents
+    }
+}
