@@ -30,7 +30,8 @@ final class AgentDoctor: Sendable {
         case .server(let server):
             // The rules of the server's features, one on each line.
             let checks: [Examiner.Check] = [
-                { _ in Remarks(findings: server.keyFindings) }
+                { _ in Remarks(findings: server.keyFindings) },
+                { _ in server.recoveryRemarks },
             ]
             let examiner: Examiner = Examiner(
                 server, callers: callers, check: check, authority: access.authority, checks: checks)

@@ -1,4 +1,5 @@
 import ClusterAPI
+import Diagnosis
 import Logging
 import Protocol
 import Raft
@@ -101,8 +102,20 @@ extension Server {
     /// Clients of this server may still have indexes of writes that a recovery has lost.
     func noteRecovery() { self.restores.withLock { $0.last = NewHistory(noticed: self.surroundings.now()) } }
 
-    /// The servers from before the recovery that run again, as the leader has last found them.
-    public var returnedServers: [Member] { self.life.withLock { $0.returned } }
+    /// For `serai doctor`: this server if it is from before a recovery, or those that the leader has last found.
+    package var recoveryRemarks: Remarks {
+        let names =
+            self.generations.successor != nil
+            ? [self.identity.nodeName] : self.life.withLock { $0.returned }.map(\.name)
+        guard let newest = self.generations.newest, !names.isEmpty else { return Remarks(findings: [], notes: []) }
+        let finding = Finding(
+            "server-outdated", .warning, subjects: names,
+            summary: "A server from before \(newest) runs, and is refused.",
+            remedy:
+                "Run this on that server. It then joins as a new one. If it has version 0.3.0 or older, upgrade it first.",
+            command: "serai operator raft rejoin -data-dir DATA")
+        return Remarks(findings: [finding], notes: [])
+    }
 
     /// How long after a recovery the leader looks for the lost servers.
     private static let lookingTime = Nanoseconds.seconds(30 * 24 * 3600)

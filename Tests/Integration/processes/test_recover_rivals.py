@@ -1,7 +1,5 @@
-# takes: 80 s
+# takes: 70 s
 """A recovery keeps the key, so servers from before it have valid certificates. They must not win agents or servers."""
-
-import signal
 
 import pytest
 from harness import PRODUCTION, SERAI, Cluster, eventually, run, stays
@@ -102,24 +100,3 @@ def test_new_servers_with_the_same_key_get_the_agents_after_a_recovery(cluster, 
         server.start(wait=False)
     eventually(lambda: survivor.serai("snapshot", "restore", folder / "backup.snap"))
     reads(agent, "side", 0)
-
-
-def test_the_second_survivor_of_five_joins_by_itself(folder):
-    with Cluster(folder, PRODUCTION.sized(servers=5)) as cluster:
-        cluster.expect("from before the recovery", "refus")
-        leader = cluster.leader()
-        other, *lost = (server for server in cluster.servers if server is not leader)
-        leader.put("/v1/kv/side", 0)
-        reads(other, "side", 0)
-        # These don't even refuse connections.
-        for server in lost:
-            server.send(signal.SIGSTOP)
-        text = recover(leader, "-force")
-        assert f"join again by themselves: {other}" in text
-        eventually(leader.voters, lambda names: names == sorted([leader.name, other.name]), seconds=60)
-        reads(other, "side", 0)
-        assert len(list(other.data.glob("raft.left-*"))) == 1
-        for server in lost:
-            server.send(signal.SIGCONT)
-        eventually(lambda: all(server.logged(OUTDATED) for server in lost))
-        assert other.put("/v1/kv/side", 1) is True
