@@ -11,7 +11,7 @@ package protocol DoctorAccess: Sendable {
     /// Nil on a client agent.
     var examiner: Examiner? { get }
 
-    /// Asks all servers at once. Takes at most 3.2 s.
+    /// Asks all servers at once. Takes at most 3 s.
     /// - Parameter caller: nil if this node could not check the token.
     func observe(token: String, from sender: TokenSender, caller: Caller?) async -> Observations
 }
@@ -33,7 +33,7 @@ package struct Gatherer: DoctorAccess {
     private let check: SelfCheck
     package let examiner: Examiner?
 
-    private static let time: Nanoseconds = .milliseconds(3_200)
+    private static let time: Nanoseconds = .seconds(3)
     /// A server that has not even told its standing by then is not waited for.
     private static let shortTime: Nanoseconds = .seconds(2)
 

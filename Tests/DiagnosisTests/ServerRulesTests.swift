@@ -31,6 +31,18 @@ import Testing
                 == "for host in 10.0.0.1 10.0.0.2; do ssh $host sudo systemctl start serai; done")
     }
 
+    @Test func aServerThatReachesNoOtherSaysThatItMayBeTheOneThatIsCutOff() {
+        var ward = Ward()
+        ward.asked = "s3"
+        for other in ["s1", "s2"] {
+            ward.kill(other)
+            ward.cut("s3", other)
+        }
+        ward.loseLeader()
+        #expect(ward.found == ["no-leader s1,s2"])
+        #expect(ward.report.findings.first?.summary.contains("only this server is cut off") == true)
+    }
+
     @Test func aStrangerLearnsOnlyAddressesAndOnlyWithoutALeader() {
         var ward = Ward()
         #expect(Report(forStranger: ward.seen) == nil)

@@ -51,6 +51,10 @@ extension Picture {
         } else if silent.isEmpty {
             advice = ("Mend these disks first.", Words.command(Words.showLog, on: unfit.map(\.host)))
         } else {
+            let isAlone: Bool =
+                voters.filter(\.isAlive).map(\.name) == [self.seen.node]
+                && silent.contains { $0.failure?.isClosed != true }
+            if isAlone { summary += " If only this server is cut off, the doctor of another node says so." }
             advice = (
                 "Start the missing servers with their disks, or mend the network to them. Don't restart the others. "
                     + "Only if a majority is gone for good, use serai operator raft recover.",

@@ -19,8 +19,8 @@ struct DoctorCommand: AsyncParsableCommand {
             """)
     @OptionGroup(title: "HTTP API") var api: APIOptions
 
-    /// The agent needs at most 4 s.
-    private static let patience: Nanoseconds = .milliseconds(4_400)
+    /// The agent needs at most 3.7 s.
+    private static let patience: Nanoseconds = .milliseconds(4_200)
 
     func run() async throws {
         let report: Report = await self.report()
