@@ -111,6 +111,21 @@ struct APIGatewayTests {
         #expect(!context.requireClientCertificate.value)
     }
 
+    @Test func anotherCertificateWithTheSameIndexIsAnotherSecret() throws {
+        let route = self.route("a", "", #"{"Services":[{"Name":"web"}]}"#)
+        let listener =
+            #"{"Port":8443,"Protocol":"http","TLS":{"Certificates":[{"Kind":"inline-certificate","Name":"i"}]}}"#
+        let names = try ["old", "old", "new"].map { text in
+            let entry = #"{"Kind":"inline-certificate","Name":"i","Certificate":"\#(text)","PrivateKey":"sealed"}"#
+            let set = try self.resources(listener, route, entry)
+            let socket = try set.read(.listener, "http:0.0.0.0:8443", as: EnvoyListener.self).filterChains[0]
+                .transportSocket
+            let context = try EnvoyDownstreamTlsContext(serializedBytes: socket.typedConfig.value)
+            return context.commonTlsContext.tlsCertificateSdsSecretConfigs.map(\.name)
+        }
+        #expect(names[0] == names[1] && names[1] != names[2])
+    }
+
     @Test func connectionsGoToOneService() throws {
         let set = try self.resources(
             #"{"Port":5432,"Protocol":"tcp"}"#,

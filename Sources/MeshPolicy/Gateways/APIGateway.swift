@@ -60,8 +60,9 @@ public struct APIGateway: Sendable, Equatable {
 /// A certificate that the gateway shows to clients.
 public struct CertificateReference: Sendable, Hashable {
     public enum Source: Sendable, Hashable {
-        /// An `inline-certificate`, as it was at this index. Only servers can read its key.
-        case stored(index: UInt64)
+        /// An `inline-certificate` with this hash of its content. Its index would not do: a restore may bring another
+        /// certificate with the same one. Only servers can read its key.
+        case stored(hash: UInt64)
         /// The files of a `file-system-certificate` on the gateway's machine.
         case files(certificate: String, key: String)
     }
@@ -109,7 +110,8 @@ extension Registry {
         let (certificate, key) = (entry.fields.text("Certificate"), entry.fields.text("PrivateKey"))
         switch kind {
         case .inlineCertificate:
-            return CertificateReference(name: entry.documentName, source: .stored(index: entry.modifyIndex))
+            let hash = pureSHA256(Array((certificate + key).utf8)).prefix(8).reduce(UInt64(0)) { $0 << 8 | UInt64($1) }
+            return CertificateReference(name: entry.documentName, source: .stored(hash: hash))
         case .fileSystemCertificate:
             return CertificateReference(name: entry.documentName, source: .files(certificate: certificate, key: key))
         default: return nil

@@ -68,7 +68,7 @@ enum MeshName {
     /// gateway uses the old one until the new one has arrived.
     static func certificate(_ reference: CertificateReference) -> String {
         switch reference.source {
-        case .stored(let index): "inline-certificate/\(reference.name)/\(index)"
+        case .stored(let hash): "inline-certificate/\(reference.name)/\(String(hash, radix: 16))"
         case .files: "file-system-certificate/\(reference.name)"
         }
     }
