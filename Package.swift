@@ -110,9 +110,11 @@ let modules: [Module] = [
         products: [nioCore, nioPosix, nioSSL, logging],
         testImports: ["Processes"]),
     Module(
-        name: "ServerDiscovery",
-        imports: ["Units", "TextFiles", "JSON", "Processes", "Cryptography", "Transport", "WebClient"],
-        products: [nioCore, nioPosix, nioSSL, logging], optimized: false),
+        name: "AWS", imports: ["Units", "TextFiles", "JSON", "Cryptography", "Transport", "WebClient"],
+        products: [nioCore, nioPosix, nioSSL], tested: false, optimized: false),
+    Module(
+        name: "ServerDiscovery", imports: ["Units", "TextFiles", "JSON", "Processes", "Transport", "WebClient", "AWS"],
+        products: [nioCore, logging], optimized: false),
     // interface
     Module(
         name: "ClusterAPI", imports: ["Cryptography", "Units", "Protocol", "Registry", "AccessPolicy", "Certificates"]),
@@ -201,6 +203,20 @@ let modules: [Module] = [
     Module(
         name: "SnapshotArchive", imports: ["Units", "Gzip", "Cryptography", "ClusterAPI"],
         products: [nioCore], testImports: ["Processes"], optimized: false),
+    Module(
+        name: "Backups",
+        imports: [
+            "Units", "JSON", "Protocol", "Registry", "Threads", "Cryptography", "Storage", "AWS", "ClusterAPI",
+            "SnapshotArchive", "Diagnosis",
+        ],
+        products: [nioCore, logging], testImports: ["WebClient"], optimized: false),
+    Module(
+        name: "RestorePreview",
+        imports: [
+            "Units", "JSON", "Registry", "MeshPolicy", "PreparedQueries", "AccessPolicy", "ClusterAPI",
+            "Authentication",
+        ],
+        tested: false, optimized: false),
     // front ends
     Module(name: "WebUI", tested: false, kind: .c),
     Module(
@@ -212,7 +228,7 @@ let modules: [Module] = [
         ],
         products: [nioCore, nioPosix, nioHTTP1, nioSSL, nioTLS, logging],
         testImports: [
-            "Cryptography", "Journal", "MeshCA", "ACLRoutes", "AgentRoutes", "MeshRoutes", "OperatorRoutes",
+            "Backups", "Cryptography", "Journal", "MeshCA", "ACLRoutes", "AgentRoutes", "MeshRoutes", "OperatorRoutes",
             "AllRoutes", "Compatibility",
         ],
         testProducts: [product("NIOEmbedded", "swift-nio")]),
@@ -243,8 +259,9 @@ let modules: [Module] = [
         imports: [
             "Diagnosis", "Certificates", "Doctor",
             "Units", "JSON", "Protocol", "Registry", "AccessPolicy", "ClusterAPI", "MeshCA", "LocalAgent", "HTTPAPI",
+            "Backups", "RestorePreview",
         ],
-        products: [nioCore], tested: false, optimized: false),
+        products: [nioCore, nioPosix], tested: false, optimized: false),
     // Discovery runs through these all the time.
     Module(
         name: "QueryRoutes",
@@ -287,7 +304,7 @@ let modules: [Module] = [
             "Units", "TextFiles", "JSON", "APIModel", "Pattern", "HCL", "Registry", "MeshPolicy", "AccessPolicy",
             "Replica",
             "Storage", "Certificates", "WebClient", "HealthChecks", "ClusterAPI", "Audit", "LocalAgent", "HTTPAPI",
-            "DNSServer", "ServerDiscovery", "VaultCA", "AutoConfig",
+            "DNSServer", "AWS", "Backups", "ServerDiscovery", "VaultCA", "AutoConfig",
         ], products: [nioCore, nioSSL], tested: false, optimized: false),
     Module(
         name: "Agent",
@@ -296,7 +313,7 @@ let modules: [Module] = [
             "AccessPolicy",
             "Replica", "Processes", "Threads", "Storage", "Certificates", "Transport", "WebClient", "APIClient",
             "HealthChecks", "IdentityProviders", "ClusterAPI", "Audit", "Authentication", "MeshCA", "Cluster",
-            "ServerDiscovery", "Diagnosis", "Doctor",
+            "ServerDiscovery", "Diagnosis", "Doctor", "Backups",
             "LocalAgent", "Xds", "SnapshotArchive", "HTTPAPI", "AgentRoutes", "MeshRoutes", "OperatorRoutes",
             "AllRoutes", "DNSServer", "AgentConfig", "VaultCA", "AutoConfig",
         ],
@@ -319,6 +336,7 @@ let modules: [Module] = [
             "Units", "TextFiles", "JSON", "Pattern", "HCL", "Protocol", "Raft", "Registry", "MeshPolicy",
             "AccessPolicy", "Replica", "Diagnosis", "Doctor",
             "Transport", "RaftRecovery",
+            "AWS", "Backups", "RestorePreview",
             "Processes", "Allocator", "Gzip", "Storage", "Certificates", "WebClient", "APIClient", "ClusterAPI",
             "Audit", "Cluster", "LocalAgent", "SnapshotArchive", "SidecarProxy", "AgentConfig", "Agent", "Terminal",
             "MeshCommands",

@@ -464,7 +464,8 @@ AREAS: list[Area] = [keys, catalog, dns, mesh, access, agent]
 
 #: The routes without a row, as regular expressions, and why they have none.
 WITHOUT_ROW = {
-    r"GET /(ui/\*)?|\S+ /v1/(status|operator/(autopilot|cluster-key|keyring|raft|servers)).*|GET /v1/\w+/datacenters"
+    r"GET /(ui/\*)?|\S+ /v1/(status|operator/(autopilot|backups|cluster-key|keyring|raft|servers)).*"
+    r"|GET /v1/\w+/datacenters"
     r"|\S+ /v1/agent/(force-leave|host|join|leave|members|metrics|monitor|reload|self|token|version).*"
     r"|GET /v1/internal/(debug/.*|server|acl/agent|ui/metrics-proxy/\*)": "about processes, not about rows",
     r"\S+ /v1/(agent/connect/(ca/.*|xds)|connect/ca/.*|internal/connect/.*|internal/ui/certificates/\*)"
@@ -473,5 +474,5 @@ WITHOUT_ROW = {
     r"\S+ /v1/(agent/connect/(authorize|rules/\*)|acl/oidc/.*|internal/acl/(authorize|explain|outdated))"
     r"|GET /v1/internal/ui/(login|oidc-auth)-methods|POST /v1/discovery-chain/\*": "the same queries as other rows",
     r"\S+ /v1/(operator|internal)/doctor": "measures servers and links for a fixed time",
-    r"PUT /v1/snapshot": "replaces the state of the other rows; Benchmarks/discovery measures large states",
+    r"(PUT|POST) /v1/snapshot.*": "needs the whole state; Benchmarks/discovery measures large states",
 }

@@ -1,12 +1,11 @@
+import Backups
 import Cluster
 import ClusterAPI
 import HTTPAPI
 import LocalAgent
-import NIOCore
 import OperatorRoutes
 import Protocol
 import Registry
-import SnapshotArchive
 import Storage
 import Units
 
@@ -95,24 +94,22 @@ struct AgentCatalog: CatalogReader {
 
 struct ServerSnapshots: SnapshotAccess {
     let server: Server
+    let scheduler: BackupScheduler
+
+    var scheduled: BackupStatus { self.scheduler.status }
 
     func save(stale: Bool) async throws(ClusterError) -> SavedSnapshot {
         let backup = try await self.server.backup(stale: stale)
-        let archive = SnapshotPackage.packed(
-            { try await backup.next().map { ByteBuffer(bytes: $0) } }, size: backup.size,
-            index: backup.index.rawValue, term: backup.term.rawValue)
-        return SavedSnapshot(index: backup.index.rawValue, bytes: BodyStream(next: archive))
+        return SavedSnapshot(index: backup.index.rawValue, bytes: BodyStream(next: backup.archive))
+    }
+
+    func read(_ archive: BodyStream) async throws(ClusterError) -> (state: Registry, made: UInt64?) {
+        try await self.server.read(backup: Backup.state(in: archive.next))
     }
 
     func restore(_ archive: BodyStream) async throws(ClusterError) {
-        let state = SnapshotPackage.unpacked(archive.next)
-        try await self.server.restore { try await state().map { Array($0.readableBytesView) } }
+        try await self.server.restore(Backup.state(in: archive.next))
     }
-}
-
-struct NoSnapshots: SnapshotAccess {
-    func save(stale: Bool) async throws(ClusterError) -> SavedSnapshot { throw .notAServer }
-    func restore(_ archive: BodyStream) async throws(ClusterError) { throw .notAServer }
 }
 
 struct ServerDebug: DebugAccess {

@@ -1,4 +1,5 @@
 import AgentConfig
+import Backups
 import Cluster
 import ClusterAPI
 import Diagnosis
@@ -20,7 +21,7 @@ final class AgentDoctor: Sendable {
     /// - Parameter mesh: must have its CA and its certificates already.
     init(
         _ role: Facilities.Role, _ configuration: AgentConfiguration, local: LocalAgent, mesh: MeshParts,
-        callers: any CallerDirectory
+        callers: any CallerDirectory, backups: BackupScheduler?
     ) {
         let access: MeshAccess = mesh.access
         let check: SelfCheck = SelfCheck(
@@ -32,6 +33,7 @@ final class AgentDoctor: Sendable {
             let checks: [Examiner.Check] = [
                 { _ in Remarks(findings: server.keyFindings) },
                 { _ in server.recoveryRemarks },
+                { _ in backups?.status.remarks ?? Remarks() },
             ]
             let examiner: Examiner = Examiner(
                 server, callers: callers, check: check, authority: access.authority, checks: checks)

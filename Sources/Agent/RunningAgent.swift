@@ -2,6 +2,7 @@ import AccessPolicy
 import AgentConfig
 import AllRoutes
 import Audit
+import Backups
 import Cluster
 import ClusterAPI
 import DNSServer
@@ -41,6 +42,7 @@ package final class RunningAgent: Sendable {
     private let watches: Watches
     /// Nil on a client agent.
     private let entries: BootstrapEntries?
+    private let backups: BackupScheduler?
     private let reloads: Reloads
     private let automaticReloads: AutomaticReloads
     /// Why the last reload failed. Nil after a good one.
@@ -93,6 +95,7 @@ package final class RunningAgent: Sendable {
                 try await agent.proxies.start { [role = agent.role] in role.credentials }
                 agent.traffic.start()
                 agent.doctor.start()
+                agent.backups?.start()
                 agent.watches.set(configuration.watches)
                 agent.entries?.write(configuration.configEntries)
             } catch {
@@ -122,19 +125,21 @@ package final class RunningAgent: Sendable {
             directory: configuration.dataDirectory, node: role.cluster.identity.nodeName)
         let catalog: any CatalogReader
         let snapshots: any SnapshotAccess
+        let backups: BackupScheduler?
         let debug: any DebugAccess
         let entries: BootstrapEntries?
         let identities: any IdentityProviders
         switch role {
         case .server(let server):
             catalog = ServerCatalog(server: server)
-            snapshots = ServerSnapshots(server: server)
+            let scheduler = ServerBackups.scheduler(server, configuration, logger)
+            (snapshots, backups) = (ServerSnapshots(server: server, scheduler: scheduler), scheduler)
             debug = ServerDebug(server: server)
             entries = BootstrapEntries(server: server, logger: logger)
             identities = IdentityVerifier(sealer: server.sealer, logger: logger)
         case .agent(let link):
             catalog = AgentCatalog(link: link)
-            snapshots = NoSnapshots()
+            (snapshots, backups) = (NoSnapshots(), nil)
             debug = NoDebugAccess()
             entries = nil
             // Servers answer all logins.
@@ -163,7 +168,8 @@ package final class RunningAgent: Sendable {
             role, local, meshParts, configuration, callers: access.callers, readTimeout: settings.readTimeout,
             logger: logger)
         self.mesh = mesh
-        self.doctor = AgentDoctor(role, configuration, local: local, mesh: meshParts, callers: access.callers)
+        self.doctor = AgentDoctor(
+            role, configuration, local: local, mesh: meshParts, callers: access.callers, backups: backups)
         let routes = RouteTable.complete(
             agent: local, snapshot: snapshots, debug: debug,
             process: ThisProcess(dataDirectory: configuration.dataDirectory), identities: identities, mesh: meshParts,
@@ -189,6 +195,7 @@ package final class RunningAgent: Sendable {
         self.nameTimes = nameTimes
         self.watches = Watches(http: http, logger: logger)
         self.entries = entries
+        self.backups = backups
         self.reloads = Reloads()
         self.automaticReloads = AutomaticReloads(configuration.watchedFiles)
         self.readAgain = reload
@@ -202,7 +209,7 @@ package final class RunningAgent: Sendable {
                 metrics: { [proxies = self.proxies] in
                     await Metrics.collect(role, http, names: nameTimes.summary) + mesh.metrics() + Metrics.of(audit)
                         + traffic.tally.metrics + Metrics.of(local, dataDirectory: configuration.dataDirectory)
-                        + proxies.metrics()
+                        + proxies.metrics() + Metrics.of(backups)
                 },
                 outOfSync: { await local.outOfSync() }, callers: access.callers))
     }
@@ -402,6 +409,7 @@ package final class RunningAgent: Sendable {
         self.facilities.take(nodeMeta: new.nodeMeta)
         self.watches.set(new.watches)
         self.mesh.take(reloaded: new)
+        self.backups?.take(new.backups)
         self.reloadFailure.withLock { $0 = nil }
         self.reloaded.withLock { $0 = new }
         for warning in new.warnings { self.logger.warning("\(warning)") }
@@ -428,6 +436,7 @@ package final class RunningAgent: Sendable {
         }
         await self.watches.stop()
         self.entries?.stop()
+        self.backups?.stop()
         await self.proxies.letGo()
         await self.traffic.stop()
         self.doctor.stop()

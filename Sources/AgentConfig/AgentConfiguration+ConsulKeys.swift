@@ -117,7 +117,7 @@ extension ConfigurationKeys {
         .ignored("discovery_max_stale", notYet), .ignored("use_streaming_backend", "agents always use streaming"),
         .ignored("rpc", "enable_streaming", "agents always use streaming"),
         .ignored("cache", "entry_fetch_max_burst entry_fetch_rate", "there is no cache to fill"),
-        .ignored("snapshot_agent", enterprise), .ignored("experiments", notYet),
+        .ignored("experiments", notYet),
         .refused("cloud", "resource_id client_id client_secret hostname auth_url scada_address node_id", notYet),
         .refused("segment", enterprise), .refused("segments", enterprise), .onlyDefault("partition"),
         .ignored("reporting", "license", enterprise), .ignored("license_path", enterprise),

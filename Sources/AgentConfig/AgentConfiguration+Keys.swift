@@ -8,7 +8,7 @@ import Units
 enum ConfigurationKeys {
     static let all: [ConfigurationKey] =
         identity + addresses + tls + joining + logging + raft + limits + dns + http + webUI + checks + policy + access
-        + audit + autoConfig + registrations
+        + audit + backups + autoConfig + registrations
         + consulOnly
 
     private static let identity: [ConfigurationKey] = [

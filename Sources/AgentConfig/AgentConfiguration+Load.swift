@@ -82,6 +82,7 @@ extension AgentConfiguration {
         made.attempt { try $0.validateUnixSockets() }
         made.takePolicy(reader)
         made.attempt { try $0.takeAudit(reader) }
+        made.attempt { try $0.takeBackups(reader, machine) }
         made.problems += made.complaints
         made.takeDefinitions(reader)
         made.warnings += made.remarks

@@ -1,6 +1,7 @@
 import APIModel
 import Audit
 import AutoConfig
+import Backups
 import Certificates
 import ClusterAPI
 import DNSServer
@@ -99,6 +100,10 @@ public struct AgentConfiguration: Sendable {
     public var webUI: WebUISettings?
     /// Nil without an audit file.
     public var audit: AuditSettings?
+    /// Nil if this node makes no backups.
+    package var backups: BackupSchedule?
+    /// Where the files say that backups are, also if this node makes none.
+    package var backupPlace: BackupPlace?
     /// `ui_config.metrics_proxy`. Nil without a `base_url`.
     public var metricsProxy: MetricsProxy?
     public var unixSockets = UnixSocketPermissions()

@@ -64,9 +64,12 @@ package struct Remarks: Sendable, Equatable, Codable {
     package var findings: [Finding]
     /// Sentences about things that are no fault. A report has those that all servers say.
     package var notes: [String]
+    /// The same for sentences that differ from server to server. A report has those of the first server that has any.
+    package var news: [String]
 
-    package init(findings: [Finding] = [], notes: [String] = []) {
+    package init(findings: [Finding] = [], notes: [String] = [], news: [String] = []) {
         self.findings = findings
         self.notes = notes
+        self.news = news
     }
 }

@@ -116,8 +116,10 @@ package final class Examiner: Sendable {
             for await case let remarks? in group {
                 all.findings += remarks.findings
                 all.notes += remarks.notes
+                all.news += remarks.news
             }
-            return Remarks(findings: all.findings.sorted { $0.code < $1.code }, notes: all.notes.sorted())
+            return Remarks(
+                findings: all.findings.sorted { $0.code < $1.code }, notes: all.notes.sorted(), news: all.news.sorted())
         }
     }
 

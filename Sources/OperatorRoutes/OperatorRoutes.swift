@@ -85,6 +85,11 @@ package struct OperatorRoutes {
                 .put, "/v1/snapshot", self.snapshots.restore, of: .operator, needs: .single(.write, .acl), body: .stream
             ),
             Route(
+                .post, "/v1/snapshot/preview", self.snapshots.preview, of: .operator, needs: .single(.write, .acl),
+                body: .stream, audit: .read, retry: .always),
+            Route(
+                .get, "/v1/operator/backups", self.snapshots.scheduled, of: .operator, needs: .single(.read, .operator)),
+            Route(
                 .get, "/v1/internal/debug/log", self.debug.log, of: .operator, needs: .single(.read, .operator),
                 answeredBy: .thisNode, audit: .internalCall),
             Route(

@@ -1,7 +1,15 @@
+import AccessPolicy
+import Backups
+import Certificates
 import ClusterAPI
+import FoundationEssentials
 import HTTPAPI
+import JSON
 import MeshCA
 import NIOCore
+import NIOPosix
+import Registry
+import RestorePreview
 import Units
 
 /// `/v1/snapshot` (see Consul's API documentation, "Snapshot" and "Operator"): backups of the complete state, streamed
@@ -36,6 +44,44 @@ struct SnapshotHandlers {
             throw refusal
         }
         return await self.report(authority, root, api)
+    }
+
+    /// Says what a restore of the body would change.
+    func preview(_ api: HTTPAPI, _ request: APIRequest) async throws(APIError) -> APIResponse {
+        let server = try api.server
+        let backup: (state: Registry, made: UInt64?)
+        let present: Registry
+        do throws(ClusterError) {
+            backup = try await self.snapshot.read(request.stream ?? BodyStream(whole: request.body))
+            present = try await server.view(.default, timeout: .seconds(10)).registry
+        } catch {
+            var refusal = APIError(error)
+            refusal.closes = true
+            throw refusal
+        }
+        let (caller, authority) = (request.caller, self.authority())
+        // Large states take seconds.
+        let preview = try? await NIOThreadPool.singleton.runIfActive {
+            RestoreComparison(
+                present: present, backup: backup.state, secrets: server.tokenSecrets, now: SystemClock.wallTime()
+            ).preview(
+                made: backup.made, for: caller, in: server.identity.datacenter,
+                activeRoot: { (try? authority?.roots(in: $0))?.value?.activeID })
+        }
+        guard let preview else { throw APIError(ClusterError.shuttingDown) }
+        return Self.answer(preview, request)
+    }
+
+    /// `GET /v1/operator/backups`. It needs no leader.
+    func scheduled(_ api: HTTPAPI, _ request: APIRequest) async throws(APIError) -> APIResponse {
+        Self.answer(self.snapshot.scheduled, request)
+    }
+
+    private static func answer(_ value: some Encodable, _ request: APIRequest) -> APIResponse {
+        let encoder = JSONEncoder()
+        encoder.outputFormatting = .sortedKeys
+        let json = try? JSONValue.parse([UInt8](encoder.encode(value)))
+        return .json(request) { $0.value(json ?? .null) }
     }
 
     /// Consul's response is empty, and its clients don't read it. An operator must know when the certificates of the

@@ -156,7 +156,7 @@ extension Registry {
 // MARK: - Rows
 
 extension Registry {
-    private static let headKey = "document-head"
+    static let headKey = "document-head"
     private static let bodyPrefix = "document/"
     private static let indexPrefix = "document-index/"
 

@@ -1,3 +1,5 @@
+import AWS
+
 /// An item of `retry_join` that says how to find servers: `provider=aws …` or `exec=PROGRAM …`.
 public struct JoinItem: Sendable {
     enum Source: Sendable {

@@ -1,6 +1,7 @@
 import Processes
 import Transport
 import Units
+import WebClient
 
 /// The command of an item `exec=PROGRAM ARGUMENTS`. As with go-netaddrs and Nomad, no shell reads it, and the program prints
 /// IP addresses with white space between them.
@@ -51,7 +52,7 @@ struct JoinProgram: Sendable {
             throw DiscoveryError("the program can't be started: \(error)")
         }
         func failure(_ what: String) -> DiscoveryError {
-            let said = DiscoveryError.repeating(outcome.errors.text, hiding: self.secrets)
+            let said = Redaction.repeating(outcome.errors.text, hiding: self.secrets)
             return DiscoveryError("the program \(what)" + (said.isEmpty ? "" : "; its standard error: \(said)"))
         }
         if outcome.output.total > Self.outputMax { throw failure("has printed more than 64 KiB") }

@@ -1,3 +1,4 @@
+import AWS
 import Logging
 import Synchronization
 import Units

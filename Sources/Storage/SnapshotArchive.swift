@@ -23,4 +23,19 @@ extension SnapshotStore {
             chain: [])
         return try self.registry(from: path, described)
     }
+
+    /// `StateHashes.restorable` of the state in a backup. It reads all rows as `readArchive` does, but keeps only a few.
+    public func restorableHash(ofArchive path: String) throws(StorageError) -> [UInt8] {
+        try self.checkStructure(path)
+        var hash = RestorableHash()
+        try self.forEachRow(in: path) { try hash.add($0) }
+        return hash.value
+    }
+
+    /// When a backup was made, in nanoseconds since 1970. Nil for those of versions up to 0.3.0.
+    public func time(ofArchive path: String) throws(StorageError) -> UInt64? {
+        try self.read(path) {
+            try $0.integer("SELECT value FROM snapshot WHERE key='made'").map { UInt64(clamping: $0) }
+        }
+    }
 }

@@ -49,28 +49,33 @@ extension SnapshotStore {
     }
 
     func registry(from path: String, _ meta: SnapshotMeta) throws(StorageError) -> Registry {
+        var registry = Registry()
+        try self.forEachRow(in: path) { try registry.load($0) }
+        if registry.appliedIndex != meta.index {
+            throw .corrupt("it holds the state after \(registry.appliedIndex), not \(meta.index)")
+        }
+        return registry
+    }
+
+    /// In the order of loading.
+    func forEachRow(in path: String, _ body: (Row) throws -> Void) throws(StorageError) {
         try self.read(path) { file in
             let format = Int(try file.integer("PRAGMA user_version") ?? 0)
             if format > SnapshotSchema.format {
                 throw StorageError.newerFormat(file: path, found: format, supported: SnapshotSchema.format)
             }
-            var registry = Registry()
             var reader = SnapshotRowReader()
             var rows: Int64 = 0
             for (table, _) in SnapshotSchema.loadOrder {
                 let statement = try file.prepare("SELECT * FROM \(table) ORDER BY rowid")
                 while try statement.step() {
-                    try registry.load(reader.row(table, statement))
+                    try body(reader.row(table, statement))
                     rows += 1
                 }
             }
             if try file.integer("SELECT value FROM snapshot WHERE key='rows'") != rows {
                 throw StorageError.corrupt("it holds \(rows) rows, not as many as were written")
             }
-            if registry.appliedIndex != meta.index {
-                throw StorageError.corrupt("it holds the state after \(registry.appliedIndex), not \(meta.index)")
-            }
-            return registry
         }
     }
 

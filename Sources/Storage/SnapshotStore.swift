@@ -43,10 +43,11 @@ public struct SnapshotStore: Sendable {
     ///   - index: the last entry that the registry has applied; `term` and `chain` (16 bytes) belong to the same entry.
     ///   - configurationIndex: the log index of `configuration`, which is the one in effect at `index`.
     ///   - journal: the path of the journal to include; nil for none.
+    ///   - made: the wall time for a backup, in nanoseconds since 1970.
     /// - Throws: `.diskFull`; the partial file is deleted, and the older snapshots stay.
     public func write(
         _ registry: Registry, index: LogIndex, term: Term, configuration: Configuration, configurationIndex: LogIndex,
-        chain: [UInt8], journal: String? = nil
+        chain: [UInt8], journal: String? = nil, made: UInt64? = nil
     ) throws(StorageError) -> SnapshotMeta {
         invariant(
             registry.appliedIndex == index && registry.appliedTerm == term,
@@ -60,7 +61,7 @@ public struct SnapshotStore: Sendable {
             totalBytes: 0,
             sha256: [], chain: chain)
         do {
-            try self.fill(path, registry, meta, journal: journal)
+            try self.fill(path, registry, meta, journal: journal, made: made)
             try self.fileSystem.sync(path)
             meta.totalBytes = try self.fileSystem.size(path) ?? 0
             meta.sha256 = try self.digest(path)
@@ -74,7 +75,7 @@ public struct SnapshotStore: Sendable {
     }
 
     private func fill(
-        _ path: String, _ registry: Registry, _ meta: SnapshotMeta, journal: String?
+        _ path: String, _ registry: Registry, _ meta: SnapshotMeta, journal: String?, made: UInt64?
     ) throws(StorageError) {
         do {
             // No journal and no sync while the file is being written: a partial file has a temporary name and is never used.
@@ -91,6 +92,7 @@ public struct SnapshotStore: Sendable {
             let writer = try SnapshotRowWriter(file)
             try registry.forEachRow { row in try writer.write(row) }
             try self.describe(file, meta, rows: writer.count)
+            if let made { try file.execute("INSERT INTO snapshot VALUES('made',\(made))") }
             // Versions that know no journal don't look at these tables.
             if let journal { try JournalStorage.copy(from: journal, into: file) }
             try file.execute("COMMIT")

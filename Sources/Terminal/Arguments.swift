@@ -4,8 +4,9 @@ package enum Arguments {
     /// Boolean flags. The next argument is never their value, but they may be written as `-flag=true` or `-flag=false`.
     /// A test compares this list with the commands.
     package static let switches: Set<String> = [
-        "acquire", "all-datacenters", "allow", "allow-data-loss", "anonymous", "base64", "billable", "bootstrap", "cas",
-        "child-exit-code", "confirm", "connect", "deny", "destination", "detailed", "disable", "enable",
+        "acquire", "all-datacenters", "allow", "allow-data-loss", "anonymous", "aws-s3-force-path-style", "base64",
+        "billable", "bootstrap", "cas",
+        "child-exit-code", "confirm", "connect", "deny", "destination", "detailed", "disable", "dry-run", "enable",
         "enable-config-gen-logging", "expanded",
         "explain", "expose-servers", "follow", "force", "force-without-cross-signing", "help",
         "ignore-envoy-compatibility", "keys",

@@ -75,6 +75,12 @@ package enum Output {
         }.joined(separator: "\n")
     }
 
+    /// Other people's text without the characters that steer a terminal.
+    package static func harmless(_ text: String, atMost count: Int = .max) -> String {
+        let shown = text.unicodeScalars.prefix(count).map { $0.properties.generalCategory == .control ? "?" : $0 }
+        return String(String.UnicodeScalarView(shown)) + (text.unicodeScalars.count > count ? "…" : "")
+    }
+
     /// Bold text, if standard output is a terminal and NO_COLOR is not set.
     package static func head(_ text: String) -> String {
         guard isatty(1) == 1, (ProcessInfo.processInfo.environment["NO_COLOR"] ?? "").isEmpty else { return text }

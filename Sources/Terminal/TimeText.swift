@@ -3,6 +3,15 @@ import JSON
 
 /// Shows the API's times to people.
 package enum TimeText {
+    /// The two largest units, such as `3h 12m`.
+    package static func span(seconds: UInt64) -> String {
+        let parts = [
+            (seconds / 86_400, "d"), (seconds / 3600 % 24, "h"), (seconds / 60 % 60, "m"), (seconds % 60, "s"),
+        ]
+        let shown = parts.drop { $0.0 == 0 }.prefix(2).map { "\($0.0)\($0.1)" }
+        return shown.isEmpty ? "0s" : shown.joined(separator: " ")
+    }
+
     /// Nil if `time` is not like `2026-12-17T22:18:15Z`.
     /// - Parameters:
     ///   - format: as for `strftime`. Names are English.

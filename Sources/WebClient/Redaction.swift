@@ -12,6 +12,18 @@ public enum Redaction {
         return String(decoding: self.withoutValues(self.withoutUsers(Array(text.utf8))), as: UTF8.self)
     }
 
+    /// Makes the words of a server or program fit for the log: one short line without these secrets.
+    public static func repeating(_ text: String, hiding secrets: [String]) -> String {
+        var text = text
+        // A short secret can be a part of a long one.
+        for secret in secrets.sorted(by: { $0.utf8.count > $1.utf8.count }) where !secret.isEmpty {
+            text = text.replacing(secret, with: "<hidden>")
+        }
+        let words = text.unicodeScalars.split { $0.value <= 0x20 || $0.value == 0x7F }
+        let line = words.map { String(Substring($0)) }.joined(separator: " ")
+        return line.count > 1024 ? line.prefix(1024) + "…" : line
+    }
+
     private static func withoutUsers(_ bytes: [UInt8]) -> [UInt8] {
         var result: [UInt8] = []
         var rest = bytes[...]

@@ -120,11 +120,6 @@ struct APIFixture {
     func delete(_ target: String) async -> Reply { await self.ask("DELETE", target) }
 }
 
-private struct NoSnapshots: SnapshotAccess {
-    func save(stale: Bool) async throws(ClusterError) -> SavedSnapshot { throw .notAServer }
-    func restore(_ archive: BodyStream) async throws(ClusterError) { throw .notAServer }
-}
-
 struct Reply: Sendable {
     var status: Int
     var headers: [(name: String, value: String)]

@@ -244,5 +244,7 @@ extension AccessRow {
         .init("GET /v1/internal/debug/snapshot", "operator:read", answer: nil),
         .init("GET /v1/snapshot", "acl:write"),
         .init("PUT /v1/snapshot", "acl:write"),
+        .init("POST /v1/snapshot/preview", "acl:write"),
+        .init("GET /v1/operator/backups", "operator:read"),
     ]
 }

@@ -1,10 +1,12 @@
 import APIModel
+import Backups
 import ClusterAPI
 import HTTPAPI
 import LocalAgent
 import NIOCore
 import OperatorRoutes
 import Protocol
+import Registry
 import Synchronization
 import Units
 
@@ -207,6 +209,12 @@ final class FakeSnapshot: SnapshotAccess {
     func save(stale: Bool) async throws(ClusterError) -> SavedSnapshot {
         let chunks = Chunks()
         return SavedSnapshot(index: 42, bytes: BodyStream { await chunks.take() })
+    }
+
+    var scheduled: BackupStatus { BackupStatus() }
+
+    func read(_ archive: BodyStream) async throws(ClusterError) -> (state: Registry, made: UInt64?) {
+        (Registry(), nil)
     }
 
     func restore(_ archive: BodyStream) async throws(ClusterError) {

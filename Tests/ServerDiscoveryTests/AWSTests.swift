@@ -1,3 +1,4 @@
+import AWS
 import ServerDiscovery
 import Testing
 import Units

@@ -1,3 +1,4 @@
+import AWS
 import Logging
 import ServerDiscovery
 import Synchronization

@@ -14,14 +14,21 @@ public final class Backup: Sendable {
     /// The log index of the state.
     public let index: LogIndex
     public let term: Term
+    /// The log's time of the state, in nanoseconds since 1970.
+    public let logTime: UInt64
+    /// `StateHashes.restorable` of the state.
+    public let hash: [UInt8]
     /// The size in bytes, including the trailer.
-    public var size: Int { self.file.size + BackupTrailer.count }
+    public let size: Int
     private let file: BackupFile
     private let thread: BlockingThread
 
-    init(index: LogIndex, term: Term, file: BackupFile, thread: BlockingThread) {
-        self.index = index
-        self.term = term
+    init(of registry: Registry, file: BackupFile, thread: BlockingThread) {
+        self.index = registry.appliedIndex
+        self.term = registry.appliedTerm
+        self.logTime = registry.newestWallTime
+        self.hash = registry.hashes.restorable
+        self.size = file.size + BackupTrailer.count
         self.file = file
         self.thread = thread
     }
@@ -33,8 +40,8 @@ public final class Backup: Sendable {
     }
 }
 
-/// The file of a backup. Its name is already removed, so the data are deleted with the last reference.
-/// Unchecked: only the files thread uses it.
+/// The file of a backup. Its name is already removed, so the data are deleted after the last piece, or with the last
+/// reference. Unchecked: only the thread of its `Backup` uses it.
 final class BackupFile: @unchecked Sendable {
     private let descriptor: Int32
     let size: Int
@@ -51,7 +58,7 @@ final class BackupFile: @unchecked Sendable {
         self.size = fstat(descriptor, &status) == 0 ? Int(status.st_size) : 0
     }
 
-    deinit { close(self.descriptor) }
+    deinit { if !self.isFinished { close(self.descriptor) } }
 
     func next() throws(StorageError) -> [UInt8]? {
         if self.isFinished { return nil }
@@ -60,6 +67,7 @@ final class BackupFile: @unchecked Sendable {
         if count < 0 { throw .fatal("reading the backup: \(String(cString: strerror(errno)))") }
         if count == 0 {
             self.isFinished = true
+            close(self.descriptor)
             return BackupTrailer.bytes(self.hash)
         }
         piece.removeLast(piece.count - count)
@@ -78,21 +86,24 @@ enum BackupTrailer {
 
 extension Server {
     /// Writes the state as a snapshot file. With `stale`, uses this server's own state without asking the leader.
-    public func backup(stale: Bool) async throws(ClusterError) -> Backup {
+    /// - Parameter thread: does the work; nil for the thread of the server's other files.
+    package func backup(stale: Bool, on thread: BlockingThread? = nil) async throws(ClusterError) -> Backup {
+        let thread = thread ?? self.files
         let view = try await self.view(stale ? .stale : .consistent, timeout: .seconds(10))
         let registry = view.registry
         let configuration = self.loop.published.withLock { $0.configuration }
-        let directory = "\(self.settings.dataDirectory)/backup-\(UInt64.random(in: .min ... .max))"
+        let directory = self.newScratchDirectory()
         do {
-            let file = try await self.files.run {
+            let file = try await thread.run {
                 defer { Self.removeDirectory(directory) }
                 let store = try SnapshotStore(directory: directory)
                 let meta = try store.write(
                     registry, index: registry.appliedIndex, term: registry.appliedTerm, configuration: configuration,
-                    configurationIndex: registry.appliedIndex, chain: [UInt8](repeating: 0, count: 16))
+                    configurationIndex: registry.appliedIndex, chain: [UInt8](repeating: 0, count: 16),
+                    made: SystemClock.wallTime())
                 return try BackupFile(path: store.path(of: meta))
             }
-            return Backup(index: registry.appliedIndex, term: registry.appliedTerm, file: file, thread: self.files)
+            return Backup(of: registry, file: file, thread: thread)
         } catch StorageError.diskFull {
             throw .refused(status: 500, text: "no space left on this server's disk for the backup")
         } catch let error as ClusterError {
@@ -102,15 +113,20 @@ extension Server {
         }
     }
 
+    private func newScratchDirectory() -> String {
+        "\(self.settings.dataDirectory)/backup-\(UInt64.random(in: 1 << 60 ... .max))"
+    }
+
     private static func removeDirectory(_ directory: String) {
         let files = PosixFileSystem()
         for name in (try? files.list(directory)) ?? [] { unlink("\(directory)/\(name)") }
         rmdir(directory)
     }
 
-    /// Removes the files of interrupted backups.
+    /// Removes the files of interrupted backups. An operator's own `backup-daily` stays.
     static func removeLeftovers(in dataDirectory: String) {
-        for name in (try? PosixFileSystem().list(dataDirectory)) ?? [] where name.hasPrefix("backup-") {
+        for name in (try? PosixFileSystem().list(dataDirectory)) ?? []
+        where name.hasPrefix("backup-") && name.count > 19 && UInt64(name.dropFirst(7)) != nil {
             Self.removeDirectory("\(dataDirectory)/\(name)")
         }
     }
@@ -118,13 +134,9 @@ extension Server {
     /// Replaces the cluster's keys, sessions and catalog with those of a backup, through the log. Returns when this
     /// server uses the restored state. A damaged backup is refused with status 400 and changes nothing.
     public func restore(_ next: @Sendable () async throws -> [UInt8]?) async throws(ClusterError) {
-        let directory = "\(self.settings.dataDirectory)/backup-\(UInt64.random(in: .min ... .max))"
-        let restored: (rows: [UInt8], hash: [UInt8])
-        do {
-            restored = try await self.receive(next, in: directory)
-        } catch {
-            try? await self.files.run { Self.removeDirectory(directory) }
-            throw error
+        let restored = try await self.receive(next, on: self.files) { store, path in
+            let registry = try store.readArchive(path)
+            return (rows: registry.encodedRows(.restorable), hash: registry.hashes.restorable)
         }
         _ = try await self.view(.consistent, timeout: .seconds(10))
         self.noticeRestore()
@@ -134,12 +146,47 @@ extension Server {
         await self.agentService.nameHistory()
     }
 
-    private func receive(
-        _ next: @Sendable () async throws -> [UInt8]?, in directory: String
-    ) async throws(ClusterError) -> (rows: [UInt8], hash: [UInt8]) {
+    /// The state in a backup, and when the backup was made. It refuses what `restore` refuses.
+    package func read(
+        backup next: @Sendable () async throws -> [UInt8]?
+    ) async throws(ClusterError) -> (state: Registry, made: UInt64?) {
+        try await self.receive(next, on: self.files) {
+            (state: try $0.readArchive($1), made: try $0.time(ofArchive: $1))
+        }
+    }
+
+    /// Throws unless a restore of the backup would bring back a state with this `StateHashes.restorable`. It needs little
+    /// memory.
+    package func verify(
+        _ next: @Sendable () async throws -> [UInt8]?, hash: [UInt8], on thread: BlockingThread
+    ) async throws(ClusterError) {
+        let found = try await self.receive(next, on: thread) { try $0.restorableHash(ofArchive: $1) }
+        if found != hash {
+            throw .refused(status: 400, text: "the backup has another state than the one that was saved")
+        }
+    }
+
+    /// Writes a backup into a temporary file, checks its SHA-256, and lets `read` use it.
+    private func receive<Value: Sendable>(
+        _ next: @Sendable () async throws -> [UInt8]?, on thread: BlockingThread,
+        _ read: @escaping @Sendable (SnapshotStore, _ path: String) throws -> Value
+    ) async throws(ClusterError) -> Value {
+        let directory = self.newScratchDirectory()
+        do throws(ClusterError) {
+            return try await self.receive(next, in: directory, on: thread, read)
+        } catch {
+            try? await thread.run { Self.removeDirectory(directory) }
+            throw error
+        }
+    }
+
+    private func receive<Value: Sendable>(
+        _ next: @Sendable () async throws -> [UInt8]?, in directory: String, on thread: BlockingThread,
+        _ read: @escaping @Sendable (SnapshotStore, _ path: String) throws -> Value
+    ) async throws(ClusterError) -> Value {
         let path = "\(directory)/backup.db"
         do {
-            try await self.files.run { try PosixFileSystem().createDirectory(directory) }
+            try await thread.run { try PosixFileSystem().createDirectory(directory) }
             var size: UInt64 = 0
             while let piece = try await next() {
                 let offset = size
@@ -148,15 +195,14 @@ extension Server {
                     throw ClusterError.refused(
                         status: 413, text: "the backup is larger than \(Registry.largestRestore) bytes")
                 }
-                try await self.files.run { try PosixFileSystem().write(path, at: offset, piece) }
+                try await thread.run { try PosixFileSystem().write(path, at: offset, piece) }
             }
             let total = size
             guard total > 0 else { throw ClusterError.refused(status: 400, text: "the backup is empty") }
-            return try await self.files.run {
+            return try await thread.run {
                 defer { Self.removeDirectory(directory) }
                 try Self.checkTrailer(path, size: total)
-                let registry = try SnapshotStore(directory: directory).readArchive(path)
-                return (registry.encodedRows(.restorable), registry.hashes.restorable)
+                return try read(SnapshotStore(directory: directory), path)
             }
         } catch let error as ClusterError {
             throw error

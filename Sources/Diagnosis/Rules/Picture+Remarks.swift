@@ -19,7 +19,9 @@ extension Picture {
 
     var notes: [String] {
         let remarks: [Remarks] = self.remarks
-        return remarks.first?.notes.filter { note in remarks.allSatisfy { $0.notes.contains(note) } } ?? []
+        let common: [String] =
+            remarks.first?.notes.filter { note in remarks.allSatisfy { $0.notes.contains(note) } } ?? []
+        return (remarks.first { !$0.news.isEmpty }?.news ?? []) + common
     }
 
     var unseen: [Unseen] {

@@ -13,8 +13,10 @@ import WebClient
 
 struct SnapshotCommand: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
-        commandName: "snapshot", abstract: "Saves and restores the whole state of the cluster",
-        subcommands: [SnapshotInspect.self, SnapshotRestore.self, SnapshotSave.self])
+        commandName: "snapshot", abstract: "Backs up and restores the whole state of the cluster, also on a schedule",
+        subcommands: [
+            SnapshotAgent.self, SnapshotInspect.self, SnapshotList.self, SnapshotRestore.self, SnapshotSave.self,
+        ])
 }
 
 enum SnapshotFile {
@@ -145,31 +147,5 @@ struct SnapshotSave: AsyncParsableCommand {
         guard rename(state, path) == 0 else {
             throw CommandFailure("Error renaming snapshot file: \(String(cString: strerror(errno)))")
         }
-    }
-}
-
-struct SnapshotRestore: AsyncParsableCommand {
-    static let configuration = CommandConfiguration(
-        commandName: "restore", abstract: "Replaces the cluster's state with a saved one")
-    @OptionGroup(title: "HTTP API") var api: APIOptions
-    @Argument(help: "The file to read; - is standard input.") var files: [String] = []
-
-    func run() async throws {
-        let path = try SnapshotFile.one(self.files)
-        var bytes: [UInt8]
-        do throws(FileFailure) {
-            bytes = path == "-" ? try Files.standardInput() : try Files.read(path)
-        } catch {
-            throw CommandFailure("Error opening snapshot file: \(error.text)")
-        }
-        let client = try self.api.client()
-        // Compresses the snapshot, because an agent can forward only bodies up to a certain size.
-        if !bytes.starts(with: [0x1F, 0x8B]) { bytes = try await SnapshotPackage.packed(bytes) }
-        Progress.note("Restoring \(bytes.count / 1024) KiB")
-        let answer = try await client.demand(
-            .PUT, "/v1/snapshot", body: bytes, timeout: .minutes(10), failing: "Error restoring snapshot")
-        Output.line("Restored snapshot")
-        // The agent's hints go to standard error, because programs compare standard output.
-        if !answer.text.isEmpty { Output.error(answer.text) }
     }
 }

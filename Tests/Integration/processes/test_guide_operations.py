@@ -1,6 +1,6 @@
 # takes: 20 s
 # root: each node has a machine of its own
-"""The commands of docs/guides/operations.md start a cluster, and back it up. They come from the page's text.
+"""The commands of docs/guides/operations.md start a cluster. They come from the page's text.
 
 The machines share their files, so each has a folder in place of `/`. ../packages tests the steps with systemd.
 """
@@ -63,17 +63,3 @@ def test_the_cluster_has_all_nodes_and_they_restart_without_their_tokens(cluster
         node.kill()
         terminal.run(on(node, f"rm {START.span('/var/lib/serai/join.token')}"))
     cluster.start()
-
-
-def test_a_backup_brings_back_what_was_deleted(cluster, terminal):
-    save, *others = PAGE.block("snapshot save").lines
-    agent = cluster.agent()
-    agent.put("/v1/kv/kept", 1)
-    terminal.run(save)
-    agent.delete("/v1/kv/kept")
-    terminal.run("\n".join(others))
-    eventually(lambda: agent.get("/v1/kv/kept?raw") == 1)
-
-    (terminal.folder / "backup.tgz").write_bytes(agent.ask("/v1/snapshot").body)
-    terminal.run(PAGE.span("tar "))
-    assert (terminal.folder / "state.bin").read_bytes().startswith(b"SQLite format 3")

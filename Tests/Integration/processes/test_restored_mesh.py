@@ -24,7 +24,8 @@ def test_a_backup_of_the_same_cluster_keeps_the_ca(folder, setting):
         eventually(lambda: web.call("api"), lambda answer: not answer.ok)
 
         restored = web.node.serai("snapshot", "restore", folder / "own.snap")
-        assert (restored.stdout, restored.stderr) == ("Restored snapshot\n", "")
+        assert restored.stdout == "Restored snapshot\n"
+        assert "web => api" in restored.stderr and " CA " not in restored.stderr
         web.reaches("api")
         assert {active_root(node) for node in cluster.nodes} == {before}
 
@@ -40,6 +41,6 @@ def test_a_backup_of_another_cluster_brings_a_new_ca(folder, setting):
         before = active_root(cluster.agent())
         restored = cluster.agent().serai("snapshot", "restore", folder / "first.snap")
         assert restored.stdout == "Restored snapshot\n"
-        assert "The mesh has a new CA" in restored.stderr
+        assert "the mesh's CA will be lost" in restored.stderr and "The mesh has a new CA" in restored.stderr
         eventually(lambda: all(active_root(node) != before for node in cluster.nodes), what="all nodes have the new CA")
         assert any(server.logged("the mesh has a new CA") for server in cluster.servers)

@@ -3,29 +3,38 @@ import NIOCore
 import Units
 import WebClient
 
-struct AWSCredentials: Sendable, CustomReflectable {
+package struct AWSCredentials: Sendable, Equatable, CustomReflectable {
     let id: String
     let secret: String
     /// Only temporary credentials have one.
     let token: String?
 
     /// Nil unless there are an id and a secret.
-    init?(id: String?, secret: String?, token: String?) {
+    package init?(id: String?, secret: String?, token: String?) {
         guard let id, let secret, !id.isEmpty, !secret.isEmpty else { return nil }
         self.id = id
         self.secret = secret
         self.token = token == "" ? nil : token
     }
 
+    /// What no log may repeat.
+    var secrets: [String] { [self.id, self.secret, self.token ?? ""] }
+
     /// A printed value shows nothing.
-    var customMirror: Mirror { Mirror(self, children: [:]) }
+    package var customMirror: Mirror { Mirror(self, children: [:]) }
 }
 
-/// Signature Version 4, for requests without a query and without repeated headers.
-struct AWSSigner {
+/// Signature Version 4, for requests without repeated headers. A query must be sorted and encoded, with `=` after each name.
+package struct AWSSigner: Sendable {
     let credentials: AWSCredentials
     let region: String
     let service: String
+
+    package init(credentials: AWSCredentials, region: String, service: String) {
+        self.credentials = credentials
+        self.region = region
+        self.service = service
+    }
 
     /// Adds the headers of the signature. It covers all headers that the request has.
     func sign(_ request: inout WebRequest, at time: CivilTime) {
@@ -34,16 +43,20 @@ struct AWSSigner {
         request.headers.add(name: "Host", value: request.url.authority)
         request.headers.add(name: "X-Amz-Date", value: moment)
         if let token = self.credentials.token { request.headers.add(name: "X-Amz-Security-Token", value: token) }
+        let isS3 = self.service == "s3"
+        let bodyHash = Self.hex(SHA256.hash(request.body.readableBytesView).bytes)
+        if isS3 { request.headers.add(name: "X-Amz-Content-Sha256", value: bodyHash) }
+        let path = String(request.url.target.prefix { $0 != "?" })
+        let query = String(request.url.target.dropFirst(path.count + 1))
 
         let headers = request.headers.all.map { (name: $0.name.asciiLowercased, value: $0.value) }
             .sorted { $0.name < $1.name }
         let names = headers.map(\.name).joined(separator: ";")
         let canonical: [String] = [
             request.method,
-            // The path is encoded a second time.
-            PercentEncoding.of(request.url.target, keeping: "/"), "",
-            headers.map { "\($0.name):\($0.value)\n" }.joined(), names,
-            Self.hex(SHA256.hash(request.body.readableBytesView).bytes),
+            // All services but S3 encode the path a second time.
+            isS3 ? path : PercentEncoding.of(path, keeping: "/"), query,
+            headers.map { "\($0.name):\($0.value)\n" }.joined(), names, bodyHash,
         ]
         let scope = [day, self.region, self.service, "aws4_request"]
         let signed: [String] = [

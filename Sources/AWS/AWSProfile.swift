@@ -21,20 +21,20 @@ struct AWSProfile {
             self.take(text, sections: plain + (file == "config" ? ["profile " + self.name] : []))
         }
         if chosen != nil, self.name != "default", self.values.isEmpty {
-            throw DiscoveryError("no file of AWS that the agent can read has the profile \(self.name)")
+            throw AWSError("no file of AWS that the agent can read has the profile \(self.name)")
         }
     }
 
     /// Nil if the profile says nothing about credentials.
-    func credentials() throws(DiscoveryError) -> AWSCredentials? {
+    func credentials() throws(AWSError) -> AWSCredentials? {
         let found = AWSCredentials(
             id: self.values["aws_access_key_id"], secret: self.values["aws_secret_access_key"],
             token: self.values["aws_session_token"])
         // With a role, the keys are only those of the user who assumes it.
         let others = ["role_arn"] + (found == nil ? ["sso_session", "sso_start_url", "credential_process"] : [])
         if let key = others.first(where: { self.values[$0] != nil }) {
-            throw DiscoveryError(
-                "Serai can't use \(key) of the profile \(self.name): use keys or a role of the machine, or exec= with the aws command"
+            throw AWSError(
+                "Serai can't use \(key) of the profile \(self.name): use keys or a role of the machine. retry_join can also run the aws command with exec="
             )
         }
         return found

@@ -1,3 +1,4 @@
+import AWS
 import JSON
 
 // The calls that find the machines. `AWSSession` ends a row of pages that has no end.

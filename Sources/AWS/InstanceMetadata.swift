@@ -14,7 +14,7 @@ struct InstanceMetadata {
     /// Asks for a token, as version 2 demands. Like AWS's libraries, it goes on without one if that fails: the answer with
     /// the token does not reach a container behind a bridge, unless the instance allows it a second hop.
     init(_ surroundings: Surroundings) async throws {
-        if surroundings.isTrue("AWS_EC2_METADATA_DISABLED") { throw DiscoveryError("AWS_EC2_METADATA_DISABLED is set") }
+        if surroundings.isTrue("AWS_EC2_METADATA_DISABLED") { throw AWSError("AWS_EC2_METADATA_DISABLED is set") }
         let hasIPv6 = surroundings[Self.variable + "_MODE"]?.asciiLowercased == "ipv6"
         var base = surroundings[Self.variable] ?? (hasIPv6 ? "http://[fd00:ec2::254]" : "http://169.254.169.254")
         while base.hasSuffix("/") { base.removeLast() }
@@ -24,7 +24,7 @@ struct InstanceMetadata {
         request.headers.add(name: "X-aws-ec2-metadata-token-ttl-seconds", value: "60")
         do {
             self.token = String(decoding: try await surroundings.metadata(request), as: UTF8.self).trimmed
-        } catch is DiscoveryError where !surroundings.isTrue("AWS_EC2_METADATA_V1_DISABLED") {
+        } catch is AWSError where !surroundings.isTrue("AWS_EC2_METADATA_V1_DISABLED") {
             self.token = nil
         }
     }
@@ -35,8 +35,8 @@ struct InstanceMetadata {
         if let token = self.token { request.headers.add(name: "X-aws-ec2-metadata-token", value: token) }
         do {
             return try await self.surroundings.metadata(request)
-        } catch let error as DiscoveryError where self.token == nil {
-            throw DiscoveryError("\(error), and no token for IMDSv2: a container on EC2 needs a hop limit of 2")
+        } catch let error as AWSError where self.token == nil {
+            throw AWSError("\(error), and no token for IMDSv2: a container on EC2 needs a hop limit of 2")
         }
     }
 }
@@ -45,7 +45,7 @@ extension Surroundings {
     /// Asks a metadata service. Errors repeat nothing of its answer, which can contain credentials.
     func metadata(_ request: WebRequest) async throws -> [UInt8] {
         let (status, body) = try await self.ask(request, isLocal: true)
-        guard status == 200 else { throw DiscoveryError("\(request.url.authority): status \(status)") }
+        guard status == 200 else { throw AWSError("\(request.url.authority): status \(status)") }
         return body
     }
 }

@@ -1,3 +1,4 @@
+import AWS
 import Units
 import WebClient
 
@@ -44,8 +45,12 @@ struct AWSQuery: Sendable {
             }
         }
         if self.service == .ecs { (self.cluster, self.family) = (pairs.take("ecs_cluster"), pairs.take("ecs_family")) }
-        if let text = pairs.take("region") { self.region = try AWSSession.region(text, from: "region") }
-        if let text = pairs.take("endpoint") { self.endpoint = try AWSSession.endpoint(text, from: "endpoint") }
+        do throws(AWSError) {
+            if let text = pairs.take("region") { self.region = try AWSSession.region(text, from: "region") }
+            if let text = pairs.take("endpoint") { self.endpoint = try AWSSession.endpoint(text, from: "endpoint") }
+        } catch {
+            throw DiscoveryError(error.description)
+        }
         let given = ["access_key_id", "secret_access_key", "session_token"].map { pairs.take($0) }
         self.credentials = AWSCredentials(id: given[0], secret: given[1], token: given[2])
         if self.credentials == nil, given.contains(where: { $0 != nil }) {
@@ -67,8 +72,11 @@ struct AWSQuery: Sendable {
     }
 
     private func ask(_ surroundings: Surroundings) async throws -> [String] {
-        let machine = AWSMachine(surroundings)
-        let region = if let region = self.region { region } else { try await machine.region() }
+        let machine = AWSMachine(surroundings, settings: "the item")
+        let region =
+            if let region = self.region { region } else {
+                try await machine.region(advice: "add the key region to the item")
+            }
         let credentials = if let given = self.credentials { given } else { try await machine.credentials(in: region) }
         let name = self.service.rawValue
         var session = AWSSession(

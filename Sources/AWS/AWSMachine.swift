@@ -3,23 +3,34 @@ import TextFiles
 import Units
 import WebClient
 
-/// Finds the region and the credentials that an item does not name, in the places of AWS's own libraries. Nothing is kept:
-/// searches are rare, and credentials change.
-struct AWSMachine {
+/// Finds the region and the credentials that the settings do not name, in the places of AWS's own libraries. Nothing is kept:
+/// calls are rare, and credentials change.
+package struct AWSMachine {
     private let surroundings: Surroundings
+    private let settings: String
 
-    init(_ surroundings: Surroundings) { self.surroundings = surroundings }
+    /// - Parameter settings: where the user may write credentials, for errors.
+    package init(_ surroundings: Surroundings, settings: String) {
+        self.surroundings = surroundings
+        self.settings = settings
+    }
 
-    /// The region of the machine comes before that of a profile, because go-discover knows only the former.
-    func region() async throws -> String {
+    func regionOfEnvironment() throws -> String? {
         for name in ["AWS_REGION", "AWS_DEFAULT_REGION"] {
             if let text = self.surroundings[name] { return try AWSSession.region(text, from: name) }
         }
+        return nil
+    }
+
+    /// The region of the machine comes before that of a profile, because go-discover knows only the former.
+    /// - Parameter advice: how to name the region, for the error.
+    package func region(advice: String) async throws -> String {
+        if let region = try self.regionOfEnvironment() { return region }
         do {
             return try AWSSession.region(try await self.regionOfMetadata() ?? "", from: "the metadata service")
-        } catch let error as DiscoveryError {
+        } catch let error as AWSError {
             guard let text = try await AWSProfile(self.surroundings).values["region"] else {
-                throw DiscoveryError("the region is unknown (\(error)): add the key region to the item")
+                throw AWSError("the region is unknown (\(error)): \(advice)")
             }
             return try AWSSession.region(text, from: "the region of the profile")
         }
@@ -39,7 +50,7 @@ struct AWSMachine {
     }
 
     /// The first source that is set up decides. If it fails, the next one would act as somebody else.
-    func credentials(in region: String) async throws -> AWSCredentials {
+    package func credentials(in region: String) async throws -> AWSCredentials {
         let variables = self.surroundings
         if let found = AWSCredentials(
             id: variables["AWS_ACCESS_KEY_ID"] ?? variables["AWS_ACCESS_KEY"],
@@ -53,9 +64,9 @@ struct AWSMachine {
         if let found = try await self.ofContainer() { return found }
         do {
             return try await self.ofInstance()
-        } catch let error as DiscoveryError {
-            throw DiscoveryError(
-                "there are no credentials in the item, the environment or ~/.aws, and none of the instance's role: \(error)"
+        } catch let error as AWSError {
+            throw AWSError(
+                "there are no credentials in \(self.settings), the environment or ~/.aws, and none of the instance's role: \(error)"
             )
         }
     }
@@ -64,7 +75,7 @@ struct AWSMachine {
     private func ofWebIdentity(in region: String) async throws -> AWSCredentials? {
         guard let file = self.surroundings["AWS_WEB_IDENTITY_TOKEN_FILE"] else { return nil }
         guard let role = self.surroundings["AWS_ROLE_ARN"] else {
-            throw DiscoveryError("AWS_WEB_IDENTITY_TOKEN_FILE needs AWS_ROLE_ARN")
+            throw AWSError("AWS_WEB_IDENTITY_TOKEN_FILE needs AWS_ROLE_ARN")
         }
         let token = try await Surroundings.read(file).trimmed
         var session = AWSSession(
@@ -89,12 +100,12 @@ struct AWSMachine {
         let (relative, full) = ("AWS_CONTAINER_CREDENTIALS_RELATIVE_URI", "AWS_CONTAINER_CREDENTIALS_FULL_URI")
         let url: WebURL
         if let path = self.surroundings[relative] {
-            guard path.hasPrefix("/") else { throw DiscoveryError("\(relative) must begin with /") }
+            guard path.hasPrefix("/") else { throw AWSError("\(relative) must begin with /") }
             url = try Surroundings.url(self.surroundings.containerService + path, from: relative)
         } else if let text = self.surroundings[full] {
             url = try Surroundings.url(text, from: full)
             guard url.scheme == .https || AWSHosts.isOnThisMachine(url.host ?? "") else {
-                throw DiscoveryError(
+                throw AWSError(
                     "\(full) must begin with https://, unless it names loopback or the agent of ECS or EKS")
             }
         } else {
@@ -126,7 +137,7 @@ struct AWSMachine {
 
     private static func credentials(_ parts: [String?], from origin: String) throws -> AWSCredentials {
         guard let found = AWSCredentials(id: parts[0], secret: parts[1], token: parts[2]) else {
-            throw DiscoveryError("the answer of \(origin) has no credentials")
+            throw AWSError("the answer of \(origin) has no credentials")
         }
         return found
     }

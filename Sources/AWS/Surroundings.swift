@@ -8,7 +8,7 @@ import Transport
 import Units
 import WebClient
 
-/// All that a search takes from this machine. Tests hand in their own.
+/// All that a call to AWS takes from this machine. Tests hand in their own.
 package struct Surroundings: Sendable {
     package typealias Reply = (status: Int, body: [UInt8])
     /// `isLocal` is true for a metadata service. No proxy may see its credentials.
@@ -32,16 +32,23 @@ package struct Surroundings: Sendable {
         self.send = send
     }
 
-    static func ofProcess() -> Surroundings {
+    package static func ofProcess() -> Surroundings {
         let variables = ProcessInfo.processInfo.environment
-        var settings = WebClient.Settings()
-        settings.proxies = .ofProcess
-        if let file = variables["AWS_CA_BUNDLE"], !file.isEmpty { settings.tls.trustRoots = .file(file) }
-        let (local, remote) = (WebClient(), WebClient(settings: settings))
+        let (local, remote) = (WebClient(), Self.client(variables))
         return Surroundings(variables: variables, containerService: "http://169.254.170.2") { request, isLocal in
             let response = try await (isLocal ? local : remote).send(request)
             return (response.status.code, Array(try await response.body.collect(upTo: Self.replyMax).readableBytesView))
         }
+    }
+
+    /// For callers that need the headers of an answer, or its body as a stream.
+    var client: WebClient { Self.client(self.variables) }
+
+    private static func client(_ variables: [String: String]) -> WebClient {
+        var settings = WebClient.Settings()
+        settings.proxies = .ofProcess
+        if let file = variables["AWS_CA_BUNDLE"], !file.isEmpty { settings.tls.trustRoots = .file(file) }
+        return WebClient(settings: settings)
     }
 
     /// Nil for a variable that is missing or empty.
@@ -56,11 +63,11 @@ package struct Surroundings: Sendable {
         do {
             return try await self.send(request, isLocal)
         } catch let error as WebError {
-            throw DiscoveryError("\(request.url.authority): \(Self.reason(error))")
+            throw AWSError("\(request.url.authority): \(Self.reason(error))")
         }
     }
 
-    private static func reason(_ error: WebError) -> String {
+    static func reason(_ error: WebError) -> String {
         switch error {
         case .unreachable(let cause), .insecure(let cause), .broken(let cause): SocketFailure.text(cause)
         case .proxy(let address, let cause): "the proxy \(address): \(self.reason(cause))"
@@ -69,9 +76,9 @@ package struct Surroundings: Sendable {
     }
 
     /// - Parameter origin: the key or variable that has this text. Errors name it instead of the text.
-    static func url(_ text: String, from origin: String) throws(DiscoveryError) -> WebURL {
+    static func url(_ text: String, from origin: String) throws(AWSError) -> WebURL {
         guard let url = try? WebURL(text), url.host != nil, url.user == nil else {
-            throw DiscoveryError("\(origin) must be a URL such as https://HOST, without a password")
+            throw AWSError("\(origin) must be a URL such as https://HOST, without a password")
         }
         return url
     }
@@ -81,14 +88,14 @@ package struct Surroundings: Sendable {
         try await NIOThreadPool.singleton.runIfActive {
             // A named pipe must not hold the thread.
             let file = open(path, O_RDONLY | O_CLOEXEC | O_NONBLOCK)
-            guard file >= 0 else { throw DiscoveryError("\(path): \(String(cString: strerror(errno)))") }
+            guard file >= 0 else { throw AWSError("\(path): \(String(cString: strerror(errno)))") }
             defer { close(file) }
             var bytes = [UInt8](repeating: 0, count: Self.fileMax + 1)
             let count = bytes.withUnsafeMutableBytes { Glibc.read(file, $0.baseAddress, $0.count) }
-            guard count >= 0 else { throw DiscoveryError("\(path): \(String(cString: strerror(errno)))") }
-            guard count <= Self.fileMax else { throw DiscoveryError("\(path) has more than 1 MiB") }
+            guard count >= 0 else { throw AWSError("\(path): \(String(cString: strerror(errno)))") }
+            guard count <= Self.fileMax else { throw AWSError("\(path) has more than 1 MiB") }
             do { return try PlainText.string(Array(bytes[..<count])) } catch {
-                throw DiscoveryError("\(path): \(error)")
+                throw AWSError("\(path): \(error)")
             }
         }
     }

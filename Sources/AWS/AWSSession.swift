@@ -4,8 +4,8 @@ import Units
 import WebClient
 
 /// The calls of one search to one service of AWS.
-struct AWSSession {
-    let url: WebURL
+package struct AWSSession {
+    package let url: WebURL
     /// Nil for a call that needs no signature.
     private let signer: AWSSigner?
     private let surroundings: Surroundings
@@ -15,15 +15,15 @@ struct AWSSession {
 
     private static let callsMax = 200
 
-    init(url: WebURL, signer: AWSSigner?, surroundings: Surroundings) {
+    package init(url: WebURL, signer: AWSSigner?, surroundings: Surroundings) {
         self.url = url
         self.signer = signer
         self.surroundings = surroundings
-        self.secrets = signer.map { [$0.credentials.id, $0.credentials.secret, $0.credentials.token ?? ""] } ?? []
+        self.secrets = signer?.credentials.secrets ?? []
     }
 
     /// A call of EC2 or STS.
-    mutating func call(_ action: String, form: [(String, String)]) async throws -> XMLTexts {
+    package mutating func call(_ action: String, form: [(String, String)]) async throws -> XMLTexts {
         var request = WebRequest("POST", self.url)
         request.headers.add(name: "Content-Type", value: "application/x-www-form-urlencoded; charset=utf-8")
         // A space is a plus, as with AWS's libraries. Some imitations of AWS encode the form again to check its signature.
@@ -36,7 +36,7 @@ struct AWSSession {
     }
 
     /// A call of ECS.
-    mutating func call(_ action: String, json: [String: JSONValue]) async throws -> [String: JSONValue] {
+    package mutating func call(_ action: String, json: [String: JSONValue]) async throws -> [String: JSONValue] {
         var request = WebRequest("POST", self.url)
         request.headers.add(name: "Content-Type", value: "application/x-amz-json-1.1")
         request.headers.add(name: "X-Amz-Target", value: "AmazonEC2ContainerServiceV20141113." + action)
@@ -49,7 +49,7 @@ struct AWSSession {
     private mutating func send(_ action: String, _ request: WebRequest) async throws -> [UInt8] {
         self.calls += 1
         guard self.calls <= Self.callsMax else {
-            throw DiscoveryError(
+            throw AWSError(
                 "the search needs more than \(Self.callsMax) calls: tag only the servers, or set ecs_cluster and ecs_family"
             )
         }
@@ -57,46 +57,51 @@ struct AWSSession {
         self.signer?.sign(&request, at: self.surroundings.wallTime())
         let (status, body) = try await self.surroundings.ask(request)
         if status == 200 { return body }
-        let said = DiscoveryError.repeating(Self.complaint(body).joined(separator: ": "), hiding: self.secrets)
-        throw DiscoveryError("\(action) at \(self.url.authority): status \(status)" + (said.isEmpty ? "" : ", \(said)"))
+        let said = Redaction.repeating(Self.complaint(body).joined(separator: ": "), hiding: self.secrets)
+        throw AWSError("\(action) at \(self.url.authority): status \(status)" + (said.isEmpty ? "" : ", \(said)"))
     }
 
-    /// The code and the message of an error, in the forms of EC2, STS and ECS.
-    private static func complaint(_ body: [UInt8]) -> [String] {
+    /// The code and the message of an error, in the forms of EC2, STS, S3 and ECS.
+    static func complaint(_ body: [UInt8]) -> [String] {
         if let xml = XMLTexts(body) {
-            let places = ["Response/Errors/Error/", "ErrorResponse/Error/", "ErrorResponse/Errors/Error/"]
+            let places = ["Response/Errors/Error/", "ErrorResponse/Error/", "ErrorResponse/Errors/Error/", "Error/"]
             return places.flatMap { xml[$0 + "Code"] + xml[$0 + "Message"] }
         }
         let fields = (try? JSONValue.parse(body))?.fields ?? [:]
         return ["__type", "message", "Message"].compactMap { fields[$0]?.text }
     }
 
-    private func unreadable(_ action: String) -> DiscoveryError {
-        DiscoveryError("\(action) at \(self.url.authority): the answer is not that of AWS; check the endpoint")
+    private func unreadable(_ action: String) -> AWSError {
+        AWSError("\(action) at \(self.url.authority): the answer is not that of AWS; check the endpoint")
     }
 
     // MARK: - Addresses
 
     /// A region becomes a part of a host name.
-    static func region(_ text: String, from origin: String) throws(DiscoveryError) -> String {
+    package static func region(_ text: String, from origin: String) throws(AWSError) -> String {
         let isName = text.allSatisfy { $0.isASCII && ($0.isLetter || $0.isNumber || $0 == "-") }
         guard isName, (1...63).contains(text.count) else {
-            throw DiscoveryError("\(origin) must name a region such as eu-west-1")
+            throw AWSError("\(origin) must name a region such as eu-west-1")
         }
         return text
     }
 
-    static func endpoint(_ text: String, from origin: String) throws(DiscoveryError) -> WebURL {
+    package static func endpoint(_ text: String, from origin: String) throws(AWSError) -> WebURL {
         let url = try Surroundings.url(text, from: origin)
-        if url.target.contains("?") { throw DiscoveryError("\(origin) must be a URL without a query") }
+        if url.target.contains("?") { throw AWSError("\(origin) must be a URL without a query") }
         return url
     }
 
-    /// The address of a service, unless a variable names another one.
-    static func endpoint(of service: String, in region: String, _ surroundings: Surroundings) throws -> WebURL {
+    static func endpointOfEnvironment(_ service: String, _ surroundings: Surroundings) throws -> WebURL? {
         for name in ["AWS_ENDPOINT_URL_" + service.uppercased(), "AWS_ENDPOINT_URL"] {
             if let text = surroundings[name] { return try self.endpoint(text, from: name) }
         }
+        return nil
+    }
+
+    /// The address of a service, unless a variable names another one.
+    package static func endpoint(of service: String, in region: String, _ surroundings: Surroundings) throws -> WebURL {
+        if let url = try self.endpointOfEnvironment(service, surroundings) { return url }
         let hasIPv6 = surroundings.isTrue("AWS_USE_DUALSTACK_ENDPOINT")
         return try WebURL("https://" + AWSHosts.name(of: service, in: region, hasIPv6: hasIPv6))
     }

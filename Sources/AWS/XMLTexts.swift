@@ -2,7 +2,7 @@ import TextFiles
 
 /// The texts of an XML document by the paths of their elements, such as `Response/Errors/Error/Code`. It reads as much of
 /// XML as the answers of AWS have: no entities of their own, no CDATA, and no `>` in attributes or comments.
-struct XMLTexts {
+package struct XMLTexts {
     private(set) var root = ""
     private var texts: [String: [String]] = [:]
 
@@ -41,7 +41,7 @@ struct XMLTexts {
     }
 
     /// In the order of the document. Empty elements are left out.
-    subscript(path: String) -> [String] { (self.texts[path] ?? []).map { Self.unescaped($0.trimmed) } }
+    package subscript(path: String) -> [String] { (self.texts[path] ?? []).map { Self.unescaped($0.trimmed) } }
 
     private static func unescaped(_ text: String) -> String {
         let parts = text.split(separator: "&", omittingEmptySubsequences: false)

@@ -1,0 +1,230 @@
+import NIOCore
+import Units
+import WebClient
+
+/// The objects in one folder of a bucket. Credentials can expire, so make a new value for each job.
+package struct S3Folder: Sendable {
+    /// Returns the pieces of an object one by one, and nil at the end.
+    package typealias Pieces = @Sendable () async throws -> ByteBuffer?
+
+    private let location: S3Location
+    private let bucket: WebURL
+    private let signer: AWSSigner
+    private let surroundings: Surroundings
+    private let client: WebClient
+
+    /// An upload holds one part in memory. S3 demands at least 5 MiB of each part but the last.
+    private static let partBytes = 8 << 20
+    /// Each page has 1,000 objects.
+    private static let pagesMax = 100
+    private static let answerMax = 4 << 20
+
+    /// Finds the region and the credentials that the location does not name.
+    package init(_ location: S3Location, _ surroundings: Surroundings = .ofProcess()) async throws {
+        let machine = AWSMachine(surroundings, settings: "the configuration")
+        let custom = try location.endpoint ?? AWSSession.endpointOfEnvironment("s3", surroundings)
+        let region =
+            if let region = location.region {
+                region
+            } else if custom != nil {
+                // Other stores accept this one, unless they were given a region.
+                try machine.regionOfEnvironment() ?? "us-east-1"
+            } else {
+                try await machine.region(advice: "set s3_region or AWS_REGION")
+            }
+        let credentials =
+            if let given = location.credentials { given } else { try await machine.credentials(in: region) }
+        self.location = location
+        self.bucket = location.address(at: try custom ?? AWSSession.endpoint(of: "s3", in: region, surroundings))
+        self.signer = AWSSigner(credentials: credentials, region: region, service: "s3")
+        self.surroundings = surroundings
+        self.client = surroundings.client
+    }
+
+    // MARK: - Reading
+
+    /// The objects whose names begin so. Those in subfolders are left out.
+    package func list(beginning: String) async throws -> [(name: String, bytes: Int)] {
+        let (action, folder) = ("ListObjectsV2", self.key(""))
+        var found: [(name: String, bytes: Int)] = []
+        var query = ["list-type": "2", "prefix": folder + beginning]
+        for _ in 0..<Self.pagesMax {
+            let page = try await self.document(action, "ListBucketResult", self.request("GET", nil, query))
+            let (keys, sizes) = (page["ListBucketResult/Contents/Key"], page["ListBucketResult/Contents/Size"])
+            guard keys.count == sizes.count else { throw self.unreadable(action) }
+            for (key, size) in zip(keys, sizes) where key.hasPrefix(folder + beginning) {
+                let name = String(key.dropFirst(folder.count))
+                if !name.contains("/") { found.append((name, Int(size) ?? 0)) }
+            }
+            guard page["ListBucketResult/IsTruncated"] == ["true"] else { return found }
+            guard let next = page["ListBucketResult/NextContinuationToken"].first else { throw self.unreadable(action) }
+            query["continuation-token"] = next
+        }
+        throw self.failure(action, "the list has more than \(Self.pagesMax) pages")
+    }
+
+    /// - Parameter bytes: how large the object may be. The time limit depends on it.
+    package func read(_ name: String, upTo bytes: Int) async throws -> Pieces {
+        var request = self.request("GET", name)
+        request.headTimeout = Self.patience(for: 0)
+        request.timeout = Self.patience(for: bytes)
+        let body = Download(try await self.send("GetObject", request).body)
+        return {
+            do {
+                let piece = try await body.next()
+                if body.count > bytes { throw WebError.tooLong(bytes) }
+                return piece
+            } catch let error as WebError {
+                throw self.failure("GetObject", error)
+            }
+        }
+    }
+
+    // MARK: - Writing
+
+    /// The object appears whole or not at all.
+    package func write(_ name: String, _ pieces: Pieces) async throws {
+        var part = try await Self.part(of: pieces)
+        if part.readableBytes < Self.partBytes {
+            _ = try await self.send("PutObject", self.creating(self.request("PUT", name, body: part)))
+            return
+        }
+        let (action, root) = ("CreateMultipartUpload", "InitiateMultipartUploadResult")
+        let begun = try await self.document(action, root, self.creating(self.request("POST", name, ["uploads": ""])))
+        guard let upload = begun[root + "/UploadId"].first else { throw self.unreadable(action) }
+        do {
+            var parts: [String] = []
+            while part.readableBytes > 0 {
+                let number = "\(parts.count + 1)"
+                let request = self.request("PUT", name, ["partNumber": number, "uploadId": upload], body: part)
+                guard let tag = try await self.send("UploadPart", request).headers.first(name: "ETag"),
+                    !tag.contains(where: "<&".contains)
+                else { throw self.unreadable("UploadPart") }
+                parts.append("<Part><PartNumber>\(number)</PartNumber><ETag>\(tag)</ETag></Part>")
+                part = try await Self.part(of: pieces)
+            }
+            let list = ByteBuffer(string: "<CompleteMultipartUpload>\(parts.joined())</CompleteMultipartUpload>")
+            var request = self.request("POST", name, ["uploadId": upload], body: list)
+            request.timeout = .minutes(5)
+            _ = try await self.document("CompleteMultipartUpload", "CompleteMultipartUploadResult", request)
+        } catch {
+            // S3 keeps the parts of an unfinished upload, and charges for them.
+            _ = try? await self.send("AbortMultipartUpload", self.request("DELETE", name, ["uploadId": upload]))
+            throw error
+        }
+    }
+
+    package func remove(_ name: String) async throws {
+        _ = try await self.send("DeleteObject", self.request("DELETE", name))
+    }
+
+    /// Shorter than `partBytes` only at the end.
+    private static func part(of pieces: Pieces) async throws -> ByteBuffer {
+        var part = ByteBuffer()
+        while part.readableBytes < Self.partBytes, var piece = try await pieces() { part.writeBuffer(&piece) }
+        return part
+    }
+
+    private func creating(_ request: WebRequest) -> WebRequest {
+        var request = request
+        let header = "X-Amz-Server-Side-Encryption"
+        switch self.location.encryption {
+        case .asBucket: break
+        case .byS3: request.headers.add(name: header, value: "AES256")
+        case .byKMS(let key):
+            request.headers.add(name: header, value: "aws:kms")
+            if let key { request.headers.add(name: header + "-Aws-Kms-Key-Id", value: key) }
+        }
+        return request
+    }
+
+    // MARK: - Requests
+
+    private func key(_ name: String) -> String {
+        self.location.folder.isEmpty ? name : "\(self.location.folder)/\(name)"
+    }
+
+    /// 20 s, and one more for each 128 KiB.
+    private static func patience(for bytes: Int) -> TimeAmount { .seconds(20 + Int64(bytes >> 17)) }
+
+    /// - Parameter name: nil for the bucket itself.
+    private func request(
+        _ method: String, _ name: String?, _ query: [String: String] = [:], body: ByteBuffer = ByteBuffer()
+    ) -> WebRequest {
+        var url = self.bucket
+        if let name {
+            url.target += PercentEncoding.of(self.key(name), keeping: "/")
+        } else if url.target != "/" {
+            url.target.removeLast()
+        }
+        let pairs = query.sorted { $0.key < $1.key }.map { "\($0.key)=\(PercentEncoding.of($0.value))" }
+        if !pairs.isEmpty { url.target += "?" + pairs.joined(separator: "&") }
+        var request = WebRequest(method, url)
+        request.body = body
+        if body.readableBytes > 0 { request.headers.add(name: "Content-Type", value: "application/octet-stream") }
+        request.timeout = Self.patience(for: body.readableBytes)
+        return request
+    }
+
+    /// Throws unless the status is a success.
+    private func send(_ action: String, _ request: WebRequest) async throws -> WebResponse {
+        var request = request
+        self.signer.sign(&request, at: self.surroundings.wallTime())
+        let response: WebResponse
+        do { response = try await self.client.send(request) } catch let error as WebError {
+            throw self.failure(action, error)
+        }
+        if (200..<300).contains(response.status.code) { return response }
+        let body = (try? await response.body.collect(upTo: 1 << 16)).map { Array($0.readableBytesView) } ?? []
+        var words = ["status \(response.status.code)"] + AWSSession.complaint(body)
+        if let region = response.headers.first(name: "X-Amz-Bucket-Region"), region != self.signer.region {
+            words.append("the bucket's region is \(region), not \(self.signer.region)")
+        }
+        throw self.failure(action, words.joined(separator: ": "))
+    }
+
+    /// S3 may report an error with the status 200, if it has begun to answer before.
+    private func document(_ action: String, _ root: String, _ request: WebRequest) async throws -> XMLTexts {
+        let response = try await self.send(action, request)
+        let body: [UInt8]
+        do {
+            body = Array(try await response.body.collect(upTo: Self.answerMax).readableBytesView)
+        } catch let error as WebError {
+            throw self.failure(action, error)
+        }
+        if let document = XMLTexts(body), document.root == root { return document }
+        let words = AWSSession.complaint(body)
+        throw words.isEmpty ? self.unreadable(action) : self.failure(action, words.joined(separator: ": "))
+    }
+
+    private func failure(_ action: String, _ text: String) -> AWSError {
+        let said = Redaction.repeating(text, hiding: self.signer.credentials.secrets)
+        return AWSError("\(action) at \(self.bucket.authority): \(said)")
+    }
+
+    private func failure(_ action: String, _ error: WebError) -> AWSError {
+        switch error {
+        case .unanswered, .cutOff: self.failure(action, "the store has closed the connection")
+        default: self.failure(action, Surroundings.reason(error))
+        }
+    }
+
+    private func unreadable(_ action: String) -> AWSError {
+        self.failure(action, "the answer is not that of S3; check the endpoint")
+    }
+}
+
+/// Unchecked: one task reads the pieces, one after another.
+private final class Download: @unchecked Sendable {
+    private let pieces: WebBody.AsyncIterator
+    /// The bytes so far.
+    private(set) var count = 0
+
+    init(_ body: WebBody) { self.pieces = body.makeAsyncIterator() }
+
+    func next() async throws -> ByteBuffer? {
+        let piece = try await self.pieces.next()
+        self.count += piece?.readableBytes ?? 0
+        return piece
+    }
+}

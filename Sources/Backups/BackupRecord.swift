@@ -1,0 +1,124 @@
+import FoundationEssentials
+import Registry
+import Units
+
+/// What the servers of a cluster know of its scheduled backups: one document, named after the cluster's id. Servers of all
+/// versions with documents can store it. Times are nanoseconds since 1970, by the clock of the writer.
+package struct BackupRecord: Sendable, Equatable, Codable {
+    /// New backups belong to the first. Only backups of these series are ever deleted.
+    package var series: [String]
+    /// When the first attempt began.
+    package var since: UInt64
+    package var last: Success?
+    /// The newest attempt, unless it has succeeded.
+    package var attempt: Attempt?
+    /// The attempts that have failed since `last`.
+    package var failures = 0
+    package var lastFailure: Failure?
+    /// The number that attempts since `last` have used. A backup with it may be in the store, but is not verified.
+    package var unverified: Int?
+    /// The modify index of the document before this one.
+    var replaces: UInt64 = 0
+
+    package struct Success: Sendable, Equatable, Codable {
+        package var name: String
+        package var server: String
+        package var place: String
+        package var index: UInt64
+        /// When the backup was verified, and how old its state was then.
+        package var finished: UInt64
+        package var took: UInt64
+        /// The log's time of the state.
+        package var logTime: UInt64
+        /// The newest of the cluster's backups in the store, the oldest first.
+        package var kept: [StoredBackup] = []
+        /// Why old backups are still there.
+        package var notDeleted: String?
+
+        package init(
+            name: String, server: String, place: String, index: UInt64, finished: UInt64, took: UInt64, logTime: UInt64
+        ) {
+            self.name = name
+            self.server = server
+            self.place = place
+            self.index = index
+            self.finished = finished
+            self.took = took
+            self.logTime = logTime
+        }
+    }
+
+    /// The claim of one server. No other one begins a backup while it is renewed.
+    package struct Attempt: Sendable, Equatable, Codable {
+        package var id: UInt64
+        package var server: String
+        /// The time of the last renewal, or of the failure.
+        package var time: UInt64
+        package var hasFailed = false
+
+        package init(id: UInt64, server: String, time: UInt64) {
+            self.id = id
+            self.server = server
+            self.time = time
+        }
+    }
+
+    package struct Failure: Sendable, Equatable, Codable {
+        package var server: String
+        package var place: String
+        package var time: UInt64
+        package var reason: String
+    }
+
+    package init(series: String, since: UInt64) {
+        self.series = [series]
+        self.since = since
+    }
+
+    /// Nil for a body that no server would write.
+    init?(_ document: Document) {
+        guard let record = try? JSONDecoder().decode(Self.self, from: Data(document.body)), !record.series.isEmpty,
+            (0..<Int(Int32.max)).contains(record.failures), record.last?.took ?? 0 < 1 << 60
+        else { return nil }
+        self = record
+    }
+
+    func document(ofCluster id: String) -> Document {
+        let encoder = JSONEncoder()
+        encoder.outputFormatting = [.sortedKeys, .withoutEscapingSlashes]
+        return Document(kind: Registry.backupsKind, name: id, body: [UInt8]((try? encoder.encode(self)) ?? Data()))
+    }
+
+    /// A restore replaces the document with the backup's own, which is out of date. Only its series count: they are the
+    /// past of this state now.
+    /// - Parameter known: the record before the restore.
+    package static func afterRestore(_ restored: BackupRecord?, known: BackupRecord?) -> BackupRecord? {
+        guard var record = known else {
+            var record = restored
+            record?.attempt = nil
+            record?.unverified = nil
+            return record
+        }
+        let others = (restored?.series ?? []).filter { !record.series.contains($0) }
+        record.series = Array((record.series + others).prefix(16))
+        return record
+    }
+
+    // MARK: - Numbers and retention
+
+    /// The number of the next backup: above all that are verified, also if they are in another server's folder.
+    package func nextNumber(among stored: [BackupName]) -> Int {
+        let numbers = stored.map(\.number).filter { $0 != self.unverified }
+        let own = self.last.flatMap { BackupName($0.name) }?.number ?? 0
+        return ((numbers + [own]).filter { $0 < 1 << 48 }.max() ?? 0) + 1
+    }
+
+    /// The backups to delete now that `new` is verified, the oldest first.
+    package func outdated(among stored: [BackupName], by new: BackupName, retain: Int) -> [BackupName] {
+        let own = Set(stored.filter { $0.cluster == new.cluster && self.series.contains($0.series) && $0 != new })
+        // Failed attempts have left those with the same number.
+        let failed = own.filter { $0.number == new.number }
+        let older = own.filter { $0.number < new.number }.sorted()
+        return (retain == 0 ? [] : older.dropLast(retain - 1)) + failed.sorted()
+    }
+}

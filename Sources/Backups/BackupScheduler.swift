@@ -1,0 +1,166 @@
+import ClusterAPI
+import Logging
+import Protocol
+import Registry
+import Synchronization
+import Units
+
+/// Makes the scheduled backups. It runs on every server. They agree through `BackupRecord` on who makes the next one.
+package final class BackupScheduler: Sendable {
+    private struct State {
+        var schedule: BackupSchedule?
+        var times: BackupTimes
+        /// True from a reload with another schedule until the next decision.
+        var isChanged = false
+        /// The document that `times.record` comes from, in the state with this applied index.
+        var document: Document?
+        var applied: LogIndex?
+        /// True while the document is not that record, but what a restore has brought.
+        var isRestored = false
+        var task: Task<Void, Never>?
+        var warning: (text: String, at: Instant)?
+    }
+
+    let cluster: any ServerAccess
+    let clusterID: String
+    let source: any BackupSource
+    let dataDirectory: String
+    let logger: Logger
+    private let leads: @Sendable () -> Bool
+    private let state: Mutex<State>
+
+    /// - Parameter leads: returns whether this server is the leader now.
+    package init(
+        _ schedule: BackupSchedule?, cluster: any ServerAccess, clusterID: String, source: any BackupSource,
+        dataDirectory: String, leads: @escaping @Sendable () -> Bool, logger: Logger
+    ) {
+        self.cluster = cluster
+        self.clusterID = clusterID
+        self.source = source
+        self.dataDirectory = dataDirectory
+        self.leads = leads
+        self.logger = logger
+        self.state = Mutex(State(schedule: schedule, times: BackupTimes(at: SystemClock.now())))
+    }
+
+    var server: String { self.cluster.identity.nodeName }
+
+    package func start() { self.state.withLock { $0.task = Task { await self.run() } } }
+
+    /// Does not wait for a running attempt, because that may wait for a dead store.
+    package func stop() { self.state.withLock { $0.task?.cancel() } }
+
+    /// A running attempt ends with its own schedule.
+    package func take(_ schedule: BackupSchedule?) {
+        self.state.withLock { state in
+            if schedule == state.schedule { return }
+            // The age of a new schedule begins now, not at the start of the process.
+            if state.times.record == nil, state.schedule == nil { state.times = BackupTimes(at: SystemClock.now()) }
+            (state.schedule, state.isChanged) = (schedule, true)
+        }
+    }
+
+    package var status: BackupStatus {
+        if let view = self.cluster.currentView { self.look(at: view) }
+        return self.state.withLock { state in
+            let age = state.applied == nil ? nil : state.times.age(at: SystemClock.now())
+            return BackupStatus(state.schedule, state.times.record, age: age)
+        }
+    }
+
+    // MARK: - The schedule
+
+    private func run() async {
+        while !Task.isCancelled {
+            var pause = Nanoseconds.seconds(1)
+            do {
+                if let wait = try await self.step() { pause = min(pause, max(wait, .milliseconds(10))) }
+            } catch {
+                if !Task.isCancelled { self.warn("the servers can't agree on the next backup", reason: "\(error)") }
+            }
+            try? await Task.sleep(nanoseconds: pause.rawValue)
+        }
+    }
+
+    /// - Returns: the time until this server's turn. Nil if it has none.
+    private func step() async throws -> Nanoseconds? {
+        guard let view = self.cluster.currentView else { return nil }
+        self.look(at: view)
+        guard view.knownLeader else { return nil }
+        if self.state.withLock({ $0.isRestored && $0.times.record != nil }) { try await self.change { $0 } }
+        guard let schedule = self.state.withLock({ $0.schedule }) else { return nil }
+        defer { self.state.withLock { if $0.schedule == schedule { $0.isChanged = false } } }
+        let wait = self.wait(schedule)
+        if wait > .zero { return wait }
+        try await BackupAttempt(self, schedule).run()
+        return .zero
+    }
+
+    func wait(_ schedule: BackupSchedule) -> Nanoseconds {
+        let (server, leads) = (self.server, self.leads())
+        return self.state.withLock {
+            $0.times.wait(for: server, leads: leads, schedule, isChanged: $0.isChanged, at: SystemClock.now())
+        }
+    }
+
+    /// The same words are repeated every ten minutes at most.
+    private func warn(_ text: Logger.Message, reason: String) {
+        let now = SystemClock.now()
+        let isNews = self.state.withLock { state in
+            if let last = state.warning, last.text == reason, now.since(last.at) < .seconds(600) { return false }
+            state.warning = (reason, now)
+            return true
+        }
+        if isNews { self.logger.warning(text, metadata: ["reason": "\(reason)"]) }
+    }
+
+    // MARK: - The record
+
+    /// - Returns: the newest known record, and the modify index of its document.
+    @discardableResult
+    private func look(at view: ReadView) -> (record: BackupRecord?, index: UInt64) {
+        let registry = view.registry
+        let document = registry.document(Registry.backupsKind, namedExactly: self.clusterID).value
+        return self.state.withLock { state in
+            // Several tasks look, and one may bring an older state.
+            if registry.appliedIndex >= state.applied ?? .zero {
+                var record = state.times.record
+                let isRestored = registry.restoreIndex > 0 && document?.modifyIndex ?? 0 <= registry.restoreIndex
+                if document != state.document || isRestored != state.isRestored {
+                    let stored = document.flatMap { BackupRecord($0) }
+                    // A record that comes with a backup is older than the last look.
+                    if isRestored, record == nil, stored != nil { state.times = BackupTimes(at: SystemClock.now()) }
+                    record = isRestored ? BackupRecord.afterRestore(stored, known: record) : stored
+                }
+                (state.document, state.applied, state.isRestored) = (document, registry.appliedIndex, isRestored)
+                state.times.see(
+                    record, at: SystemClock.now(), wall: SystemClock.wallTime(), logTime: registry.newestWallTime,
+                    lag: view.lastContact)
+            }
+            return (state.times.record, state.document?.modifyIndex ?? 0)
+        }
+    }
+
+    /// Changes the cluster's newest record.
+    /// - Parameter body: returns nil to change nothing. It may run several times.
+    /// - Returns: what was written.
+    @discardableResult
+    func change(_ body: (BackupRecord?) -> BackupRecord?) async throws -> BackupRecord? {
+        for _ in 0..<8 {
+            let (old, index) = self.look(at: try await self.cluster.view(.default, timeout: .seconds(10)))
+            guard var new = body(old) else { return nil }
+            // Only a new body gives the document a new index.
+            new.replaces = index
+            switch try await DocumentStore(self.cluster).put(
+                new.document(ofCluster: self.clusterID), ifModifiedAt: index)
+            {
+            case .done:
+                self.look(at: try await self.cluster.view(.default, timeout: .seconds(10)))
+                return new
+            case .refused(let failure): throw BackupError(failure.text)
+            case .outdated: continue
+            }
+        }
+        throw BackupError("other servers keep changing the record of the backups")
+    }
+}

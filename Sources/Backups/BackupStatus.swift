@@ -1,0 +1,88 @@
+import JSON
+import Units
+
+/// The scheduled backups of the cluster, as one server knows them. It is the answer of `GET /v1/operator/backups`.
+package struct BackupStatus: Sendable, Equatable, Codable {
+    /// Nil if this server has no schedule. Others may have one.
+    package var schedule: Schedule?
+    /// The age of the last good backup; before the first one, that of the schedule. Nil if there is neither, and from the
+    /// server's start until it has a state.
+    package var ageSeconds: UInt64?
+    package var last: Last?
+    /// The attempts that have failed since the last good backup.
+    package var failures = 0
+    package var lastFailure: Failure?
+
+    package struct Schedule: Sendable, Equatable, Codable {
+        package var store: String
+        package var intervalSeconds: UInt64
+        package var retain: Int
+
+        private enum CodingKeys: String, CodingKey {
+            case store = "Store"
+            case intervalSeconds = "IntervalSeconds"
+            case retain = "Retain"
+        }
+    }
+
+    package struct Last: Sendable, Equatable, Codable {
+        package var name: String
+        package var server: String
+        package var store: String
+        package var index: UInt64
+        /// The newest backups that were in the store then, the oldest first.
+        package var stored: [StoredBackup]
+        /// Why old backups could not be deleted.
+        package var notDeleted: String?
+
+        private enum CodingKeys: String, CodingKey {
+            case name = "Name"
+            case server = "Server"
+            case store = "Store"
+            case index = "Index"
+            case stored = "Stored"
+            case notDeleted = "NotDeleted"
+        }
+    }
+
+    package struct Failure: Sendable, Equatable, Codable {
+        package var server: String
+        package var store: String
+        package var time: String
+        package var reason: String
+
+        private enum CodingKeys: String, CodingKey {
+            case server = "Server"
+            case store = "Store"
+            case time = "Time"
+            case reason = "Reason"
+        }
+    }
+
+    private enum CodingKeys: String, CodingKey {
+        case schedule = "Schedule"
+        case ageSeconds = "AgeSeconds"
+        case last = "Last"
+        case failures = "Failures"
+        case lastFailure = "LastFailure"
+    }
+
+    package init() {}
+
+    init(_ schedule: BackupSchedule?, _ record: BackupRecord?, age: Nanoseconds?) {
+        self.schedule = schedule.map {
+            Schedule(store: "\($0.place)", intervalSeconds: $0.interval.rawValue / 1_000_000_000, retain: $0.retain)
+        }
+        if schedule != nil || record != nil { self.ageSeconds = age.map { $0.rawValue / 1_000_000_000 } }
+        self.last = record?.last.map {
+            Last(
+                name: $0.name, server: $0.server, store: $0.place, index: $0.index, stored: $0.kept,
+                notDeleted: $0.notDeleted)
+        }
+        self.failures = record?.failures ?? 0
+        self.lastFailure = record?.lastFailure.map {
+            let time = RFC3339.format(second: Int($0.time / 1_000_000_000))
+            return Failure(server: $0.server, store: $0.place, time: time, reason: $0.reason)
+        }
+    }
+}

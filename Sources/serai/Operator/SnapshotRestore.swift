@@ -1,0 +1,126 @@
+import APIClient
+import AWS
+import ArgumentParser
+import Glibc
+import NIOCore
+import Registry
+import RestorePreview
+import SnapshotArchive
+import Terminal
+import Units
+import WebClient
+
+struct SnapshotRestore: AsyncParsableCommand {
+    static let configuration = CommandConfiguration(
+        commandName: "restore", abstract: "Replaces the cluster's state with a saved one",
+        discussion: """
+            Says first what will be lost, on standard error. At a terminal it then asks whether to go on; without one it \
+            restores. -dry-run only compares.
+            """)
+    @OptionGroup(title: "HTTP API") var api: APIOptions
+    @Flag(name: .customLong("dry-run"), help: "Say what would be lost, and change nothing.") var isDryRun = false
+    @Flag(name: .customLong("force"), help: "Don't ask at a terminal.") var isForced = false
+    @OptionGroup(title: "S3") var store: BackupStoreOptions
+    @Argument(help: "The file to read, or s3://BUCKET/FOLDER/NAME; - is standard input.") var files: [String] = []
+
+    private static let failing = "Error restoring snapshot"
+
+    private struct Document: Encodable {
+        var result: String
+        var isRestored: Bool
+        var preview: RestorePreview?
+        enum CodingKeys: String, CodingKey {
+            case result = "Result"
+            case isRestored = "Restored"
+            case preview = "Preview"
+        }
+    }
+
+    func run() async throws {
+        var bytes = try await self.read(try SnapshotFile.one(self.files))
+        let client = try self.api.client()
+        // Compresses the snapshot, because an agent can forward only bodies up to a certain size.
+        if !bytes.starts(with: [0x1F, 0x8B]) { bytes = try await SnapshotPackage.packed(bytes) }
+        let preview = try await self.preview(bytes, client)
+        if self.isDryRun {
+            if self.api.format == .pretty, let preview { Output.line(RestoreText.of(preview) + "\n") }
+            return try self.show(
+                Document(result: "Nothing was restored (-dry-run)", isRestored: false, preview: preview))
+        }
+        if let preview, !preview.changesNothing || Question.canBeAsked { Output.error(RestoreText.of(preview) + "\n") }
+        if preview?.changesNothing != true, !self.isForced, Question.canBeAsked,
+            !Question.isAgreed("Restore this backup? Only \"yes\" goes on: ")
+        {
+            throw CommandFailure("Nothing was restored. -force restores without the question.")
+        }
+        Progress.note("Restoring \(bytes.count / 1024) KiB")
+        let answer = try await client.demand(
+            .PUT, "/v1/snapshot", body: bytes, timeout: .minutes(10), failing: Self.failing)
+        try self.show(Document(result: "Restored snapshot", isRestored: true, preview: preview))
+        // The agent's hints go to standard error, because programs compare standard output.
+        if !answer.text.isEmpty { Output.error(answer.text) }
+    }
+
+    private func show(_ document: Document) throws {
+        Output.line(self.api.format == .json ? try JSONText.of(document) : document.result)
+    }
+
+    private func read(_ path: String) async throws -> [UInt8] {
+        if path.hasPrefix(S3Location.scheme) { return try await self.download(path) }
+        do throws(FileFailure) {
+            return path == "-" ? try Files.standardInput() : try Files.read(path)
+        } catch {
+            throw CommandFailure("Error opening snapshot file: \(error.text)")
+        }
+    }
+
+    private func download(_ url: String) async throws -> [UInt8] {
+        let slash = url.lastIndex(of: "/") ?? url.startIndex
+        let name = String(url[slash...].dropFirst())
+        let advice = "\(Invocation.programName) snapshot list s3://BUCKET/FOLDER shows the backups"
+        guard !name.isEmpty, url[..<slash].hasPrefix(S3Location.scheme) else {
+            throw CommandFailure("Error opening snapshot file: \(url) names no backup; \(advice)")
+        }
+        let location = try self.store.location(String(url[..<slash]))
+        var bytes: [UInt8] = []
+        var progress = TransferProgress("Reading \(name)")
+        defer { progress.finish() }
+        do {
+            let pieces = try await S3Folder(location).read(name, upTo: Int(Registry.largestRestore))
+            while let piece = try await pieces() {
+                piece.withUnsafeReadableBytes { bytes += $0 }
+                progress.add(piece.readableBytes)
+            }
+        } catch {
+            let hint = "\(error)".contains("NoSuchKey") ? "\n\(advice)." : ""
+            throw CommandFailure("Error opening snapshot file: \(url): \(error)\(hint)")
+        }
+        return bytes
+    }
+
+    /// The comparison has a route of its own: an older server would pass over a parameter of the restore, and restore.
+    /// - Returns: nil after a warning, if the restore may work without a comparison.
+    private func preview(_ bytes: [UInt8], _ client: APIClient) async throws -> RestorePreview? {
+        let path = "/v1/snapshot/preview"
+        var reason: String
+        do {
+            return try await client.demand(.POST, path, body: bytes, timeout: .minutes(10), failing: Self.failing)
+                .decoded(RestorePreview.self)
+        } catch let error as APIClientError {
+            // The restore would be refused for the same reason.
+            if [400, 403].contains(error.refusal?.status) { throw error }
+            reason = error.refusal?.text ?? error.description
+        }
+        // An older node may close the connection before it has read a large body.
+        let status = try await client.respond(.POST, path, query: [], body: nil, timeout: .seconds(30)).status
+        if status == 404 || status == 405 {
+            reason = "the agent or its server has an older version of Serai. Ask an upgraded server"
+        }
+        let text = "the backup can't be compared with the present state: \(reason)"
+        if self.isDryRun { throw CommandFailure("Error! Nothing was restored, and \(text)") }
+        Output.error(
+            "Warning: \(text)\nAll changes since the backup will be lost, and all tokens if it has another cluster's key."
+        )
+        return nil
+    }
+}
