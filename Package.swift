@@ -121,10 +121,13 @@ let modules: [Module] = [
     // features
     Module(name: "Audit", imports: ["Cryptography", "Units", "JSON", "Threads", "ClusterAPI"], products: [logging]),
     Module(
+        name: "Admission", imports: ["Units", "JSON", "Protocol", "Registry", "Certificates", "ClusterAPI"],
+        optimized: false),
+    Module(
         name: "Journal",
         imports: [
             "Units", "Registry", "PreparedQueries", "MeshPolicy", "AccessPolicy", "Threads", "Storage", "Certificates",
-            "ClusterAPI",
+            "ClusterAPI", "Admission",
         ],
         products: [logging], testImports: ["Protocol"]),
     Module(
@@ -151,10 +154,6 @@ let modules: [Module] = [
         ],
         testImports: ["FaultDisk"], optimized: false),
     Module(
-        name: "Cluster",
-        imports: [
-            "Diagnosis",
-    Module(
         name: "KeyRotation",
         imports: [
             "Units", "JSON", "Protocol", "Registry", "MeshPolicy", "PreparedQueries", "AccessPolicy", "Certificates",
@@ -164,9 +163,10 @@ let modules: [Module] = [
     Module(
         name: "Cluster",
         imports: [
-            "KeyRotation",
+            "Diagnosis", "KeyRotation",
             "Cryptography", "Units", "Protocol", "Raft", "Registry", "AccessPolicy", "Replica", "Threads", "Storage",
             "Certificates", "Transport", "ClusterAPI", "Journal", "Authentication", "RaftRecovery",
+            "Audit", "Admission",
         ],
         products: [nioCore, nioPosix, logging, protobuf]),
     Module(
@@ -197,7 +197,7 @@ let modules: [Module] = [
         name: "AutoConfig",
         imports: [
             "Units", "Filter", "Protocol", "Registry", "AccessPolicy", "Certificates", "Transport", "IdentityProviders",
-            "ClusterAPI", "Audit", "Authentication",
+            "ClusterAPI", "Audit", "Admission", "Authentication",
         ],
         products: [logging], optimized: false),
     Module(
@@ -259,7 +259,7 @@ let modules: [Module] = [
         imports: [
             "Diagnosis", "Certificates", "Doctor",
             "Units", "JSON", "Protocol", "Registry", "AccessPolicy", "ClusterAPI", "MeshCA", "LocalAgent", "HTTPAPI",
-            "Backups", "RestorePreview",
+            "Backups", "RestorePreview", "Admission",
         ],
         products: [nioCore, nioPosix], tested: false, optimized: false),
     // Discovery runs through these all the time.
@@ -313,7 +313,7 @@ let modules: [Module] = [
             "AccessPolicy",
             "Replica", "Processes", "Threads", "Storage", "Certificates", "Transport", "WebClient", "APIClient",
             "HealthChecks", "IdentityProviders", "ClusterAPI", "Audit", "Authentication", "MeshCA", "Cluster",
-            "ServerDiscovery", "Diagnosis", "Doctor", "Backups",
+            "ServerDiscovery", "Diagnosis", "Doctor", "Backups", "Admission",
             "LocalAgent", "Xds", "SnapshotArchive", "HTTPAPI", "AgentRoutes", "MeshRoutes", "OperatorRoutes",
             "AllRoutes", "DNSServer", "AgentConfig", "VaultCA", "AutoConfig",
         ],
@@ -336,7 +336,7 @@ let modules: [Module] = [
             "Units", "TextFiles", "JSON", "Pattern", "HCL", "Protocol", "Raft", "Registry", "MeshPolicy",
             "AccessPolicy", "Replica", "Diagnosis", "Doctor",
             "Transport", "RaftRecovery",
-            "AWS", "Backups", "RestorePreview",
+            "AWS", "Backups", "RestorePreview", "Admission",
             "Processes", "Allocator", "Gzip", "Storage", "Certificates", "WebClient", "APIClient", "ClusterAPI",
             "Audit", "Cluster", "LocalAgent", "SnapshotArchive", "SidecarProxy", "AgentConfig", "Agent", "Terminal",
             "MeshCommands",

@@ -147,7 +147,7 @@ extension JournalRow: ProtectedRow {
         case .query:
             return caller.permits(self.text.isEmpty ? .write(.acl) : .read(.query, self.text))
         case .token, .policy, .role: return caller.permits(.read(.acl))
-        case .authority, .restore: return caller.permits(.read(.operator))
+        case .admission, .authority, .restore: return caller.permits(.read(.operator))
         }
     }
 }

@@ -1,4 +1,5 @@
 import AccessPolicy
+import Admission
 import AgentConfig
 import Audit
 import AutoConfig
@@ -26,12 +27,12 @@ enum AgentJoining {
         }
     }
 
-    /// From now on, the server answers client agents that show a JWT.
+    /// From now on, the server answers client agents that show a JWT, and all joins get a line in the audit file.
     static func admit(
         at server: Server, _ configuration: AgentConfiguration, identities: any IdentityProviders, audit: AuditTrail?,
         logger: Logger
     ) {
-        let signer = NodeAdmission.Signer(
+        var signer = NodeAdmission.Signer(
             clusterID: server.clusterID, datacenter: configuration.datacenter,
             nodes: { [weak server] in
                 guard let server, let view = try? await server.view(.default, timeout: .seconds(3)) else { return nil }
@@ -39,6 +40,12 @@ enum AgentJoining {
                 return KnownNodes(view.registry, servers: Dictionary(members) { $1 })
             },
             sign: { [weak server] in server?.sign($0, for: $1) ?? .failure(503, "this server is stopping") })
+        signer.admit = { [weak server] node, proof in
+            guard let server else { return JoinRefusal(status: 503, "this server is stopping") }
+            do throws(JoinRefusal) { try await Gate(server).admit(node, with: proof) } catch { return error }
+            return nil
+        }
+        server.auditJoins(in: audit)
         let admission = NodeAdmission(
             configuration.admission, signer: signer, identities: identities, audit: audit, logger: logger)
         server.takeIntroductions { await admission.answer($0, $1, from: $2) }

@@ -1,4 +1,5 @@
 import AccessPolicy
+import Admission
 import Audit
 import Authentication
 import Certificates
@@ -18,6 +19,8 @@ public final class NodeAdmission: Sendable {
         var datacenter: String
         var nodes: @Sendable () async -> KnownNodes?
         var sign: @Sendable (PeerSignCertificate, NodeIdentity) -> PeerResponse
+        /// Records the join, unless the node or its JWT is shut out.
+        package var admit: @Sendable (Newcomer, Ledger.Proof) async -> JoinRefusal? = { _, _ in nil }
 
         /// - Parameters:
         ///   - nodes: reads them linearizably. Returns nil without a leader.
@@ -76,7 +79,7 @@ public final class NodeAdmission: Sendable {
             guard NodeKey.nodeID(inRequest: Array(request.csrDer)) == node.nodeID else {
                 throw Refusal(text: "the node's id does not belong to its key")
             }
-            let response = try await self.sign(request, for: node, event)
+            let response = try await self.sign(request, for: node, by: introduction, event)
             self.logger.info(
                 "admitted a client agent by its JWT", metadata: ["name": "\(node.name)", "address": "\(address)"])
             return response
@@ -109,19 +112,15 @@ public final class NodeAdmission: Sendable {
 
     /// With an enforced audit file, the certificate leaves only when its line is on the disk.
     private func sign(
-        _ request: PeerSignCertificate, for node: NodeIdentity, _ event: AuditEvent
+        _ request: PeerSignCertificate, for node: NodeIdentity, by introduction: Introduction, _ event: AuditEvent
     ) async throws(Refusal) -> PeerResponse {
         let response = self.signer.sign(request, node)
         guard response.error.isEmpty else { throw Refusal(text: response.error) }
-        guard let audit, audit.isEnforced else {
-            self.audit?.write(event)
-            return response
+        let newcomer = Newcomer(name: node.name, id: node.nodeID, role: .agent)
+        if let refusal = await self.signer.admit(newcomer, .jwt(fingerprint: introduction.fingerprint)) {
+            throw Refusal(status: refusal.status, text: refusal.text)
         }
-        do throws(AuditFailure) { try audit.admit() } catch { throw Refusal(status: 503, text: "\(error)") }
-        let isWritten = await withCheckedContinuation { continuation in
-            audit.write(event, isAdmitted: true) { continuation.resume(returning: $0) }
-        }
-        guard isWritten else { throw Refusal(status: 503, text: "the server's audit file can't be written") }
+        if let text = await self.audit?.record(beforeAnswering: event) { throw Refusal(status: 503, text: text) }
         return response
     }
 

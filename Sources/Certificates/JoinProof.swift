@@ -28,6 +28,12 @@ public struct Introduction: Sendable, CustomStringConvertible {
 
     var text: String { "\(Self.prefix)\(self.datacenter).\(self.jwt)" }
 
+    /// Tells this JWT from others, and is no secret. It leaves out the signature, which has several valid spellings.
+    public var fingerprint: String {
+        let signed = self.jwt.filter { !$0.isWhitespace }.split(separator: ".").prefix(2).joined(separator: ".")
+        return "jwt-" + Hex.encode(SHA256.hash(signed.utf8).bytes.prefix(16))
+    }
+
     public var description: String { "a JWT" }
 }
 

@@ -1,7 +1,7 @@
 import Units
 
 /// A node's role in the cluster, which determines its rights. Its certificate contains it.
-public enum NodeRole: String, Sendable, Hashable, CaseIterable, CustomStringConvertible {
+public enum NodeRole: String, Sendable, Hashable, Codable, CaseIterable, CustomStringConvertible {
     /// Stores the replicated log, speaks Raft, and has the root secret.
     case server
     /// Runs beside services. It may only act for its own node.

@@ -1,4 +1,5 @@
 import AccessPolicy
+import Admission
 import Certificates
 import ClusterAPI
 import MeshPolicy
@@ -30,7 +31,7 @@ struct JournalDigest: Sendable {
     static func mostRows(of kind: JournalRow.Kind) -> UInt64 {
         switch kind {
         case .check: 500
-        case .service, .node: 200
+        case .service, .node, .admission: 200
         case .key, .intention, .config, .query, .token, .policy, .role, .authority, .restore: 100
         }
     }
@@ -136,7 +137,8 @@ struct JournalDigest: Sendable {
         case .service: .service
         case .check(let before, let after):
             before?.id ?? after?.id == Registry.agentCheckID ? .node : .check
-        case .document(let before, let after): (after ?? before).flatMap(Self.kind(of:))
+        case .document(let before, let after):
+            AdmissionEvent(before, after) != nil ? .admission : (after ?? before).flatMap(Self.kind(of:))
         case .restored: .restore
         }
     }
@@ -177,6 +179,11 @@ struct JournalDigest: Sendable {
             return [row]
         case .check(let before, let after): return self.row(before, after, entry).map { [$0] } ?? []
         case .document(let before, let after):
+            if let event = AdmissionEvent(before, after) {
+                var row = self.row(.admission, event.action, event.name, entry)
+                row.node = event.node
+                return [row]
+            }
             if kind == .intention { return self.intentions(before, after, entry) }
             return (after ?? before).map { [self.row(of: $0, kind, Self.action(before, after), entry)] } ?? []
         case .restored: return [self.row(.restore, .changed, "", entry)]
@@ -238,7 +245,7 @@ struct JournalDigest: Sendable {
             {
                 row.service = document.name
             }
-        case .node, .service, .check, .key, .intention, .authority, .restore: break
+        case .node, .service, .check, .key, .intention, .admission, .authority, .restore: break
         }
         return row
     }

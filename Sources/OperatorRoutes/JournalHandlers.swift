@@ -25,7 +25,7 @@ enum JournalHandlers {
             case .config: [all(.service), .read(.operator)]
             case .query: [all(.query)]
             case .token, .policy, .role: [.read(.acl)]
-            case .authority, .restore: [.read(.operator)]
+            case .admission, .authority, .restore: [.read(.operator)]
             }
         }
     }

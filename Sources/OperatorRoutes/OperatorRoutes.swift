@@ -22,7 +22,7 @@ package struct OperatorRoutes {
     }
 
     package var all: [Route] {
-        [self.serverRoutes, self.dataRoutes].flatMap { $0 }
+        [self.serverRoutes, AdmissionHandlers.routes, self.dataRoutes].flatMap { $0 }
     }
 
     private var serverRoutes: [Route] {

@@ -38,8 +38,9 @@ extension Registry {
         if document == existing { return true }
         document.modifyIndex = context.index
         self.loadDocument(document)
-        context.noteDocument(before: existing, after: document)
+        if self.isJournaled(put.kind) { context.noteDocument(before: existing, after: document) }
         self.noteDocument(key, of: put.kind, &context)
+        self.obeyShutOut(in: document, &context)
         if put.newestKept > 0 { self.dropOldest(of: put.kind, keeping: Int(put.newestKept), &context) }
         return true
     }
@@ -139,12 +140,17 @@ extension Registry {
 
     /// In order of the names.
     public func documents(_ kind: String) -> Answer<[Document]> {
+        self.changes(ofDocuments: kind).map { self.documents(kind, withPrefix: "") }
+    }
+
+    /// Those whose names begin with `prefix`, in order of the names.
+    public func documents(_ kind: String, withPrefix prefix: String) -> [Document] {
         var all: [Document] = []
-        self.documents.forEach(prefix: documentPrefix(kind)) { _, document in
+        self.documents.forEach(prefix: documentKey(kind, prefix)) { _, document in
             all.append(document)
             return true
         }
-        return self.changes(ofDocuments: kind).map { all }
+        return all
     }
 
     /// The index of the last entry that changed a document of this kind.

@@ -60,8 +60,8 @@ extension Registry {
         self.staging?.seenWall = context.now
     }
 
-    /// Replaces keys, sessions and catalog with those of the backup. Dedup windows, revoked nodes and the feature level
-    /// stay, because they belong to this cluster's log.
+    /// Replaces keys, sessions and catalog with those of the backup. Dedup windows, revoked nodes, lasting documents
+    /// and the feature level stay, because they belong to this cluster's log.
     mutating func applyRestoreCommit(
         _ commit: LogRestoreCommit, _ context: inout ApplyContext
     ) throws(CommandFailure) {
@@ -83,6 +83,7 @@ extension Registry {
         }
         restored.assertIndexSizes()
         restored.limitIndexes(to: context.index)
+        self.keepLastingDocuments(in: &restored)
         self.adopt(restored, context.index)
         invariant(
             self.hashes.restorable == restored.hashes.restorable,
@@ -90,6 +91,7 @@ extension Registry {
         for table in Table.allCases { context.touch(table, ByteKey([]), isPrefix: true) }
         context.everythingTouched = true
         context.changes.append(.restored)
+        self.obeyShutOuts(&context)
     }
 
     /// Below the feature level for documents, document rows are skipped, as older servers skip them. The hash then

@@ -119,6 +119,8 @@ extension Registry {
         case .unheard:
             if envelope.decidedInTerm != 0, envelope.decidedInTerm != term.rawValue {
                 result = .failure(.failureStaleTerm, "decided in term \(envelope.decidedInTerm), which has passed")
+            } else if self.isShutOut(origin: envelope.originNode) {
+                result = .failure(.failureInvalid, "the node was shut out of the cluster")
             } else {
                 result = try self.run(kind, &context)
             }

@@ -202,7 +202,8 @@ final class AcceptorHandler: ChannelInboundHandler {
         let own = security.identity
         guard self.acceptsGeneration(of: hello, identity, context) else { return }
         if let reason = Greeting.complaint(about: hello, certified: identity, own: own, security: security) {
-            self.turnAway(reason, context)
+            // A node that is refused tries again each second.
+            self.turnAway(reason, context, isRepeated: !self.surroundings.logThrottle.isNew(reason, of: "\(identity)"))
             return
         }
         // If this node has connected to itself, the other end detects it by the node id in this greeting.
@@ -284,7 +285,20 @@ final class AcceptorHandler: ChannelInboundHandler {
         }
         let handler = self.surroundings.handler
         let address = context.remoteAddress?.ipAddress ?? ""
-        self.start(frame.call, context) { await handler.sign(signing, from: address) }
+        let (isJWT, loop) = (Introduction(signing.token) != nil, context.eventLoop)
+        let bound = NIOLoopBound(self, eventLoop: loop)
+        self.start(frame.call, context) {
+            let response = await handler.sign(signing, from: address)
+            // An agent ends at any error in the answer to its join token. It tries again if it is turned away.
+            if response.errorCode == 503, !isJWT {
+                _ = try? await loop.submit { bound.value.putOff(response.error) }.get()
+            }
+            return response
+        }
+    }
+
+    private func putOff(_ reason: String) {
+        if let context = self.context { self.turnAway(reason, context, isRepeated: true) }
     }
 
     // MARK: From a known peer

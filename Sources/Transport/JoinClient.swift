@@ -23,7 +23,7 @@ public enum JoinClient {
     }
 
     /// Asks the servers at `addresses` one after another for a certificate for the agent `name`. Each has `joinTimeout`
-    /// to answer. If all fail, this throws the last refusal, or the last error if no server could be reached.
+    /// to answer. If all fail, this throws the error that says most.
     /// The refusal of a join token is `joinRefused`. That of a JWT is `refused`, because a later attempt may succeed.
     ///
     /// The agent wants a certificate with `wishes`.
@@ -43,21 +43,17 @@ public enum JoinClient {
         } catch {
             throw .joinRefused("\(error)")
         }
-        var last = TransportError.joinRefused("no server address given")
+        var last: TransportError?
         for address in addresses {
-            if Task.isCancelled { throw last }
+            if Task.isCancelled { break }
             do throws(TransportError) {
                 return try await Self.ask(address, request, group, settings)
             } catch {
                 logger.debug("no certificate yet", metadata: ["address": "\(address)", "reason": "\(error)"])
-                // A refusal by a reachable server is more informative than another server being unreachable.
-                if case .refused = last, case .unreachable = error { continue }
-                if case .joinRefused = last, case .unreachable = error, address != addresses.first { continue }
-                if proof.isIntroduction, Self.worth(of: error) < Self.worth(of: last) { continue }
-                last = error
+                if Self.worth(of: error) >= last.map(Self.worth) ?? 0 { last = error }
             }
         }
-        throw last
+        throw last ?? (addresses.isEmpty ? .joinRefused("no server address given") : .cancelled(sent: false))
     }
 
     private struct Request: Sendable {
@@ -127,6 +123,12 @@ public enum JoinClient {
             if request.proof.isIntroduction, !response.error.isEmpty {
                 throw TransportError.refused(address: address, reason: Self.refusalOfJWT(response.error))
             }
+            // This side has parsed the token, so only its format can be too new.
+            if response.error.hasPrefix("\(CertificatesError.malformedToken(""))") {
+                throw TransportError.refused(
+                    address: address,
+                    reason: "this server's version knows no join tokens with limits: upgrade the servers")
+            }
             return try Self.joined(response, request)
         } catch let error as TransportError {
             connected.whenSuccess { $0.close(promise: nil) }
@@ -136,11 +138,15 @@ public enum JoinClient {
         }
     }
 
-    /// A refusal of the JWT or the name says more than that of a server that can't check them, such as an older one. The
-    /// reasons of the latter begin with `this server`.
+    /// A refusal of the proof or the name says more than that of a server that can't check them, such as an older one or one
+    /// without a leader. The reasons of the latter begin with `this server`.
     private static func worth(of error: TransportError) -> Int {
-        guard case .refused(_, let reason) = error else { return 0 }
-        return reason.hasPrefix("this server") ? 1 : 2
+        switch error {
+        case .joinRefused: 3
+        case .refused(_, let reason): reason.hasPrefix("this server") ? 1 : 2
+        case .unreachable(_, let reason): reason.hasPrefix("this server") ? 1 : 0
+        default: 0
+        }
     }
 
     /// Older servers take a JWT for a join token.
@@ -231,6 +237,8 @@ private final class JoinHandler: ChannelInboundHandler {
         guard case .message(let message) = frame else { return }
         switch message.kind {
         case .response(let response): self.answer.succeed(response)
+        case .hello(let hello) where hello.refusal.hasPrefix("this server"):
+            self.answer.fail(TransportError.unreachable(address: self.address, reason: hello.refusal))
         case .hello(let hello) where !hello.refusal.isEmpty:
             self.answer.fail(TransportError.refused(address: self.address, reason: hello.refusal))
         case .hello, .raft, .request, .cancel, .reconnect, nil:

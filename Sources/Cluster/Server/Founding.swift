@@ -1,6 +1,8 @@
+import Admission
 import Logging
 import Protocol
 import Raft
+import Registry
 import Replica
 import Storage
 import Synchronization
@@ -11,6 +13,8 @@ import Units
 /// create a cluster, wait for another server that creates it, or join an existing one. Meanwhile it answers the same questions.
 final class Founding: Sendable {
     private let me: Member
+    /// Of this server's join token. Nil if it has none.
+    private let terms: JoinTerms?
     private let settings: ServerSettings
     private let pool: PeerPool
     private let generations: GenerationGate
@@ -60,7 +64,7 @@ final class Founding: Sendable {
     private static let addressesMax = 64
 
     init(
-        me: Member, settings: ServerSettings, log: OpenedLog, pool: PeerPool, generations: GenerationGate,
+        me: Member, terms: JoinTerms?, settings: ServerSettings, log: OpenedLog, pool: PeerPool, generations: GenerationGate,
         thread: BlockingThread, logger: Logger
     ) throws(StorageError) {
         let kept = try log.use { storage throws(StorageError) in storage.bootstrapPromise }
@@ -68,6 +72,7 @@ final class Founding: Sendable {
             Bootstrap.Promise(founder: $0.founder, ballot: $0.ballot, configuration: $0.configuration)
         }
         self.me = me
+        self.terms = terms
         self.settings = settings
         self.pool = pool
         self.generations = generations
@@ -87,9 +92,12 @@ final class Founding: Sendable {
         response.probe.name = self.me.name
         response.probe.address = self.me.address
         response.probe.expect = UInt32(clamping: self.settings.expect)
+        response.probe.oneUseToken = self.oneUseToken
         response.probe.promisedTo = self.shown.withLock { $0.promisedTo?.rawValue ?? 0 }
         return response
     }
+
+    private var oneUseToken: String { self.terms.flatMap { $0.isForOneUse ? $0.id : nil } ?? "" }
 
     func answer(_ prepare: PeerPrepare) async -> PeerResponse {
         let asked = Bootstrap.Promise(
@@ -202,6 +210,10 @@ final class Founding: Sendable {
             // New servers that have found each other must not create a cluster beside one that a slower search finds.
             return .wait("\(awaited.joined(separator: ", ")) may still find an existing cluster")
         }
+        let tokens = (answers.map(\.oneUseToken) + [self.oneUseToken]).filter { !$0.isEmpty }
+        if Set(tokens).count < tokens.count, !seesCluster {
+            return .wait("several servers have the same join token, which is for one use: give each server its own")
+        }
         if self.settings.expect == 1, !others.isEmpty, !seesCluster {
             // This server might have lost its disk while its cluster is temporarily unreachable.
             return .wait(
@@ -266,8 +278,20 @@ final class Founding: Sendable {
         guard let address = existing.map(\.leaderAddress).first(where: { !$0.isEmpty }) else { return false }
         var request = PeerRequest()
         request.joinCluster.member = PeerMember(self.me)
+        request.joinCluster.tokenTerms = .init(self.terms?.bytes ?? [])
         do throws(TransportError) {
+            // An older leader would not look at the token.
+            if !self.oneUseToken.isEmpty {
+                guard let leader = try self.pool.connection(to: address).remote else { return false }
+                guard leader.featureLevel >= Registry.admissionLevel else {
+                    throw .joinRefused("the leader's version knows no join tokens for one use: upgrade the servers")
+                }
+            }
             let response = try await self.pool.call(request, to: address, timeout: .seconds(12))
+            if response.errorCode == 403 {
+                self.settings.fatal("the cluster refuses this server: \(response.error)")
+                return false
+            }
             if response.error.isEmpty {
                 self.logger.notice("this server was added to the cluster", metadata: ["leader": "\(address)"])
                 return false

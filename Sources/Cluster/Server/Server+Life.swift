@@ -1,3 +1,4 @@
+import Admission
 import Certificates
 import ClusterAPI
 import KeyRotation
@@ -35,6 +36,7 @@ extension Server {
         } catch {
             throw .storage("\(error)")
         }
+        if let warning = files.warning { logger.warning("\(warning)") }
         for finding in files.log.recovery.findings { logger.warning("data directory: \(finding)") }
         let server = try Self.make(files, settings, group: group, logger: logger)
         try await server.run(files, opening: opening, group: group)
@@ -51,9 +53,12 @@ extension Server {
         do throws(TransportError) {
             let security = try TransportSecurity(
                 files.credentials,
-                refusal: { identity in
-                    let isRevoked = loop.published.withLock { $0.registry.isRevoked(identity.nodeID) }
-                    return isRevoked ? "node \(identity.name) (\(identity.nodeID)) was removed from the cluster" : nil
+                refusal: { [unapplied = files.unappliedShutOuts] identity in
+                    let ledger = loop.published.withLock { published -> Ledger? in
+                        if published.registry.isRevoked(identity.nodeID) { return Ledger(published.registry) }
+                        return published.isReady ? nil : unapplied
+                    }
+                    return ledger?.refusal(ofNode: identity.name, id: identity.nodeID)
                 },
                 clusterLevel: { loop.published.withLock { $0.registry.featureLevel } })
             let peers = PeerDirectory()
@@ -125,6 +130,8 @@ extension Server {
         self.keep(Task { await self.removeExpiredTokens() })
         self.keep(Task { await self.sealStoredSecrets() })
         self.keep(Task { await self.lookAfterServers() })
+        self.keep(Task { await self.recordOwnToken() })
+        self.keep(Task { await self.obeyAdmissionRecords() })
         self.keep(Task { await PeerSearch(self).run() })
         self.keep(Task { [stored = files.generations.newest] in await self.followGenerations(stored: stored) })
         self.keep(Task { await self.callFormerServers() })
@@ -147,7 +154,7 @@ extension Server {
     private func makeFounding(_ log: OpenedLog) throws(StorageError) -> Founding {
         let me = Member(id: self.nodeID, name: self.settings.nodeName, address: self.settings.address)
         return try Founding(
-            me: me, settings: self.settings, log: log, pool: self.pool, generations: self.generations,
+            me: me, terms: self.joinTerms, settings: self.settings, log: log, pool: self.pool, generations: self.generations,
             thread: self.files, logger: self.logger)
     }
 

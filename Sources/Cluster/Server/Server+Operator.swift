@@ -134,7 +134,7 @@ extension Server {
     /// Revokes a removed server's certificate.
     /// - Returns: true if that is committed.
     @discardableResult
-    private func revoke(_ member: Member, by identity: String) async -> Bool {
+    func revoke(_ member: Member, by identity: String) async -> Bool {
         var command = LogCommand()
         command.revokeNode.nodeID = member.id.rawValue
         command.revokeNode.name = member.name

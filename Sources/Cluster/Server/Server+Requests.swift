@@ -1,4 +1,5 @@
 import AccessPolicy
+import Admission
 import Authentication
 import Certificates
 import ClusterAPI
@@ -55,7 +56,9 @@ struct ServerPeerHandler: PeerHandler {
         if let successor = self.server.generations.successor {
             return .failure(503, "this server is from before \(successor)")
         }
-        guard let introduction = Introduction(request.token) else { return self.server.sign(request, for: nil) }
+        guard let introduction = Introduction(request.token) else {
+            return await self.server.admit(request, from: address)
+        }
         let answer = self.server.handlers.withLock { $0.introductions }
         return await answer?(request, introduction, address) ?? .failure(503, "this server is starting")
     }
@@ -157,6 +160,8 @@ extension Server {
         case .dns(let dns): await self.answer(dns, from: peer, token: request.token)
         case .leaseKeep(let keep): await self.keepLease(keep, from: peer)
         case .status: await self.answerStatus()
+        // Before its first leader, a server may not know yet that the node is shut out.
+        case .signCertificate where self.currentView == nil: .failure(503, "this server has no leader")
         case .signCertificate(let request): self.sign(request, for: peer)
         case .keys(let keys):
             peer.role == .server
@@ -191,7 +196,7 @@ extension Server {
             self.agentService.take(leasesOf: report.names)
             return Self.acknowledged
         case .keys: return .failure(400, Self.unknownRequest)
-        case .joinCluster(let join): return await self.admit(join.member.member, from: peer)
+        case .joinCluster(let join): return await self.admit(join, from: peer)
         case .raftAdmin(let admin): return await self.administer(admin, askedBy: peer.nodeID, named: peer.name)
         case .propose, .http, .dns, .leaseKeep, .status, .signCertificate, .nodeCatalog, .view, .outputs, .probe,
             .prepare, nil:
@@ -252,8 +257,9 @@ extension Server {
 
     /// `peer` is nil for an agent that shows a join token.
     package func sign(_ request: PeerSignCertificate, for peer: NodeIdentity?) -> PeerResponse {
-        if self.loop.published.withLock({ $0.registry.isRevoked(NodeID(request.nodeID)) }) {
-            return .failure(403, "node \(NodeID(request.nodeID)) was removed from the cluster")
+        let ledger = Ledger(self.loop.published.withLock { $0.registry })
+        if let text = ledger.refusal(ofNode: String(request.name.prefix(128)), id: NodeID(request.nodeID)) {
+            return .failure(403, text)
         }
         do throws(CertificatesError) {
             var response = PeerResponse()
@@ -337,10 +343,12 @@ extension Server {
         return response
     }
 
-    private func admit(_ member: Member, from peer: NodeIdentity) async -> PeerResponse {
+    private func admit(_ join: PeerJoinCluster, from peer: NodeIdentity) async -> PeerResponse {
+        let member = join.member.member
         guard member.id == peer.nodeID, member.name == peer.name else {
             return .failure(403, "a server may send this request only for itself")
         }
+        if let refusal = await self.refusal(of: join) { return refusal }
         if let reason = await self.administerHere(.join(member), timeout: .seconds(10)) {
             return RefusalWire.response(to: reason, mayApply: true)
         }

@@ -1,3 +1,5 @@
+import Admission
+import Audit
 import Certificates
 import ClusterAPI
 import Journal
@@ -58,6 +60,9 @@ public final class Server: Sendable {
     /// What was wrong with the files in the data directory.
     let damageAtStart: String?
     let life = Mutex(Life())
+    /// Of this server's own join token. Nil if the cluster had recorded them before this start.
+    let joinTerms: JoinTerms?
+    let refusedJoins = LogThrottle()
 
     /// Answers HTTP and DNS requests that agents forward whole. Set as soon as this server's own HTTP and DNS services exist.
     struct Handlers {
@@ -65,6 +70,7 @@ public final class Server: Sendable {
         var httpOnLoop: HTTPOnLoop?
         var dns: DNSHandler?
         var introductions: IntroductionHandler?
+        var audit: AuditTrail?
         /// Nil while access control is off.
         var callers: (any CallerDirectory)?
     }
@@ -118,6 +124,7 @@ public final class Server: Sendable {
         self.pool = pool
         self.peers = peers
         self.joinAddresses = Mutex(settings.join)
+        self.joinTerms = files.terms
         self.requests = RequestTracker(client: .random(in: 1 ... .max))
         self.logger = logger
         self.damageAtStart = files.log.recovery.findings.first

@@ -1,3 +1,4 @@
+import Admission
 import Certificates
 import Raft
 import RaftRecovery
@@ -72,6 +73,10 @@ struct ServerFiles: Sendable {
     var unsaved: CertificatesError?
     /// That of the log, and the newest one that this server has heard of.
     var generations: (own: Generation?, newest: Generation?)
+    /// Of the join token, until the cluster has recorded them.
+    var terms: JoinTerms?
+    var warning: String?
+    var unappliedShutOuts: Ledger?
 
     /// Opens the directory, and creates on a first start what is missing. Takes the lock first, so that a second
     /// process on the directory changes nothing.
@@ -79,14 +84,8 @@ struct ServerFiles: Sendable {
         guard NodeIdentity.isValid(name: settings.nodeName) else {
             throw .setting("node name '\(settings.nodeName)' is not allowed: 1 to 128 of A-Z a-z 0-9 . _ -")
         }
-        let log: OpenedLog
-        do throws(StorageError) {
-            log = try OpenedLog(directory: Self.logDirectory(settings.dataDirectory), settings: settings.storage)
-            let (step, found) = (RecoveryStep(in: settings.dataDirectory), log.recovery)
-            if try log.use({ storage throws(StorageError) in try step.finish(storage, found) }) { try log.reopen() }
-        } catch {
-            throw StartError(error, directory: settings.dataDirectory)
-        }
+        let (log, warning) = try Self.openLog(settings)
+        if log.isEmpty { try FirstKey.keepTerms(settings) }
         let isFirstStart: Bool
         do throws(StorageError) {
             isFirstStart = try log.use { storage throws(StorageError) in storage.identity == nil }
@@ -107,7 +106,28 @@ struct ServerFiles: Sendable {
         } catch {
             throw .storage("\(error)")
         }
+        (files.terms, files.warning) = (FirstKey.terms(in: settings.dataDirectory), warning)
+        // The replica reports a log that can't be read.
+        files.unappliedShutOuts = try? log.unappliedShutOuts()
         return files
+    }
+
+    /// An empty log of another cluster is replaced: this server once had a wrong join token.
+    private static func openLog(_ settings: ServerSettings) throws(StartError) -> (OpenedLog, warning: String?) {
+        let directory = Self.logDirectory(settings.dataDirectory)
+        do throws(StorageError) {
+            let log = try OpenedLog(directory: directory, settings: settings.storage)
+            let (step, found) = (RecoveryStep(in: settings.dataDirectory), log.recovery)
+            if try log.use({ storage throws(StorageError) in try step.finish(storage, found) }) { try log.reopen() }
+            guard log.isEmpty else { return (log, nil) }
+            let cluster = try log.use { storage throws(StorageError) in storage.identity?.cluster }
+            let key = try? Self.storedSecret("\(settings.dataDirectory)/\(ClusterSecret.fileName)")
+            guard let warning = try FirstKey.dropOtherCluster(cluster, key: key, settings) else { return (log, nil) }
+            defer { log.close() }
+            return (try OpenedLog(directory: directory, settings: settings.storage), warning)
+        } catch {
+            throw StartError(error, directory: settings.dataDirectory)
+        }
     }
 
     static func logDirectory(_ dataDirectory: String) -> String { "\(dataDirectory)/raft" }

@@ -84,8 +84,8 @@ public enum StartError: Error, Sendable, CustomStringConvertible {
         case .setting(let text), .locked(let text), .key(let text), .storage(let text), .network(let text): text
         case .otherCluster(let directory, let key):
             "the data directory belongs to cluster \(directory), but the key is cluster \(key)'s: "
-                + "after raft recover -new-cluster, remove join_token_file from the configuration; otherwise use the right token or another "
-                + "data directory"
+                + "this node keeps its data. To stay in its cluster, as after raft recover -new-cluster, remove join_token_file "
+                + "from the configuration, or use the right token. To join the other cluster, move the data directory aside"
         }
     }
 

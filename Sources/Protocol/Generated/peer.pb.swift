@@ -1227,6 +1227,9 @@ public nonisolated struct PeerProbeAnswer: Sendable {
 
   public var expect: UInt32 = 0
 
+  /// the id of its join token, if that is for one use
+  public var oneUseToken: String = String()
+
   public var unknownFields = SwiftProtobuf.UnknownStorage()
 
   public init() {}
@@ -1290,6 +1293,9 @@ public nonisolated struct PeerJoinCluster: Sendable {
   public var hasMember: Bool {self._member != nil}
   /// Clears the value of `member`. Subsequent reads from it will return its default value.
   public mutating func clearMember() {self._member = nil}
+
+  /// of the server's join token, see JoinTerms; empty if it has none
+  public var tokenTerms: Data = Data()
 
   public var unknownFields = SwiftProtobuf.UnknownStorage()
 
@@ -4151,7 +4157,7 @@ nonisolated extension PeerProbe: SwiftProtobuf.Message, SwiftProtobuf._MessageIm
 
 nonisolated extension PeerProbeAnswer: SwiftProtobuf.Message, SwiftProtobuf._MessageImplementationBase, SwiftProtobuf._ProtoNameProviding {
   public static let protoMessageName: String = _protobuf_package + ".ProbeAnswer"
-  public static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{3}node_id\0\u{1}name\0\u{1}address\0\u{3}has_configuration\0\u{1}configuration\0\u{3}promised_to\0\u{1}leader\0\u{3}leader_address\0\u{1}expect\0")
+  public static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{3}node_id\0\u{1}name\0\u{1}address\0\u{3}has_configuration\0\u{1}configuration\0\u{3}promised_to\0\u{1}leader\0\u{3}leader_address\0\u{1}expect\0\u{4}\u{1f}one_use_token\0")
 
   public mutating func decodeMessage<D: SwiftProtobuf.Decoder>(decoder: inout D) throws {
     while let fieldNumber = try decoder.nextFieldNumber() {
@@ -4168,6 +4174,7 @@ nonisolated extension PeerProbeAnswer: SwiftProtobuf.Message, SwiftProtobuf._Mes
       case 7: try { try decoder.decodeSingularUInt64Field(value: &self.leader) }()
       case 8: try { try decoder.decodeSingularStringField(value: &self.leaderAddress) }()
       case 9: try { try decoder.decodeSingularUInt32Field(value: &self.expect) }()
+      case 40: try { try decoder.decodeSingularStringField(value: &self.oneUseToken) }()
       default: break
       }
     }
@@ -4205,6 +4212,9 @@ nonisolated extension PeerProbeAnswer: SwiftProtobuf.Message, SwiftProtobuf._Mes
     if self.expect != 0 {
       try visitor.visitSingularUInt32Field(value: self.expect, fieldNumber: 9)
     }
+    if !self.oneUseToken.isEmpty {
+      try visitor.visitSingularStringField(value: self.oneUseToken, fieldNumber: 40)
+    }
     try unknownFields.traverse(visitor: &visitor)
   }
 
@@ -4218,6 +4228,7 @@ nonisolated extension PeerProbeAnswer: SwiftProtobuf.Message, SwiftProtobuf._Mes
     if lhs.leader != rhs.leader {return false}
     if lhs.leaderAddress != rhs.leaderAddress {return false}
     if lhs.expect != rhs.expect {return false}
+    if lhs.oneUseToken != rhs.oneUseToken {return false}
     if lhs.unknownFields != rhs.unknownFields {return false}
     return true
   }
@@ -4314,7 +4325,7 @@ nonisolated extension PeerPrepareAnswer: SwiftProtobuf.Message, SwiftProtobuf._M
 
 nonisolated extension PeerJoinCluster: SwiftProtobuf.Message, SwiftProtobuf._MessageImplementationBase, SwiftProtobuf._ProtoNameProviding {
   public static let protoMessageName: String = _protobuf_package + ".JoinCluster"
-  public static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{1}member\0")
+  public static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{1}member\0\u{4}'token_terms\0")
 
   public mutating func decodeMessage<D: SwiftProtobuf.Decoder>(decoder: inout D) throws {
     while let fieldNumber = try decoder.nextFieldNumber() {
@@ -4323,6 +4334,7 @@ nonisolated extension PeerJoinCluster: SwiftProtobuf.Message, SwiftProtobuf._Mes
       // enabled. https://github.com/apple/swift-protobuf/issues/1034
       switch fieldNumber {
       case 1: try { try decoder.decodeSingularMessageField(value: &self._member) }()
+      case 40: try { try decoder.decodeSingularBytesField(value: &self.tokenTerms) }()
       default: break
       }
     }
@@ -4336,11 +4348,15 @@ nonisolated extension PeerJoinCluster: SwiftProtobuf.Message, SwiftProtobuf._Mes
     try { if let v = self._member {
       try visitor.visitSingularMessageField(value: v, fieldNumber: 1)
     } }()
+    if !self.tokenTerms.isEmpty {
+      try visitor.visitSingularBytesField(value: self.tokenTerms, fieldNumber: 40)
+    }
     try unknownFields.traverse(visitor: &visitor)
   }
 
   public static func ==(lhs: PeerJoinCluster, rhs: PeerJoinCluster) -> Bool {
     if lhs._member != rhs._member {return false}
+    if lhs.tokenTerms != rhs.tokenTerms {return false}
     if lhs.unknownFields != rhs.unknownFields {return false}
     return true
   }

@@ -8,12 +8,17 @@ public struct JournalRow: Sendable, Equatable {
         case authority
         /// A backup replaced the state.
         case restore
+        /// Join tokens, the nodes that join, and those that are shut out.
+        case admission
     }
 
     public enum Action: String, Sendable, CaseIterable {
         case created, changed, deleted, locked, unlocked
         /// A node stopped answering, or answers again.
         case lost, found
+        case joined, revoked
+        case shutOut = "shut-out"
+        case letIn = "let-in"
     }
 
     /// Increases by one with each row. The same on every server.

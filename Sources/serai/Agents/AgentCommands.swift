@@ -45,8 +45,11 @@ struct VersionCommand: AsyncParsableCommand {
 
 struct ClusterCommand: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
-        commandName: "cluster", abstract: "Creates a cluster's key and join tokens, without a running agent",
-        subcommands: [ClusterInit.self, ClusterToken.self, ClusterRotateKey.self, ClusterKeyStatus.self])
+        commandName: "cluster", abstract: "Manages the cluster's key and join tokens, and shuts out nodes",
+        subcommands: [
+            ClusterInit.self, ClusterKeyStatus.self, ClusterListTokens.self, ClusterRevokeToken.self,
+            ClusterRotateKey.self, ClusterShutOut.self, ClusterToken.self,
+        ])
 }
 
 struct ClusterInit: AsyncParsableCommand {
@@ -100,47 +103,6 @@ struct ClusterInit: AsyncParsableCommand {
             -retry-join SERVER -join-token-file agent.token
             Delete the token on each machine after it has joined.
             """
-    }
-}
-
-struct ClusterToken: AsyncParsableCommand {
-    static let configuration = CommandConfiguration(
-        commandName: "token", abstract: "Creates another join token from a cluster's key")
-
-    @Option(name: .customLong("key"), help: "The cluster's key file; servers keep it as DATA/cluster.key.")
-    var key = ClusterSecret.fileName
-    @Option(name: .customLong("role"), help: "server or agent.") var role = "agent"
-    @Option(name: .customLong("days"), help: "Days until the token expires; 30 for servers, 365 for agents.")
-    var days: Int64?
-    @Option(name: .customLong("ttl"), help: "Time until the token expires, such as 90s or 1h30m.") var ttl: String?
-    @Option(name: .customLong("out"), help: "File to write; standard output by default.") var out: String?
-
-    /// In seconds. Nil for the role's default.
-    private func lifetime() throws -> Int64? {
-        if let ttl {
-            guard self.days == nil else { throw CommandFailure("Error! use either -days or -ttl, not both") }
-            guard let time = GoDuration.parse(ttl), time >= .seconds(1) else {
-                throw CommandFailure("Error! -ttl must be a duration of at least 1s, not \(ttl)")
-            }
-            return Int64(clamping: time.rawValue / 1_000_000_000)
-        }
-        if let days, !(1...36_500).contains(days) { throw CommandFailure("Error! -days must be from 1 to 36500") }
-        return self.days.map { $0 * UnixSeconds.day }
-    }
-
-    func run() async throws {
-        guard let role = NodeRole(rawValue: self.role) else {
-            throw CommandFailure("Error! -role must be server or agent, not \(self.role)")
-        }
-        let lifetime = try self.lifetime()
-        do {
-            let secret = try ClusterSecret.load(from: self.key)
-            let token = try JoinToken(role: role, secret: secret, lifetime: lifetime)
-            guard let out else { return Output.line(token.text) }
-            try FileSystem.writeSecret(token.text, to: out)
-        } catch let error as CertificatesError {
-            throw CommandFailure("Error! \(error)")
-        }
     }
 }
 

@@ -21,7 +21,7 @@ struct JournalCommand: AsyncParsableCommand {
     @Option(
         name: .customLong("kind"),
         help: .init(
-            "Only these kinds, separated by commas: node, service, check, key, intention, config, query, token, policy, role, authority, restore.",
+            "Only these kinds, separated by commas: node, service, check, key, intention, config, query, token, policy, role, authority, restore, admission.",
             valueName: "kinds"))
     var kind = ""
     @Option(name: .customLong("service"), help: .init("Only changes of this service.", valueName: "name"))
@@ -161,6 +161,7 @@ struct JournalChange: Codable {
         case "token": return "token \(self.name)\(self.text.isEmpty ? "" : " (\(self.text))") \(self.verb)"
         case "policy", "role": return "\(self.kind) \(self.name) \(self.verb)"
         case "authority": return "the mesh's certificate authority changed"
+        case "admission": return self.admissionSentence
         case "restore": return "a backup replaced the state"
         default: return "\(self.kind) \(self.name) \(self.verb)"
         }
@@ -179,6 +180,15 @@ struct JournalChange: Codable {
         case "created": "node \(self.name) registered (\(self.after))"
         case "deleted": "node \(self.name) deregistered"
         default: "node \(self.name) changed\(self.details)"
+        }
+    }
+
+    private var admissionSentence: String {
+        switch self.action {
+        case "joined": "node \(self.node) joined with \(self.name == "JWT" ? "a JWT" : "the join token \(self.name)")"
+        case "shut-out": "node \(self.node) (\(self.name)) shut out"
+        case "let-in": "node \(self.node) (\(self.name)) let in again"
+        default: "\(self.name == "all" ? "all join tokens" : "join token \(self.name)") \(self.action)"
         }
     }
 

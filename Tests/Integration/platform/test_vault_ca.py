@@ -12,12 +12,14 @@ import pytest
 from company import Certificates
 from conftest import new_folder
 from harness import PRODUCTION, Cluster, Load, Mesh, Token, Workload, eventually, free_port, run
+from harness.processes import find_program
 from harness.tofu import Tofu
 from harness.vaults import ServerCertificate, Vault
 from identity_provider import base64url, openssl
 from terminal import Terminal
 
 PAGE = pages.read("docs/guides/mesh/vault.md")
+LEAKS = pages.read("docs/guides/leaks.md")
 SIGN, CREATE, LEAVE = PAGE.block("sign-intermediate"), PAGE.block("sys/mounts"), PAGE.block("sign-self-issued")
 CONFIGURATION = "/v1/connect/ca/configuration"
 #: Services renew these certificates within 6 s of a change of the root.
@@ -386,6 +388,20 @@ def test_namespaces_and_a_client_certificate_are_sent(vault, folder):
         assert configure(cluster.servers[0], config | {"CertFile": str(own.chain), "KeyFile": str(own.key)}).ok
         sent = {(asked.path.split("/")[2], asked.headers["X-Vault-Namespace"]) for asked in list(proxy.requests)}
         assert sent == {("auth", "team"), ("spaces", "admin/pki")}
+
+
+def test_a_leaked_token_is_replaced_as_the_guide_says(vault, folder):
+    leaked = vault.token(vault.policy("leaky", SIGN, CREATE))
+    with Cluster(folder / "cluster", SINGLE) as cluster, Terminal.at(cluster.agent(), folder) as terminal:
+        cluster.expect("Vault fails")
+        server = cluster.agent()
+        assert configure(server, vault.settings("leaky", Token=leaked)).ok
+        terminal.run(f"export VAULT_ADDR={vault.url} VAULT_CACERT={vault.ca_file} VAULT_TOKEN={vault.root}")
+        own = {"connect-root": "leaky", "$LEAKED": leaked, "vault token": f"{find_program('vault')} token"}
+        terminal.follow(LEAKS.block("vault token revoke").replacing(own))
+        assert vault.answer("auth/token/lookup-self", token=leaked).status == 403
+        assert vault.answer("auth/token/lookup-self", token=server.get(CONFIGURATION)["Config"]["Token"]).ok
+        assert is_trusted(leaf(server, "web"), vault.answer("leaky/ca/pem").text)
 
 
 def test_the_command_of_the_guide_and_terraform_set_the_root(vault, folder):

@@ -271,6 +271,20 @@ def test_a_node_name_brings_no_name_of_the_servers(issuer, new_agent, name):
     assert "client.dc1.consul" in names and name not in names
 
 
+def test_the_jwt_of_an_agent_that_is_shut_out_is_refused(cluster, issuer, new_agent):
+    cluster.expect(*REFUSED, "was shut out")
+    agent = new_agent()
+    introduce(agent, issuer)
+    agent.start()
+    wait_until_alive(cluster, agent)
+    assert "claim_assertions" in cluster.any_server().serai("cluster", "shut-out", agent.name).stdout
+    agent.wipe()
+    agent.start(wait=False)
+    wait_for_refusal(agent, "get a new JWT")
+    introduce(agent, issuer, jti="another")
+    wait_until_alive(cluster, agent)
+
+
 def test_validate_says_what_an_agent_lacks(issuer, new_agent):
     agent = new_agent()
     done = run(SERAI, "validate", agent.write_config())

@@ -1,0 +1,87 @@
+import ClusterAPI
+import Registry
+import Units
+
+/// Why a node may not join.
+package struct JoinRefusal: Error, Sendable, Equatable {
+    /// 403 if it is final. 503 if the node should ask again; the text then begins with `this server`.
+    package var status: UInt32
+    package var text: String
+
+    package init(status: UInt32 = 403, _ text: String) {
+        self.status = status
+        self.text = text
+    }
+}
+
+/// Carries out on a server what `Ledger` decides about a node that wants to join. It needs a leader, because no other server
+/// can be sure that a token is not revoked.
+package struct Gate: Sendable {
+    private let cluster: any ServerAccess
+
+    /// For each read and each write. A node waits 10 s for its answer.
+    private static let timeout = Nanoseconds.seconds(3)
+    /// Two writes, a change of the feature level, a lost race and the last read.
+    private static let stepsMax = 6
+
+    package init(_ cluster: any ServerAccess) { self.cluster = cluster }
+
+    /// Returns when the node may join and the cluster has recorded that. The same node may ask again.
+    package func admit(_ node: Newcomer, with proof: Ledger.Proof) async throws(JoinRefusal) {
+        if case .token(let terms) = proof, terms.isForOneUse {
+            do throws(ClusterError) {
+                // On an older server, a restore would make the token unused again.
+                try await self.documents(node).prepareServers(for: Registry.admissionLevel)
+            } catch {
+                throw Self.refusal(error)
+            }
+        }
+        try await self.follow(node) { $0.step(for: node, with: proof, at: $1) }
+    }
+
+    /// Records the token of a server that is a member already, such as one of those that have created the cluster.
+    package func record(_ node: Newcomer, with terms: JoinTerms) async throws(JoinRefusal) {
+        try await self.follow(node) { $0.record(node, with: .token(terms), at: $1) }
+    }
+
+    private func follow(_ node: Newcomer, _ decide: (Ledger, UInt64) -> Ledger.Step) async throws(JoinRefusal) {
+        for _ in 0..<Self.stepsMax {
+            let step: Ledger.Step
+            do throws(ClusterError) {
+                step = decide(Ledger(try await self.state()), SystemClock.wallTime() / 1_000_000)
+                if case .write(let document, let index) = step {
+                    _ = try await self.documents(node).put(document, ifModifiedAt: index)
+                }
+            } catch {
+                throw Self.refusal(error)
+            }
+            switch step {
+            case .admit: return
+            case .refuse(let text): throw JoinRefusal(text)
+            case .write: continue
+            }
+        }
+        throw JoinRefusal(status: 503, "this server could not record the join")
+    }
+
+    /// A new cluster can store records a moment after its first election. One of version 0.1.0 may never.
+    private func state() async throws(ClusterError) -> Registry {
+        let end = SystemClock.now() + .seconds(2)
+        while true {
+            let registry = try await self.cluster.view(.default, timeout: Self.timeout).registry
+            guard registry.featureLevel == 0, SystemClock.now() < end,
+                (try? await Task.sleep(nanoseconds: 20_000_000)) != nil
+            else { return registry }
+        }
+    }
+
+    private func documents(_ node: Newcomer) -> DocumentStore {
+        DocumentStore(self.cluster, by: node.name, readTimeout: Self.timeout, writeTimeout: Self.timeout)
+    }
+
+    private static func refusal(_ error: ClusterError) -> JoinRefusal {
+        JoinRefusal(
+            status: 503,
+            error == .noLeader ? "this server has no leader" : "this server can't admit a node now: \(error)")
+    }
+}

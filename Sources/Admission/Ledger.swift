@@ -1,0 +1,139 @@
+import Certificates
+import Registry
+import Units
+
+/// Reads the records of one state, and decides by them who may join.
+package struct Ledger: Sendable {
+    let registry: Registry
+    let pin: String?
+
+    /// - Parameter pin: the hash of the present CA. With it, lists show the tokens of former keys as ended.
+    package init(_ registry: Registry, pin: [UInt8]? = nil) {
+        self.registry = registry
+        self.pin = pin.map(Hex.encode)
+    }
+
+    func all<Record: AdmissionRecord>(_ type: Record.Type) -> [Record] {
+        self.registry.documents(Record.kind).value.compactMap { Record($0) }
+    }
+
+    func document<Record: AdmissionRecord>(_ type: Record.Type, _ name: String) -> Document? {
+        self.registry.document(Record.kind, namedExactly: name).value
+    }
+
+    // MARK: - Revoked tokens
+
+    /// All tokens that were made until this time are revoked.
+    var cutoff: UInt64? {
+        self.registry.documents(Revocation.kind, withPrefix: Revocation.allPrefix).compactMap { Revocation($0)?.time }
+            .max()
+    }
+
+    /// When the token was revoked. Nil if it was not.
+    func revocation(of id: String, cutoff: UInt64?) -> UInt64? {
+        if let own = Revocation(self.document(Revocation.self, id)) { return own.time }
+        // Tokens of versions up to 0.3.0 don't say when they were made.
+        return cutoff.flatMap { JoinToken.timeOfMaking(inID: id) ?? 0 <= $0 ? $0 : nil }
+    }
+
+    // MARK: - Nodes that are shut out
+
+    /// Without those that were undone.
+    package var shutOuts: [ShutOut] { self.all(ShutOut.self).filter { !$0.isLifted } }
+
+    func shutOut(_ id: NodeID) -> ShutOut? {
+        ShutOut(self.document(ShutOut.self, id.uuid)).flatMap { $0.isLifted ? nil : $0 }
+    }
+
+    /// Why the certificate of this node is refused. Nil if it is not. Both sides log the text.
+    package func refusal(ofNode name: String, id: NodeID) -> String? {
+        guard self.registry.isRevoked(id) else { return nil }
+        guard self.shutOut(id) != nil else { return "node \(name) (\(id)) was removed from the cluster" }
+        return
+            "node \(name) (\(id)) was shut out of the cluster by an operator. If that was a mistake, run serai cluster "
+            + "shut-out -undo \(id.uuid) on another node. A rebuilt machine joins with an empty data directory and a new join token"
+    }
+
+    // MARK: - Joining
+
+    /// What a node shows in order to join. Its signature has been checked.
+    package enum Proof: Sendable {
+        case token(JoinTerms)
+        case jwt(fingerprint: String)
+
+        package var id: String {
+            switch self {
+            case .token(let terms): terms.id
+            case .jwt(let fingerprint): fingerprint
+            }
+        }
+    }
+
+    package enum Step: Sendable, Equatable {
+        case admit
+        case refuse(String)
+        /// Write the document if it still has this modify index. Then decide again, whether it was written or not.
+        case write(Document, ifModifiedAt: UInt64)
+    }
+
+    /// A node is admitted only by a state that has its record. So whoever revokes a token sees all nodes that came in by it.
+    package func step(for node: Newcomer, with proof: Proof, at time: UInt64) -> Step {
+        if let text = self.refusal(of: node, with: proof) { return .refuse(text) }
+        return self.record(node, with: proof, at: time)
+    }
+
+    private func refusal(of node: Newcomer, with proof: Proof) -> String? {
+        if let id = NodeID(uuid: node.id), let text = self.refusal(ofNode: node.name, id: id) { return text }
+        switch proof {
+        case .jwt(let fingerprint):
+            guard let owner = self.shutOuts.first(where: { $0.tokens.contains(fingerprint) }) else { return nil }
+            return "node \(owner.node) has joined with this JWT, and was shut out of the cluster: get a new JWT"
+        case .token(let terms):
+            let advice = "make a new one with serai cluster token -role \(terms.role)"
+            if self.revocation(of: terms.id, cutoff: self.cutoff) != nil {
+                if self.document(Revocation.self, terms.id) != nil {
+                    return "the join token \(terms.id) was revoked: \(advice)"
+                }
+                return
+                    "the join token \(terms.id) was revoked together with all others: \(advice). If it is newer than that, "
+                    + "it was made by version 0.3.0 or older, or on a machine whose clock is slow"
+            }
+            if let text = terms.refusal(ofName: node.name) { return text }
+            guard let spender = KnownToken(self.document(KnownToken.self, terms.id))?.spender, spender != node else {
+                return nil
+            }
+            return "the join token \(terms.id) is for one use, and node \(spender.name) has used it: \(advice)"
+        }
+    }
+
+    /// The next write for a node that may join, or has joined.
+    func record(_ node: Newcomer, with proof: Proof, at time: UInt64) -> Step {
+        guard self.registry.hasDocuments else { return .admit }
+        if case .token(let terms) = proof {
+            let stored = self.document(KnownToken.self, terms.id)
+            var known = KnownToken(stored) ?? KnownToken(terms: terms)
+            let isSpentNow = terms.isForOneUse && known.spender == nil
+            if isSpentNow { known.spender = node }
+            if stored == nil || isSpentNow { return .write(known.document, ifModifiedAt: stored?.modifyIndex ?? 0) }
+        }
+        let join = Join(token: proof.id, node: node, time: time)
+        return self.document(Join.self, join.documentName) == nil ? .write(join.document, ifModifiedAt: 0) : .admit
+    }
+
+    // MARK: - Old records
+
+    /// How many joins, and how many tokens, are kept before old ones go.
+    package static let recordsMax = 50_000
+
+    /// The oldest records beyond the limit, at most 1,000. Joins of nodes in the catalog stay, and so do tokens that have not
+    /// expired.
+    package func surplus(of kind: String, now: UnixSeconds, limit: Int = Self.recordsMax) -> [Document] {
+        let all = self.registry.documents(kind).value
+        guard all.count > limit else { return [] }
+        let needless = all.sorted { $0.modifyIndex < $1.modifyIndex }.lazy.filter { document in
+            if let join = Join(document) { return self.registry.node(withID: join.node.id).value == nil }
+            return KnownToken(document).map { $0.terms.expiry <= now.rawValue } ?? false
+        }
+        return Array(needless.prefix(min(all.count - limit, 1000)))
+    }
+}

@@ -1,0 +1,149 @@
+import Certificates
+import FoundationEssentials
+import Registry
+import Units
+
+// What the cluster stores about joining. No record contains a secret. Times are milliseconds since 1970.
+
+/// The body of a document.
+package protocol AdmissionRecord: Codable, Sendable {
+    static var kind: String { get }
+    var documentName: String { get }
+}
+
+extension AdmissionRecord {
+    /// Nil for a document of another kind, and for a damaged one.
+    package init?(_ document: Document?) {
+        guard let document, document.kind == Self.kind,
+            let record = try? JSONDecoder().decode(Self.self, from: Data(document.body))
+        else { return nil }
+        self = record
+    }
+
+    package var document: Document { Document(kind: Self.kind, name: self.documentName, body: self.json) }
+}
+
+extension Encodable {
+    /// Equal values have equal bytes, so that writing one again changes nothing.
+    var json: [UInt8] {
+        let encoder = JSONEncoder()
+        encoder.outputFormatting = [.sortedKeys, .withoutEscapingSlashes]
+        return (try? encoder.encode(self)).map { [UInt8]($0) } ?? []
+    }
+}
+
+/// What a join token says of itself, without its secrets.
+package struct JoinTerms: Codable, Sendable, Equatable {
+    package var id: String
+    package var role: NodeRole
+    /// In seconds since 1970.
+    package var expiry: Int64
+    /// The only name that may join. Nil for any.
+    package var node: String?
+    package var isForOneUse: Bool
+    /// The hash of the CA in hexadecimal. It tells which key of the cluster has made the token.
+    package var pin: String
+
+    package init(_ token: JoinToken) {
+        self.id = token.id
+        self.role = token.role
+        self.expiry = token.expiry.rawValue
+        self.node = token.limits.node
+        self.isForOneUse = token.limits.isForOneUse
+        self.pin = Hex.encode(token.pin)
+    }
+
+    /// Nil for bytes that `bytes` has not made.
+    package init?(bytes: [UInt8]) {
+        guard let terms = try? JSONDecoder().decode(Self.self, from: Data(bytes)), JoinToken.isID(terms.id) else {
+            return nil
+        }
+        self = terms
+    }
+
+    package var bytes: [UInt8] { self.json }
+
+    /// Why a node of this name may not use the token. Nil if it may.
+    package func refusal(ofName name: String) -> String? {
+        guard let node, node.asciiLowercased != name.asciiLowercased else { return nil }
+        return
+            "the join token is only for the node \(node), not for \(name): set node_name, or make a token for this node "
+            + "with serai cluster token -role \(self.role) -node \(name)"
+    }
+}
+
+/// A join token that was made through the API, or that a node has used.
+package struct KnownToken: AdmissionRecord {
+    package static let kind = Registry.joinTokenKind
+    package var terms: JoinTerms
+    package var isFromAPI = false
+    /// The node that has spent a token for one use.
+    package var spender: Newcomer?
+
+    package var documentName: String { self.terms.id }
+}
+
+/// A node that asks to join.
+package struct Newcomer: Codable, Sendable, Equatable {
+    package var name: String
+    /// A UUID.
+    package var id: String
+    package var role: NodeRole
+    /// A hash of a client agent's public key. Names and ids are no secrets, so only this tells a repeated request from that of
+    /// another machine.
+    var key: String?
+
+    package init(name: String, id: NodeID, role: NodeRole, key: NodeID? = nil) {
+        self.name = name
+        self.id = id.uuid
+        self.role = role
+        self.key = key?.description
+    }
+}
+
+/// A node has come in by a join token or a JWT. Each has a document of its own, so that many nodes can join at once.
+package struct Join: AdmissionRecord {
+    package static let kind = Registry.joinKind
+    /// The id of the token, or the fingerprint of the JWT.
+    package var token: String
+    package var node: Newcomer
+    package var time: UInt64
+
+    package var documentName: String { "\(self.token)/\(self.node.name)/\(self.node.id)" }
+    package var isByJWT: Bool { !JoinToken.isID(self.token) }
+}
+
+/// Ends one join token, or all that were made until its time.
+package struct Revocation: AdmissionRecord {
+    package static let kind = Registry.revocationKind
+    /// Nil for all.
+    package var token: String?
+    /// Nil if it is not known.
+    package var role: NodeRole?
+    package var time: UInt64
+
+    static let allPrefix = "all/"
+    package var documentName: String { self.token ?? "\(Self.allPrefix)\(self.time)" }
+}
+
+/// `Registry` reads the fields `node`, `role`, `address` and `isLifted`, too.
+package struct ShutOut: AdmissionRecord {
+    package static let kind = Registry.shutOutKind
+    /// Empty if only the id is known.
+    package var node: String
+    /// A UUID.
+    package var id: String
+    package var role: NodeRole
+    /// Where a server was a member. Nil for all other nodes.
+    package var address: String?
+    package var time: UInt64
+    /// What the node has joined with: ids of tokens, and fingerprints of JWTs.
+    package var tokens: [String]
+    /// The services that it ran.
+    package var services: [String]
+    /// The document stays when the shut-out is undone. Otherwise a restore would bring it back.
+    package var isLifted = false
+
+    package var documentName: String { self.id }
+    package var nodeID: NodeID { NodeID(uuid: self.id) ?? .none }
+}

@@ -1,0 +1,46 @@
+import Admission
+import Protocol
+import Raft
+import Registry
+import Storage
+import Units
+
+extension OpenedLog {
+    /// The shut-outs in the entries after the snapshot. A server applies these entries only when it has found a leader, but it
+    /// must refuse the nodes from its start on. Blocks.
+    func unappliedShutOuts() throws(StorageError) -> Ledger {
+        let restored = self.recovery.restored
+        var level = LogCommand()
+        level.setFeatureLevel.level = Registry.admissionLevel
+        var commands = [level]
+        var next = max(restored.firstIndex, (restored.snapshot?.index ?? .zero).next)
+        while next <= restored.lastIndex {
+            let page = try self.use { storage throws(StorageError) in
+                try storage.entries(from: next, to: restored.lastIndex, maxBytes: 1 << 20)
+            }
+            guard let last = page.last else { break }
+            commands += page.flatMap(Self.shutOuts)
+            next = last.index.next
+        }
+        var registry = Registry()
+        _ = registry.tryOut(commands)
+        for server in Ledger(registry).shutOuts where server.role == .server && self.name(of: server.nodeID) == nil {
+            var command = LogCommand()
+            command.revokeNode.nodeID = server.nodeID.rawValue
+            _ = registry.tryOut([command])
+        }
+        return Ledger(registry)
+    }
+
+    /// Decodes only the few entries that contain the name of the kind.
+    private static func shutOuts(in entry: Entry) -> [LogCommand] {
+        guard case .command(let bytes) = entry.payload else { return [] }
+        let (kind, first) = (Array(ShutOut.kind.utf8), UInt8(ascii: "s"))
+        guard bytes.indices.contains(where: { bytes[$0] == first && bytes[$0...].starts(with: kind) }),
+            let envelope = try? bytes.withUnsafeBytes({ try LogEnvelope(wire: $0) })
+        else { return [] }
+        return envelope.command.batch.commands.filter { command in
+            if case .documentPut(let put)? = command.kind { put.kind == ShutOut.kind } else { false }
+        }
+    }
+}

@@ -1,0 +1,141 @@
+import Admission
+import Audit
+import Certificates
+import ClusterAPI
+import Logging
+import Protocol
+import Raft
+import Registry
+import Synchronization
+import Transport
+import Units
+
+// How a server admits nodes with join tokens, and how the leader removes servers that are shut out.
+extension Server: JoinTokenIssuer {
+    package var tokenPin: [UInt8] { self.authority.pin }
+
+    package func clusterSecret() async throws(ClusterError) -> ClusterSecret {
+        let path = "\(self.settings.dataDirectory)/\(ClusterSecret.fileName)"
+        do {
+            return try await self.files.run { try ClusterSecret.load(from: path) }
+        } catch {
+            throw .refused(status: 500, text: "this server can't read the cluster's key: \(error)")
+        }
+    }
+
+    /// From now on, each join with a token gets a line there.
+    package func auditJoins(in audit: AuditTrail?) { self.handlers.withLock { $0.audit = audit } }
+
+    /// Answers a client agent that shows a join token. It signs first, so that a faulty request does not spend the token.
+    func admit(_ request: PeerSignCertificate, from address: String) async -> PeerResponse {
+        let signed = self.sign(request, for: nil)
+        guard signed.error.isEmpty else { return signed }
+        guard let token = try? JoinToken.decode(request.token) else { return .failure(403, "malformed join token") }
+        let id = NodeID(request.nodeID)
+        if self.currentConfiguration.contains(id) {
+            return .failure(403, "a server has this node's id: use an empty data directory")
+        }
+        let key = NodeKey.nodeID(inRequest: Array(request.csrDer))
+        let node = Newcomer(name: request.name, id: id, role: .agent, key: key)
+        return await self.refusal(of: node, with: JoinTerms(token), from: address) ?? signed
+    }
+
+    /// Nil if a new server may be added. It has proved that it has the cluster's key, so its word about its token counts. One
+    /// that has left and returns may have no token any more.
+    func refusal(of join: PeerJoinCluster) async -> PeerResponse? {
+        if join.tokenTerms.isEmpty { return nil }
+        guard let terms = JoinTerms(bytes: Array(join.tokenTerms)) else { return .failure(400, "malformed join token") }
+        let node = Newcomer(name: join.member.name, id: NodeID(join.member.id), role: .server)
+        return await self.refusal(of: node, with: terms, from: (try? PeerAddress(join.member.address))?.host ?? "")
+    }
+
+    private func refusal(of node: Newcomer, with terms: JoinTerms, from address: String) async -> PeerResponse? {
+        let audit = self.handlers.withLock { $0.audit }
+        var event = AuditEvent(.rpc, .done, action: "join", resource: node.name)
+        (event.accessor, event.address) = (terms.id, address)
+        do throws(JoinRefusal) {
+            try await Gate(self).admit(node, with: .token(terms))
+        } catch {
+            guard error.status == 403 else { return .failure(error.status, error.text) }
+            let isNews = self.refusedJoins.isNew("\(terms.id) \(node.name)", of: address)
+            // The file counts equal events in one line, and the sender chooses the name.
+            (event.outcome, event.resource) = (.refused, isNews ? node.name : "")
+            audit?.write(event)
+            self.logger.log(
+                level: isNews ? .warning : .debug, "refused a node with a join token",
+                metadata: ["name": "\(node.name)", "address": "\(address)", "reason": "\(error.text)"])
+            return .failure(error.status, error.text)
+        }
+        return await audit?.record(beforeAnswering: event).map {
+            .failure(503, "this server can't admit a node now: \($0)")
+        }
+    }
+
+    /// Nobody admits the servers that create a cluster, so each server records its own token once it is a member.
+    func recordOwnToken() async {
+        guard let terms = self.joinTerms else { return }
+        let me = Newcomer(name: self.identity.nodeName, id: self.nodeID, role: .server)
+        while (try? await Task.sleep(nanoseconds: 100_000_000)) != nil {
+            guard self.currentView != nil, self.currentConfiguration.contains(self.nodeID),
+                (try? await Gate(self).record(me, with: terms)) != nil
+            else { continue }
+            let directory = self.settings.dataDirectory
+            try? await self.files.run { try FirstKey.forgetTerms(in: directory) }
+            return
+        }
+    }
+
+    /// Runs until cancelled. It works only after the records have changed.
+    func obeyAdmissionRecords() async {
+        var (obeyed, counted, ticks): (UInt64?, UInt64?, Int) = (nil, nil, 0)
+        while (try? await EverySecond.shared.next()) != nil {
+            ticks += 1
+            guard self.isLeader, let view = self.currentView else { continue }
+            let (shutOuts, joins) = view.reading { registry in
+                (
+                    registry.documentIndex(ShutOut.kind),
+                    max(registry.documentIndex(Join.kind), registry.documentIndex(KnownToken.kind))
+                )
+            }
+            if shutOuts != obeyed, await self.removeShutOutServers(view.registry) { obeyed = shutOuts }
+            if joins != counted, ticks.isMultiple(of: 60) {
+                counted = joins
+                await self.removeOldRecords(view.registry)
+            }
+        }
+    }
+
+    /// - Returns: true if nothing is left to do.
+    private func removeShutOutServers(_ registry: Registry) async -> Bool {
+        let waiting = Ledger(registry).shutOuts.filter { $0.role == .server && !registry.isRevoked($0.nodeID) }
+        guard let server = waiting.first else { return true }
+        var failure: String?
+        if self.currentConfiguration.contains(server.nodeID) {
+            failure = ServerRemoval.obstacle(to: [server.nodeID], among: ServerHealth.all(await self.statusHere()))
+            if failure == nil {
+                var request = PeerRaftAdmin()
+                (request.kind, request.nodeID) = (.remove, server.nodeID.rawValue)
+                let response = await self.remove(request, by: "operator")
+                if !response.error.isEmpty { failure = response.error }
+            }
+        } else {
+            await self.revoke(Member(id: server.nodeID, name: server.node, address: ""), by: "operator")
+        }
+        guard let failure else { return false }
+        if self.isLeader, self.refusedJoins.isNew(failure, of: server.id) {
+            self.logger.warning(
+                "a server that is shut out is still a member",
+                metadata: ["name": "\(server.node)", "reason": "\(failure)"])
+        }
+        return false
+    }
+
+    private func removeOldRecords(_ registry: Registry) async {
+        for kind in [Join.kind, KnownToken.kind] {
+            let old = Ledger(registry).surplus(of: kind, now: .now()).map { ($0.name, $0.modifyIndex) }
+            if old.isEmpty { continue }
+            let command = DocumentStore.deletion(of: kind, old)
+            _ = try? await self.propose(command, identity: self.identity.nodeName, timeout: .seconds(10))
+        }
+    }
+}

@@ -1,0 +1,235 @@
+import Admission
+import Certificates
+import ClusterAPI
+import Protocol
+import Registry
+import Testing
+import Units
+
+/// A state, and the writes that a server would make.
+private struct World {
+    var registry = Registry()
+    let secret = ClusterSecret.generate()
+    var ledger: Ledger { Ledger(self.registry) }
+
+    init(level: UInt32 = Registry.admissionLevel, cluster: String = "ours") throws {
+        try self.run { $0.setFeatureLevel.level = level }
+        try self.put(Document(kind: "history", name: cluster, body: [1]))
+    }
+
+    @discardableResult
+    mutating func run(from origin: NodeID = .none, _ build: (inout LogCommand) -> Void) throws -> Applied {
+        var envelope = LogEnvelope()
+        (envelope.format, envelope.originNode) = (1, origin.rawValue)
+        build(&envelope.command)
+        return try self.registry.apply(envelope, at: self.registry.appliedIndex.next, term: Term(1))
+    }
+
+    @discardableResult
+    mutating func put(_ document: Document, ifModifiedAt index: UInt64? = nil) throws -> Applied {
+        try self.run { command in
+            command = DocumentStore.putting(document)
+            (command.documentPut.onlyIfUnchanged, command.documentPut.casIndex) = (index != nil, index ?? 0)
+        }
+    }
+
+    mutating func revoke(_ id: String) throws {
+        let body = #"{"token":"\#(id)","time":5}"#
+        try self.put(Document(kind: Registry.revocationKind, name: id, body: Array(body.utf8)))
+    }
+
+    func token(_ limits: JoinToken.Limits = .none, madeAt: UInt64? = nil) throws -> JoinTerms {
+        JoinTerms(try JoinToken(role: .agent, secret: self.secret, limits: limits, madeAt: madeAt))
+    }
+
+    /// - Returns: the refusal, or "" if the node is admitted.
+    @discardableResult
+    mutating func join(_ node: Newcomer, _ proof: Ledger.Proof) throws -> String {
+        while true {
+            switch self.ledger.step(for: node, with: proof, at: 1000) {
+            case .admit: return ""
+            case .refuse(let text): return text
+            case .write(let document, let index): try self.put(document, ifModifiedAt: index)
+            }
+        }
+    }
+
+    mutating func register(_ name: String, _ id: UInt64) throws {
+        try self.run(from: NodeID(id)) { command in
+            (command.register.node.name, command.register.node.id) = (name, NodeID(id).uuid)
+            command.register.node.address = "10.0.0.1"
+            command.register.service.name = "web"
+        }
+    }
+
+    @discardableResult
+    mutating func shutOut(_ name: String) throws -> [ShutOut] {
+        let found = self.ledger.candidates(for: name, servers: [], at: 2000, namesMax: 10)
+        for shutOut in found { try self.put(shutOut.document) }
+        return found
+    }
+
+    mutating func restore(_ backup: Registry) throws {
+        let rows = backup.encodedRows(.restorable)
+        try self.run { command in
+            (command.restoreBegin.id, command.restoreBegin.totalBytes) = (1, UInt64(rows.count))
+            command.restoreBegin.sha256 = .init(backup.hashes.restorable)
+        }
+        try self.run { ($0.restoreChunk.id, $0.restoreChunk.data) = (1, .init(rows)) }
+        #expect(try self.run { $0.restoreCommit.id = 1 }.result.ok)
+        #expect(self.registry.hashes == self.registry.recomputedHashes())
+    }
+}
+
+private func agent(_ name: String, _ id: UInt64, key: UInt64 = 1) -> Newcomer {
+    Newcomer(name: name, id: NodeID(id), role: .agent, key: NodeID(key))
+}
+
+@Suite struct LedgerTests {
+    @Test func ofTwoNodesThatDecideByTheSameStateOnlyOneSpendsTheToken() throws {
+        var world = try World()
+        let proof = Ledger.Proof.token(try world.token(.init(isForOneUse: true)))
+        let nodes = [agent("a", 1), agent("b", 2)]
+        for step in nodes.map({ world.ledger.step(for: $0, with: proof, at: 1) }) {
+            guard case .write(let document, let index) = step else {
+                Issue.record("\(step) before the token is spent")
+                return
+            }
+            try world.put(document, ifModifiedAt: index)
+        }
+        #expect(try world.join(nodes[1], proof).contains("node a has used it"))
+        #expect(try world.join(nodes[0], proof) == "")
+        #expect(world.ledger.tokens(now: .now()).tokens.map { $0.nodes.map(\.node) } == [["a"]])
+    }
+
+    @Test func onlyTheSameKeyNameAndIDMayAskAgain() throws {
+        var world = try World()
+        let proof = Ledger.Proof.token(try world.token(.init(isForOneUse: true)))
+        for _ in 0..<2 { #expect(try world.join(agent("a", 1), proof) == "") }
+        for other in [agent("a", 1, key: 2), agent("a", 2), agent("b", 1)] {
+            #expect(try world.join(other, proof).contains("for one use"))
+        }
+    }
+
+    @Test func aWrongNameDoesNotSpendTheToken() throws {
+        var world = try World()
+        let proof = Ledger.Proof.token(try world.token(.init(node: "web-1", isForOneUse: true)))
+        #expect(try world.join(agent("web-10", 1), proof).contains("only for the node web-1"))
+        #expect(try world.join(agent("WEB-1", 2), proof) == "")
+    }
+
+    @Test func revokingAllEndsOlderTokensAndThoseWithoutATime() throws {
+        var world = try World()
+        try world.put(Document(kind: Registry.revocationKind, name: "all/5000", body: Array(#"{"time":5000}"#.utf8)))
+        var released = try world.token()
+        released.id = String(repeating: "f", count: 32)
+        for terms in [try world.token(madeAt: 5000), released] {
+            #expect(try world.join(agent("a", 1), .token(terms)).contains("revoked together with all others"))
+        }
+        #expect(try world.join(agent("a", 1), .token(try world.token(madeAt: 5001))) == "")
+    }
+
+    @Test func aWriteThatWasUnderWayDoesNotBringANodeBack() throws {
+        var world = try World()
+        try world.register("a", 1)
+        #expect(try world.shutOut("A").map(\.services) == [["web"]])
+        try world.register("a", 1)
+        #expect(world.registry.isRevoked(NodeID(1)) && world.registry.node(named: "a").value == nil)
+        try world.register("a", 2)
+        #expect(world.registry.node(named: "a").value?.id == NodeID(2).uuid)
+    }
+
+    @Test func aNameStandsForAllIDsThatHaveJoinedUnderIt() throws {
+        var world = try World()
+        for (name, id) in [("a", 1), ("a", 2), ("b", 3)] as [(String, UInt64)] {
+            try world.join(agent(name, id), .jwt(fingerprint: "jwt-\(id)"))
+        }
+        try world.shutOut("a")
+        #expect(world.registry.revokedNodes.map(\.id) == [NodeID(1), NodeID(2)])
+        #expect(try world.join(agent("a", 4), .jwt(fingerprint: "jwt-2")).contains("get a new JWT"))
+        #expect(try world.join(agent("a", 4), .jwt(fingerprint: "jwt-4")) == "")
+    }
+
+    @Test func aRegistrationWithTheIDOfAServerDoesNotExposeThatServer() throws {
+        var world = try World()
+        try world.register("a", 7)
+        var server = PeerMember()
+        (server.id, server.name) = (7, "s1")
+        #expect(world.ledger.candidates(for: "a", servers: [server], at: 1, namesMax: 1).isEmpty)
+    }
+
+    @Test func aRestoreTakesNothingBack() throws {
+        var world = try World()
+        let (revoked, spent) = (try world.token(), try world.token(.init(isForOneUse: true)))
+        try world.register("thief", 1)
+        try world.register("honest", 2)
+        var mistake = try #require(try world.shutOut("honest").first)
+        let backup = world.registry
+        mistake.isLifted = true
+        try world.put(mistake.document)
+        try world.shutOut("thief")
+        try world.revoke(revoked.id)
+        try world.join(agent("c", 3), .token(spent))
+
+        try world.restore(backup)
+        #expect(world.ledger.shutOuts.map(\.node) == ["thief"] && world.registry.revokedNodes.map(\.name) == ["thief"])
+        #expect(world.registry.node(named: "thief").value == nil)
+        #expect(try world.join(agent("d", 4), .token(revoked)).contains("was revoked"))
+        #expect(try world.join(agent("d", 4), .token(spent)).contains("for one use"))
+    }
+
+    @Test(arguments: ["ours", "another"]) func newServersTakeTheRecordsOfTheirOwnCluster(_ cluster: String) throws {
+        var (old, new) = (try World(), try World(cluster: cluster))
+        let token = try old.token()
+        try old.register("thief", 1)
+        try old.shutOut("thief")
+        try old.revoke(token.id)
+        try new.restore(old.registry)
+        #expect(new.registry.isRevoked(NodeID(1)) == (cluster == "ours"))
+        #expect(try new.join(agent("a", 2), .token(token)).isEmpty == (cluster == "another"))
+    }
+
+    @Test func besideOlderServersJoinsAreRecordedButChangeNeitherJournalNorRestore() throws {
+        var world = try World(level: 4)
+        let backup = world.registry
+        guard
+            case .write(let document, _) = world.ledger.step(for: agent("a", 1), with: .token(try world.token()), at: 1)
+        else {
+            Issue.record("nothing is recorded")
+            return
+        }
+        #expect(try world.put(document).changes.isEmpty)
+        try world.restore(backup)
+        #expect(world.registry.hashes.restorable == backup.hashes.restorable)
+    }
+
+    @Test func theOldestJoinsOfNodesThatAreGoneGiveWay() throws {
+        var world = try World()
+        let proof = Ledger.Proof.token(try world.token())
+        for id in 1...5 as ClosedRange<UInt64> { try world.join(agent("n\(id)", id), proof) }
+        try world.register("n1", 1)
+        let surplus = world.ledger.surplus(of: Registry.joinKind, now: .now(), limit: 3)
+        #expect(surplus.compactMap { Join($0)?.node.name } == ["n2", "n3"])
+        #expect(world.ledger.surplus(of: Registry.joinTokenKind, now: .now(), limit: 0).isEmpty)
+        #expect(world.ledger.surplus(of: Registry.joinTokenKind, now: UnixSeconds(.max), limit: 0).count == 1)
+    }
+}
+
+@Suite struct LimitedTokenTests {
+    private let secret = ClusterSecret.generate()
+
+    @Test(arguments: NodeRole.allCases) func onlyATokenWithLimitsHasTheNewFormat(_ role: NodeRole) throws {
+        let longest = String(repeating: "n", count: 128)
+        for limits in [.none, .init(node: longest), .init(isForOneUse: true)] as [JoinToken.Limits] {
+            let token = try JoinToken(role: role, secret: self.secret, limits: limits, madeAt: 1_800_000_000_123)
+            #expect(token.text.hasPrefix("serai-\(role)-\(limits == .none ? 1 : 2)."))
+            #expect(try JoinToken.parse(token.text) == token)
+            #expect(JoinToken.timeOfMaking(inID: token.id) == 1_800_000_000_123)
+        }
+    }
+
+    @Test func aJWTHasOneFingerprintWhateverItsSignatureIs() {
+        let prints = ["a.b.c", "a.b.d\n", "a.x.c"].map { Introduction(datacenter: "dc1", jwt: $0).fingerprint }
+        #expect(prints[0] == prints[1] && prints[0] != prints[2] && !JoinToken.isID(prints[0]))
+    }
+}
