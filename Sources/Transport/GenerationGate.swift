@@ -87,14 +87,18 @@ public final class GenerationGate: Sendable {
     }
 
     /// Takes the generation of a greeting or a refusal. An agent could stop all servers with an invented one. So its word counts
-    /// only with the survivor's signature, and only for the servers which that has named.
+    /// only with the survivor's signature, and only for the servers which that has named. A server that was removed or shut
+    /// out still has the key and can recover itself. That counts for nothing, whoever tells of it.
     @discardableResult
     func hear(_ hello: PeerHello, from peer: NodeIdentity, _ security: TransportSecurity) -> Claim {
         let (own, heard) = (security.identity, Generation(hello.generation))
         if let heard, heard.clusterID == own.clusterID, heard.isNewer(than: self.newest),
             peer.role == .server || heard.replaces(own.nodeID) && heard.isTrusted(by: security.credentials)
         {
-            self.learn(heard)
+            let survivor = try? NodeIdentity(
+                clusterID: own.clusterID, role: .server, name: heard.survivor.name, nodeID: heard.survivor.id)
+            let isRevoked = [peer, survivor ?? peer].contains { security.refusalText(for: $0, level: .max) != nil }
+            if !isRevoked { self.learn(heard) }
         }
         return Claim(generation: heard, historyBegan: hello.historyBeganNs)
     }

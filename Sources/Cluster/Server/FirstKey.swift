@@ -40,6 +40,13 @@ enum FirstKey {
 
     /// Refuses a token for another name, and stores the terms of any other. Call it before the token's key is stored.
     static func keepTerms(_ settings: ServerSettings) throws(StartError) {
+        // A member that has put its log aside joins again by its key. Its first token may be spent or revoked by now.
+        let names = (try? PosixFileSystem().list(settings.dataDirectory)) ?? []
+        if names.contains(ClusterSecret.fileName), names.contains(where: { $0.hasPrefix("raft.left-") }),
+            Self.terms(in: settings.dataDirectory) == nil
+        {
+            return
+        }
         guard let terms = Self.token(settings).map(JoinTerms.init) ?? Self.terms(in: settings.dataDirectory) else {
             return
         }

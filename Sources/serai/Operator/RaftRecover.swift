@@ -28,7 +28,8 @@ struct RaftRecover: AsyncParsableCommand {
     @Flag(name: .customLong("confirm"), help: "Recover if no acknowledged write can be lost.") var confirm = false
     @Flag(name: .customLong("allow-data-loss"), help: "Recover even if acknowledged writes may be lost.")
     var allowDataLoss = false
-    @Flag(name: .customLong("force"), help: "Use -data-dir even if another server has a longer log.") var force = false
+    @Flag(name: .customLong("force"), help: "Use -data-dir even if another server has a longer log, or refuses it.")
+    var force = false
     @Flag(
         name: .customLong("new-cluster"),
         help: "Make another cluster, with a new key, from a stopped server. Its tokens and agents don't come along.")
@@ -112,6 +113,20 @@ struct RaftRecover: AsyncParsableCommand {
             throw CommandFailure(
                 "Error! Another server says that this one was removed from the cluster. Nothing was changed. "
                     + "If that cluster has no leader, recover one of its servers.")
+        }
+        // A server that refuses this one is not lost, and may well have a leader.
+        let refusing = (server.situation.own?.members ?? []).filter {
+            server.situation.survey.refusing.contains($0.address)
+        }
+        if !refusing.isEmpty, !self.force {
+            throw CommandFailure(
+                """
+                Error! Other servers run and refuse this one: \
+                \(refusing.map { "\($0.name) at \($0.address)" }.joined(separator: ", ")). Nothing was changed.
+                This server may have been shut out, or may have missed a replacement of the cluster's key. Its log says why \
+                while it runs. If the others have no leader, recover one of them. To give up all that they hold, stop them, \
+                and run this command again. If you can't stop them, use -force.
+                """)
         }
     }
 
