@@ -161,9 +161,12 @@ let modules: [Module] = [
         ],
         products: [logging], optimized: false),
     Module(
+        name: "Views", imports: ["Units", "Protocol", "Registry", "Certificates", "ClusterAPI"],
+        products: [nioCore, logging], tested: false),
+    Module(
         name: "Cluster",
         imports: [
-            "Diagnosis", "KeyRotation",
+            "Diagnosis", "KeyRotation", "Views",
             "Cryptography", "Units", "Protocol", "Raft", "Registry", "AccessPolicy", "Replica", "Threads", "Storage",
             "Certificates", "Transport", "ClusterAPI", "Journal", "Authentication", "RaftRecovery",
             "Audit", "Admission",
@@ -357,7 +360,7 @@ let modules: [Module] = [
         name: "Simulation",
         imports: [
             "Units", "APIModel", "Protocol", "Raft", "Registry", "AccessPolicy", "Replica", "Storage", "FaultDisk",
-            "Transport", "ClusterAPI", "Authentication", "Cluster", "LocalAgent", "HTTPAPI", "ACLRoutes",
+            "Transport", "ClusterAPI", "Authentication", "Views", "Cluster", "LocalAgent", "HTTPAPI", "ACLRoutes",
             "Linearizability", "RaftInvariants",
         ],
         products: [protobuf, nioCore, nioHTTP1, logging], testsCompute: true, skipsAccessChecks: true),

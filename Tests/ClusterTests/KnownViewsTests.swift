@@ -4,6 +4,7 @@ import Protocol
 import Registry
 import Testing
 import Units
+import Views
 
 /// An agent's views in virtual time, and the state of a server that answers when a test says so.
 private final class Agent {

@@ -7,6 +7,7 @@ import Registry
 import Synchronization
 import Testing
 import Units
+import Views
 
 /// A state that grows, with a cache for it. It answers like a server.
 private final class Source: Sendable {

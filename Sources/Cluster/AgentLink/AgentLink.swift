@@ -8,6 +8,7 @@ import Storage
 import Synchronization
 import Transport
 import Units
+import Views
 
 /// A client agent's connection to the cluster. It uses one connection to one server, over which it forwards whole
 /// requests and keeps the node's lease. If that server disconnects or has no leader, the agent changes to another one.

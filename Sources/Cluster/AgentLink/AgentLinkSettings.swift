@@ -1,6 +1,7 @@
 import Certificates
 import Transport
 import Units
+import Views
 
 /// The settings of an agent's link to its servers.
 public struct AgentLinkSettings: Sendable {

@@ -7,6 +7,7 @@ import Registry
 import Replica
 import Transport
 import Units
+import Views
 
 /// A client agent from its start to its end: the product's `LinkCore`, `KnownViews` and `KnownCallers`. This class does the work
 /// of their shells, and makes no decisions.

@@ -4,6 +4,7 @@ import Raft
 import RaftInvariants
 import Registry
 import Units
+import Views
 
 /// Level 3: client agents with views, leases and rights, their clients, and an operator who changes what they ask about. The
 /// fleet outlasts a world, because a restore into new servers begins another one.

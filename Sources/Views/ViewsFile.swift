@@ -5,19 +5,19 @@ import Registry
 import Units
 
 /// Keeps `SavedViews` in the data directory of a client agent, encrypted with the node's key. All calls block.
-struct ViewsFile: Sendable {
-    let path: String
+package struct ViewsFile: Sendable {
+    package let path: String
     private let sealer: Sealer
 
     private static let context: String = "views/1"
 
-    init(in directory: String, key: NodeKey) {
+    package init(in directory: String, key: NodeKey) {
         self.path = "\(directory)/views"
         self.sealer = Sealer(key)
     }
 
     /// Nil if there is no file, or none that can be used.
-    func read(_ logger: Logger) -> SavedViews? {
+    package func read(_ logger: Logger) -> SavedViews? {
         do {
             let sealed: [UInt8] = try SecretFile.read(self.path, secret: true, bytesMax: SavedViews.fileBytesMax)
             let saved: SavedViews = try SavedViews(
@@ -39,7 +39,7 @@ struct ViewsFile: Sendable {
     }
 
     /// - Returns: what has gone wrong.
-    func write(_ bytes: [UInt8]) -> String? {
+    package func write(_ bytes: [UInt8]) -> String? {
         do throws(CertificatesError) {
             return SecretFile.replaceOrRemove(self.path, by: try self.sealer.seal(bytes, context: Self.context))
         } catch {

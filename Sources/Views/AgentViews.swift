@@ -74,7 +74,7 @@ package final class AgentViews: Sendable {
 
     /// The number of views, and the size of their rows in bytes.
     package var size: (views: Int, bytes: Int) { self.state.withLock { $0.known.size } }
-    var shownIndex: LogIndex { self.state.withLock { $0.known.shownIndex } }
+    package var shownIndex: LogIndex { self.state.withLock { $0.known.shownIndex } }
 
     /// The topic's newest state. The first request for a topic waits for the rows. It throws if they don't arrive soon,
     /// and at once if the topic can't be followed or the servers are away.
