@@ -92,7 +92,11 @@ extension Replica {
     /// Adjusts the timers to the applied changes.
     mutating func noteApplied(_ applied: Applied, at now: Instant) {
         // A restore does not name the rows that it changed.
-        if applied.everythingTouched { return self.grantFullLeases(at: now) }
+        if applied.everythingTouched {
+            // The backup may have other servers under the names of the present ones.
+            self.duties?.reconciledConfiguration = .zero
+            return self.grantFullLeases(at: now)
+        }
         for touch in applied.touched {
             switch touch.table {
             case .sessions:
