@@ -66,11 +66,11 @@ final class AgentNotices: Sendable {
         self.entries.withLock { if $0.count < Self.most || $0[agent] != nil { $0[agent] = entry } }
     }
 
-    /// Forgets the agents that have gone.
+    /// Forgets the agents that have gone. One that only paused sends its next notice within an hour, so the last one must last.
     func keep(_ leased: Set<String>) {
         let now: Instant = SystemClock.now()
         self.entries.withLock {
-            $0 = $0.filter { leased.contains($0.key) || now.since($0.value.received) < .seconds(60) }
+            $0 = $0.filter { leased.contains($0.key) || now.since($0.value.received) < .seconds(7200) }
         }
     }
 }

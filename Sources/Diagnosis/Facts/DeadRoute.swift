@@ -114,16 +114,23 @@ private struct Search {
         }
     }
 
+    private static func endsAtItself(_ name: DiscoveryChain.NodeName, in chain: DiscoveryChain) -> Bool {
+        guard case .resolver(let resolver) = chain.nodes[name] else { return false }
+        return chain.targets[resolver.target]?.service.asciiLowercased == chain.service.asciiLowercased
+    }
+
     /// Those that get some calls, each once.
-    /// - Parameter takesRest: false to skip the route that a router has for all other requests. A name that only exists for
-    ///   its router has no instances for it.
+    /// - Parameter takesRest: false to skip the route that a router has for all other requests, unless it is split or redirected.
+    ///   A name that only exists for its router has no instances for it.
     private func resolvers(
         of chain: DiscoveryChain, from name: DiscoveryChain.NodeName, takesRest: Bool
     ) -> [DiscoveryChain.Resolver] {
         let next: [DiscoveryChain.NodeName]
         switch chain.nodes[name] {
         case .resolver(let resolver): return [resolver]
-        case .router(let routes): next = routes.filter { takesRest || $0.definition != nil }.map(\.next)
+        case .router(let routes):
+            next = routes.filter { takesRest || $0.definition != nil || !Self.endsAtItself($0.next, in: chain) }
+                .map(\.next)
         case .splitter(let splits): next = splits.filter { $0.weight > 0 }.map(\.next)
         case nil: next = []
         }
