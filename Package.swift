@@ -162,7 +162,7 @@ let modules: [Module] = [
         products: [logging], optimized: false),
     Module(
         name: "Views", imports: ["Units", "Protocol", "Registry", "Certificates", "ClusterAPI"],
-        products: [nioCore, logging], tested: false),
+        products: [logging], tested: false),
     Module(
         name: "Cluster",
         imports: [

@@ -153,6 +153,6 @@ extension KnownViews {
 }
 
 extension ViewTopic {
-    var isOfKeys: Bool { if case .keys = self { true } else { false } }
+    package var isOfKeys: Bool { if case .keys = self { true } else { false } }
     fileprivate var isOfDocuments: Bool { if case .documents = self { true } else { false } }
 }

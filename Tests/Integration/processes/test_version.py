@@ -23,7 +23,7 @@ def test_the_command_consul_keeps_its_columns(cluster, folder):
 
 
 def test_a_node_names_its_version(cluster):
-    for node in (cluster.server(), cluster.agent()):
+    for node in (cluster.servers[0], cluster.agent()):
         config = node.get("/v1/agent/self")["Config"]
         assert (config["Version"], config["SeraiVersion"]) == ("1.22.1", VERSION)
         assert f'serai_build_info{{version="{VERSION}"}} 1' in node.ask("/v1/agent/metrics?format=prometheus").text

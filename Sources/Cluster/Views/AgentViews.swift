@@ -5,23 +5,7 @@ import Protocol
 import Registry
 import Synchronization
 import Units
-
-/// The settings of an agent's views.
-public struct ViewSettings: Sendable, Equatable {
-    /// The maximum size of all views' rows in their encoded form. The least recently used views are removed first.
-    public var bytesMax: ByteCount = .mebibytes(128)
-    public var viewsMax = 4096
-    /// A view is removed if nobody has used it for this long.
-    public var idleTime = Nanoseconds.seconds(600)
-    /// How long a server may hold a request while nothing changes.
-    public var wait = Nanoseconds.seconds(30)
-    /// How long to wait for the first rows.
-    public var firstTime = Nanoseconds.seconds(2)
-    /// How long the agent remembers that a topic can't be followed.
-    public var refusalTime = Nanoseconds.seconds(60)
-
-    public init() {}
-}
+import Views
 
 /// The shell around `KnownViews`: it has the clock, sends the questions, and lets readers wait.
 package final class AgentViews: Sendable {
@@ -74,7 +58,7 @@ package final class AgentViews: Sendable {
 
     /// The number of views, and the size of their rows in bytes.
     package var size: (views: Int, bytes: Int) { self.state.withLock { $0.known.size } }
-    package var shownIndex: LogIndex { self.state.withLock { $0.known.shownIndex } }
+    var shownIndex: LogIndex { self.state.withLock { $0.known.shownIndex } }
 
     /// The topic's newest state. The first request for a topic waits for the rows. It throws if they don't arrive soon,
     /// and at once if the topic can't be followed or the servers are away.
