@@ -1,3 +1,4 @@
+import Admission
 import Certificates
 import ClusterAPI
 import KeyRotation
@@ -19,7 +20,18 @@ extension Server: KeyRotationPorts, KeyAccess {
     public var credentialChanges: AsyncStream<Void> { self.credentialNotices.stream }
 
     public func keyStatus(after order: PeerKeyOrder) async throws(ClusterError) -> KeyStatus {
-        try await self.keyRotation.status(after: order)
+        // Each member gets the new key, and a server that is shut out stays one until the leader can remove it.
+        if order.number > 0 {
+            let ledger = Ledger(try await self.view(.default, timeout: Self.holdTime).registry)
+            if let stolen = ledger.shutOuts.first(where: { self.currentConfiguration.contains($0.nodeID) }) {
+                throw .refused(
+                    status: 409,
+                    text: "the server \(stolen.node) is shut out, but still a member, so it would get the new key: "
+                        + "wait until serai operator raft list-peers no longer shows it. The leader's log says why it stays"
+                )
+            }
+        }
+        return try await self.keyRotation.status(after: order)
     }
 
     package var keyServers: [KeyServer] {

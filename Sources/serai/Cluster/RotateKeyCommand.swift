@@ -49,7 +49,8 @@ struct ClusterRotateKey: AsyncParsableCommand {
             throw CommandFailure("Error! The replacement has already begun: run the command without -prepare")
         }
         let number = status.step == .none ? status.number + 1 : status.finalNumber
-        let verb = status.step == .none ? "Replacing" : "Continuing to replace"
+        let isNew = status.step == .none
+        let verb = isNew ? "Replacing" : "Continuing to replace"
         var order = Order(Number: number, Prepare: self.prepare, Without: status.step == .none ? [] : status.without)
         status = try await self.give(order, to: client)
         self.say("\(verb) key \(number - 1) of the cluster by key \(number).")
@@ -71,6 +72,11 @@ struct ClusterRotateKey: AsyncParsableCommand {
         status.without = order.Without
         if self.api.format == .json { Output.line(status.json) }
         self.say(self.prepare ? RotationReport.prepared : RotationReport.ending(number, without: order.Without))
+        if isNew || self.prepare { return }
+        self.say(
+            "\nThis command has ended an earlier replacement. Its key was made at \(status.created). If a server, its "
+                + "cluster.key or a server token has leaked since then, the thief has this key: run the command once more."
+        )
     }
 
     private func hasEnded(_ status: KeyStatus, _ number: UInt32) -> Bool {

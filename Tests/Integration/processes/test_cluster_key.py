@@ -41,6 +41,7 @@ def test_no_request_fails_and_the_old_key_ends(cluster, mesh, folder):
         said = terminal.run(PAGE.block("serai cluster key-status").code)
         assert all(f"Step {step} of 4" in said for step in "1234"), said
         assert "Save DATA/cluster.key" in said and "No replacement is under way" in said
+        assert "run the command once more" in said
         eventually(lambda: has_only_the_newest_key(cluster, 2))
     assert min(load.count for load in loads) > 0
     assert mesh.roots() == roots
