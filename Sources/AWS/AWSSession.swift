@@ -114,6 +114,7 @@ package enum AWSHosts {
             region.hasPrefix("cn-")
             ? ("amazonaws.com.cn", "api.amazonwebservices.com.cn")
             : region.hasPrefix("eusc-") ? ("amazonaws.eu", "api.amazonwebservices.eu") : ("amazonaws.com", "api.aws")
+        if service == "s3", hasIPv6 { return "s3.dualstack.\(region).\(domains.0)" }
         return "\(service).\(region).\(hasIPv6 ? domains.1 : domains.0)"
     }
 }

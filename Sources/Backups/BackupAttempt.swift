@@ -127,15 +127,20 @@ struct BackupAttempt: Sendable {
         let outdated = try await self.update { _ in }
             .outdated(among: stored.map(\.name), by: name, retain: self.schedule.retain)
         var deleted: Set<BackupName> = [name]
-        do {
-            for old in outdated.prefix(Self.deletionsMax) {
+        // One file that is protected must not keep all others. A dead store must not get a thousand calls.
+        var reasons: [String] = []
+        for old in outdated.prefix(Self.deletionsMax) where reasons.count < 5 {
+            do {
                 try await store.remove("\(old)")
                 deleted.insert(old)
+            } catch {
+                reasons.append(String("\(error)".prefix(1200)))
             }
-        } catch {
-            success.notDeleted = "\(error)"
+        }
+        if let reason = reasons.first {
+            success.notDeleted = reason
             self.scheduler.logger.warning(
-                "old backups could not be deleted", metadata: ["store": "\(success.place)", "reason": "\(error)"])
+                "old backups could not be deleted", metadata: ["store": "\(success.place)", "reason": "\(reason)"])
         }
         success.kept = (stored.filter { !deleted.contains($0.name) } + [(name, bytes)]).suffix(Self.listedMax)
             .map { StoredBackup(name: "\($0.name)", bytes: $0.bytes) }

@@ -100,7 +100,9 @@ package struct BackupRecord: Sendable, Equatable, Codable {
             return record
         }
         let others = (restored?.series ?? []).filter { !record.series.contains($0) }
-        record.series = Array((record.series + others).prefix(16))
+        // The backups so far may be those of empty servers. They must not count as backups of the restored state.
+        let new = others.isEmpty ? [] : [String(UInt32.random(in: 0x1000_0000 ... .max), radix: 16)]
+        record.series = Array((new + others + record.series).prefix(16))
         return record
     }
 
@@ -119,6 +121,8 @@ package struct BackupRecord: Sendable, Equatable, Codable {
         // Failed attempts have left those with the same number.
         let failed = own.filter { $0.number == new.number }
         let older = own.filter { $0.number < new.number }.sorted()
-        return (retain == 0 ? [] : older.dropLast(retain - 1)) + failed.sorted()
+        // Earlier series stay until this one has enough backups of its own.
+        let isFull = retain > 0 && older.count { $0.series == new.series } >= retain - 1
+        return (isFull ? older.dropLast(retain - 1) : []) + failed.sorted()
     }
 }

@@ -28,6 +28,14 @@ extension BackupStatus {
                     "\(state) One is due every \(GoDuration.format(.seconds(schedule.intervalSeconds))).",
                     "Backups need a leader and a store that answers. The logs of the servers say what they wait for.")
             ]
+        } else if let last = self.last, let reason = last.notDeleted {
+            remarks.findings = [
+                finding(
+                    "backup-failing", [last.server],
+                    "Old backups in \(last.store) can't be deleted on \(last.server): \(reason). \(state)",
+                    "Let the servers delete there, or set snapshot_agent.snapshot.retain = 0 and delete old backups yourself."
+                )
+            ]
         }
         return remarks
     }

@@ -42,6 +42,13 @@ struct RetentionTests {
         #expect(self.record.outdated(among: stored, by: self.name(3, time: 9), retain: 3) == failed)
     }
 
+    @Test mutating func earlierSeriesStayUntilTheRestoredStateHasEnoughBackups() {
+        self.record.series = ["aaaaaaaa", "bbbbbbbb", "eeeeeeee"]
+        let earlier = [self.name(1, series: "bbbbbbbb"), self.name(2, series: "eeeeeeee")]
+        #expect(self.record.outdated(among: earlier, by: self.name(3), retain: 2).isEmpty)
+        #expect(self.record.outdated(among: earlier + [self.name(3)], by: self.name(4), retain: 2) == earlier)
+    }
+
     @Test func aHugeNumberInTheStoreIsPassedOver() {
         #expect(self.record.nextNumber(among: [self.name(.max), self.name(7)]) == 8)
     }
@@ -49,7 +56,8 @@ struct RetentionTests {
     @Test func aRestoreAddsItsSeriesAndBringsBackNoClaim() {
         var restored = BackupRecord(series: "bbbbbbbb", since: 0)
         (restored.attempt, restored.unverified) = (.init(id: 1, server: "s1", time: 0), 5)
-        #expect(BackupRecord.afterRestore(restored, known: self.record)?.series == ["aaaaaaaa", "bbbbbbbb"])
+        #expect(
+            BackupRecord.afterRestore(restored, known: self.record)?.series.dropFirst() == ["bbbbbbbb", "aaaaaaaa"])
         #expect(BackupRecord.afterRestore(restored, known: nil) == BackupRecord(series: "bbbbbbbb", since: 0))
         #expect(BackupRecord.afterRestore(nil, known: self.record) == self.record)
     }

@@ -14,8 +14,8 @@ struct SnapshotRestore: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "restore", abstract: "Replaces the cluster's state with a saved one",
         discussion: """
-            Says first what will be lost, on standard error. At a terminal it then asks whether to go on; without one it \
-            restores. -dry-run only compares.
+            Says first what will be lost, on standard error. Typed at a terminal, it then asks whether to go on; in a \
+            script it restores. -dry-run only compares.
             """)
     @OptionGroup(title: "HTTP API") var api: APIOptions
     @Flag(name: .customLong("dry-run"), help: "Say what would be lost, and change nothing.") var isDryRun = false
@@ -47,8 +47,10 @@ struct SnapshotRestore: AsyncParsableCommand {
             return try self.show(
                 Document(result: "Nothing was restored (-dry-run)", isRestored: false, preview: preview))
         }
-        if let preview, !preview.changesNothing || Question.canBeAsked { Output.error(RestoreText.of(preview) + "\n") }
-        if preview?.changesNothing != true, !self.isForced, Question.canBeAsked,
+        // A typed command leads its process group. The commands of a script don't, and must not wait for an answer.
+        let isTyped = Question.canBeAsked && getpgrp() == getpid()
+        if let preview, !preview.changesNothing || isTyped { Output.error(RestoreText.of(preview) + "\n") }
+        if preview?.changesNothing != true, !self.isForced, isTyped,
             !Question.isAgreed("Restore this backup? Only \"yes\" goes on: ")
         {
             throw CommandFailure("Nothing was restored. -force restores without the question.")

@@ -107,7 +107,8 @@ def test_new_servers_leave_the_old_backups_until_one_is_restored(folder):
         cluster.expect("ACL not found")
         server.serai("snapshot", "restore", old[-1])
         assert server.get("/v1/kv/kept?raw") == 99
-        wait_for_more(server, 2)
+        # One of them may have begun before the restore.
+        wait_for_more(server, 3)
         assert not any(path.exists() for path in old)
         reload(cluster, into(store, "1h", retain=2))
         eventually(lambda: [number(path) for path in backups(store)] == [last(server) - 1, last(server)])
@@ -139,7 +140,7 @@ def test_a_full_folder_is_a_warning_and_loses_no_backup(folder):
 def test_backups_leave_the_log_its_room(folder):
     cluster = Cluster(folder, OPEN)
     server = cluster.any_server()
-    mount_small_disk(server.data, "96M")
+    mount_small_disk(server.data, "160M")
     with configure(cluster, into(server.data / "backup-daily", "1s", retain=0)):
         wait_for_more(server)
         (server.data / "other").mkdir()

@@ -196,6 +196,7 @@ def test_a_store_that_lies_or_hangs_costs_no_backup_and_no_write(folder, moto, r
         relay.fault = "keeps"
         eventually(lambda: "503" in status(server)["Last"].get("NotDeleted", ""))
         assert server.logged("old backups could not be deleted") and status(server)["Failures"] == 0
+        assert "can't be deleted" in str(server.get("/v1/operator/doctor")["Findings"])
         relay.fault = ""
         eventually(lambda: len(moto.keys(storage)) == 1 and good not in moto.keys(storage), pause=0.05)
 

@@ -27,19 +27,27 @@ def terminal(cluster, folder):
         yield made
 
 
+def without_times_and_ids(text):
+    return re.sub(r"\S+Z, .* ago \(index \d+\)|\b[0-9a-f]{8}\b", "", text)
+
+
 def test_a_backup_brings_back_what_was_deleted(cluster, terminal):
     save, *others = PAGE.block("snapshot save").lines
     agent = cluster.agent()
-    agent.put("/v1/kv/kept", 1)
+    intention = "/v1/connect/intentions/exact?source=web&destination=api"
+    eventually(lambda: agent.get("/v1/connect/ca/roots")["ActiveRootID"])
+    agent.put("/v1/kv/shop/price", 1)
+    agent.put(intention, {"Action": "allow"})
     terminal.run(save)
-    agent.delete("/v1/kv/kept")
+    agent.delete("/v1/kv/shop/price")
     for key in ("shop/banner", "shop/discount"):
         agent.put(f"/v1/kv/{key}", 1)
-    shown, example = terminal.run(PAGE.block("restore -dry-run").code), PAGE.block("These will be lost").lines
-    assert example[2:4] == [line.replace("keys  ", "keys   ") for line in shown.splitlines()[2:4]]
-    assert shown.splitlines()[-1] == example[-1]
+    agent.put(intention, {"Action": "deny"})
+    own = agent.put("/v1/acl/token", {"Description": "deployments", "Policies": [{"Name": "global-management"}]})
+    shown = terminal.run(f"CONSUL_HTTP_TOKEN={own['SecretID']} {PAGE.block('restore -dry-run').code}")
+    assert without_times_and_ids(shown) == without_times_and_ids(PAGE.block("These will be lost").code), shown
     terminal.run("\n".join(others))
-    eventually(lambda: agent.get("/v1/kv/kept?raw") == 1)
+    eventually(lambda: agent.get("/v1/kv/shop/price?raw") == 1)
 
     (terminal.folder / "backup.tgz").write_bytes(agent.ask("/v1/snapshot").body)
     terminal.run(PAGE.span("tar "))

@@ -47,13 +47,14 @@ def test_it_names_what_vanishes_changes_and_comes_back(cluster, folder, backup):
 
     agent.put("/v1/kv/changed", "new")
     agent.delete("/v1/kv/deleted")
-    agent.put("/v1/kv/new%1B[2J", "new")
+    # A path must not have this character, but a key may.
+    agent.put("/v1/txn", [{"KV": {"Verb": "set", "Key": "new\x1b[2J", "Value": "bmV3"}}])
     agent.put("/v1/catalog/register", {"Node": "far", "Address": "127.0.0.99", "Service": {"Service": "db"}})
     agent.put("/v1/config", {"Kind": "service-defaults", "Name": "db", "Protocol": "tcp"})
     intention(agent, "web", "deny")
     intention(agent, "shop", "allow")
     agent.delete(f"/v1/acl/token/{leaked.accessor}")
-    policy = agent.put("/v1/acl/policy", {"Name": "restorers", "Rules": 'acl = "write"'})
+    policy = {"ID": agent.put("/v1/acl/policy", {"Name": "restorers", "Rules": 'acl = "write"'})["ID"]}
     own = cluster.keep(*map(agent.put("/v1/acl/token", {"Policies": [policy]}).get, ("SecretID", "AccessorID")))
     agent.put(f"/v1/acl/token/{demoted.accessor}", {"Description": "demoted", "Policies": [policy]})
 
@@ -85,12 +86,13 @@ def test_it_needs_the_right_to_restore_and_a_whole_backup(cluster, backup):
     assert done.returncode == 1 and "can't be used" in done.stderr
 
 
-def at_a_terminal(node, typed, *words):
+def at_a_terminal(node, typed, *words, script=()):
     """Returns the exit status, and all that was shown."""
     variables = environment(node.environment())
     child, terminal = pty.fork()
     if not child:
-        os.execve(SERAI, [SERAI, "snapshot", "restore", *map(str, words)], variables)
+        command = [*script, SERAI, "snapshot", "restore", *map(str, words)]
+        os.execve(command[0], command, variables)
     os.write(terminal, typed)
     shown = b""
     try:
@@ -111,6 +113,14 @@ def test_a_person_is_asked_first(cluster, backup):
         assert agent.ask("/v1/kv/precious").ok == bool(code)
     status, shown = at_a_terminal(agent, b"", backup)
     assert status == 0 and "nothing will be lost" in shown
+
+
+def test_a_script_at_a_terminal_is_not_asked(cluster, backup):
+    agent = cluster.agent()
+    agent.put("/v1/kv/precious", "work")
+    status, shown = at_a_terminal(agent, b"\n", backup, script=["/bin/sh", "-c", '"$@"; exit $?', "script"])
+    assert status == 0 and "precious" in shown and "Restore this backup?" not in shown
+    assert agent.ask("/v1/kv/precious").status == 404
 
 
 def test_an_older_server_restores_only_when_that_is_meant(backup):

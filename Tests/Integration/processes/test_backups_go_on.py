@@ -1,0 +1,32 @@
+# takes: 40 s
+"""Scheduled backups go on after a new key of the cluster, and after a recovery."""
+
+from backups import into, last, number, status, wait_for_more
+from harness import PRODUCTION, SERAI, Cluster, eventually, run
+
+
+def test_after_a_new_key_and_a_recovery(folder):
+    store = folder / "store"
+    with Cluster(folder, PRODUCTION.sized(2)) as cluster:
+        survivor, lost = cluster.servers
+        eventually(lambda: survivor.get("/v1/connect/ca/roots")["ActiveRootID"])
+        survivor.post("/v1/query", {"Name": "near", "Token": cluster.token().secret, "Service": {"Service": "db"}})
+        survivor.serai("snapshot", "save", folder / "old.snap")
+        # A recovery starts the server again in its process. It must keep what a reload has brought.
+        for server in cluster.servers:
+            server.config |= into(store, "1s", retain=2)
+            server.reload()
+        wait_for_more(survivor)
+
+        survivor.serai("cluster", "rotate-key")
+        wait_for_more(survivor)
+        assert "nothing will be lost" in survivor.serai("snapshot", "restore", "-dry-run", folder / "old.snap").stdout
+
+        cluster.expect("refus")
+        lost.kill()
+        eventually(lambda: not survivor.known_leader())
+        pid, before = survivor.pid, last(survivor)
+        run(SERAI, "operator", "raft", "recover", "-data-dir", survivor.data, "-allow-data-loss")
+        wait_for_more(survivor, 3)
+        assert survivor.pid == pid and status(survivor)["Last"]["Server"] == survivor.name
+        assert min(map(number, store.glob("serai-*.snap"))) > before
