@@ -1,4 +1,4 @@
-# takes: 40 s
+# takes: 60 s
 """The commands of docs/guides/leaks.md and join-tokens.md do what the pages say. They come from the pages' text.
 
 ../platform/test_vault_ca.py runs those that need Vault.
@@ -9,7 +9,8 @@ import shutil
 import pages
 import pytest
 from harness import PRODUCTION, Token, eventually, run
-from newcomers import REFUSALS, catalog_id, enter, listed, newcomer, offline_token
+from keys import has_only_the_newest_key
+from newcomers import REFUSALS, catalog_id, enter, listed, newcomer, offline_token, token_of
 from terminal import Terminal
 
 LEAKS = pages.read("docs/guides/leaks.md")
@@ -108,3 +109,17 @@ def test_the_machine_of_a_server_and_the_key_of_the_cluster(cluster, terminal):
     eventually(lambda: cluster.agent().ask("/v1/kv/up", "PUT", "1").ok)
     terminal.follow(LEAKS.block("revoke-token -all"))
     assert {token["State"] for token in listed(cluster).values()} == {"revoked"}
+
+    # The command would wait for the agents of the tests above, which are off.
+    for node in cluster.agents[1:]:
+        if catalog_id(cluster, node.name):
+            terminal.run(f"serai cluster shut-out {node.name}")
+    terminal.run(LEAKS.span("serai cluster rotate-key"))
+    eventually(lambda: has_only_the_newest_key(cluster, 2))
+    assert (stolen.data / "cluster.key").read_text() == (cluster.folder / "keys/cluster.key").read_text()
+
+    # This token has both the history of the keys and limits.
+    token = terminal.folder / "server.token"
+    cluster.servers[0].serai("cluster", "token", "-role=server", "-node=rebuilt", "-once", "-out", token)
+    enter(cluster, newcomer(cluster, token, "rebuilt", role="server"))
+    assert token_of(cluster, "rebuilt")["State"] == "used"
