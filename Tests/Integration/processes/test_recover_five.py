@@ -4,10 +4,15 @@
 import signal
 
 from harness import PRODUCTION, SERAI, Cluster, eventually, run
+from newcomers import offline_token
 
 
 def test_the_second_survivor_of_five_joins_by_itself(folder):
-    with Cluster(folder, PRODUCTION.sized(servers=5)) as cluster:
+    cluster = Cluster(folder, PRODUCTION.sized(servers=5))
+    # The second survivor must not show its spent token again.
+    for server in cluster.servers:
+        server.config["join_token_file"] = str(offline_token(cluster, "-role=server", "-once"))
+    with cluster:
         cluster.expect("from before the recovery", "refus")
         leader = cluster.leader()
         other, *lost = (server for server in cluster.servers if server is not leader)
