@@ -77,6 +77,14 @@ def test_of_two_recoveries_the_later_one_wins(cluster):
     eventually(lambda: earlier.logged(f"{OUTDATED} on server-2"))
     reads(agent, "side", 0)
 
+    # A new agent that finds only the loser keeps trying.
+    new = cluster.add("agent")
+    new.config["retry_join"] = [earlier.host]
+    new.start(wait=False)
+    eventually(lambda: new.logged(OUTDATED))
+    stays(lambda: new.is_running and not (new.data / "node.pem").exists(), seconds=2)
+    new.kill()
+
     # An empty server joins the winner, although it expects three.
     gone.wipe()
     gone.start(wait=False)
