@@ -94,7 +94,9 @@ def test_each_request_has_one_line(cluster):
         found = lines(node)
         (own,) = [line for line in found if line.get("resource") == node.name]
         assert own["outcome"] == "done" and own["index"]
-        assert other.name not in resources(node)
+        # The other node is only named where it has joined.
+        about_other = {line["action"] for line in found if line.get("resource") == other.name}
+        assert about_other == ({"join"} if node in cluster.servers else set())
         assert [line["accessor"] for line in found if line.get("resource") == "refused"] == [web.accessor]
         # A flood of refusals has one line of each kind. A server also writes the questions that an agent has passed on.
         flood = [line for line in found if line.get("resource") in ("hidden", "web.service.consul.")]
