@@ -36,6 +36,16 @@ def is_corrected(path: str, difference: str) -> bool:
     return any(path.startswith(start) and re.match(what, difference) for start, what in CORRECTED.items())
 
 
+def is_new_version(node: Node, path: str, difference: str) -> bool:
+    """A node writes its new version into its row. That row and the catalog's lists get the index of this write."""
+    row = r"\.body\[\d+\]" if path == "/v1/catalog/nodes" else r"\.body(?:\[\d+\])?\.Node"
+    moved = re.fullmatch(rf"(?:\.index|{row}\.ModifyIndex) was (\d+), is (\d+)", difference)
+    if not moved or not path.startswith(("/v1/catalog/", "/v1/health/")):
+        return False
+    writes = [one["ModifyIndex"] for one in node.get("/v1/catalog/nodes") if "serai-version" in (one["Meta"] or {})]
+    return int(moved[1]) < int(moved[2]) and int(moved[2]) in writes
+
+
 def program_at(moment: int, folder: pathlib.Path) -> list[object]:
     """The program, with a wall clock that stands at `moment` now."""
     library, control = folder / "clock.so", folder / "clock"
@@ -74,7 +84,7 @@ class Release:
             f"{was['get']}: {text}"
             for was, found in zip(age(settle(wanted)), age(settle(now)), strict=True)
             for text in differences(was, found)
-            if not is_corrected(was["get"], text)
+            if not is_corrected(was["get"], text) and not is_new_version(node, was["get"], text)
         ]
         if found:
             raise Failed("\n  ".join([f"{self}, {node}: {len(found)} differences", *found[:40]]))
