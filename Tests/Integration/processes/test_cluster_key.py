@@ -34,8 +34,10 @@ def test_no_request_fails_and_the_old_key_ends(cluster, mesh, folder):
         assert "Prepared" in terminal.run(PAGE.block("rotate-key -prepare").code)
         eventually(lambda: all(node.ca_file.read_text().count("BEGIN") == 2 for node in cluster.nodes))
         assert key_status(server)["Step"] == "prepared"
-        findings = server.get("/v1/operator/doctor")["Findings"]
-        assert "key-replacement-unfinished" in [finding["Code"] for finding in findings]
+        eventually(
+            lambda: [finding["Code"] for finding in server.get("/v1/operator/doctor")["Findings"]],
+            lambda codes: "key-replacement-unfinished" in codes,
+        )
         both = server.ca_file.read_text()
 
         said = terminal.run(PAGE.block("serai cluster key-status").code)

@@ -34,6 +34,7 @@ class Secrets:
         config = {"Host": "https://127.0.0.1:1", "CACert": certificate.read_text(), "ServiceAccountJWT": "a.b.c"}
         server.put("/v1/acl/auth-method", {"Name": "pods", "Type": "kubernetes", "Config": config})
         query = server.post("/v1/query", {"Name": "web", "Token": token.secret, "Service": {"Service": "web"}})["ID"]
+        eventually(lambda: server.get("/v1/connect/ca/roots")["ActiveRootID"], what="the mesh has a CA")
         server.put("/v1/connect/ca/configuration", {"Provider": "consul", "Config": {"LeafCertTTL": "48h"}})
         return cls(token, query, key.read_text(), server.get("/v1/connect/ca/roots")["ActiveRootID"])
 
@@ -104,7 +105,7 @@ def test_a_new_cluster_with_the_newest_key_opens_an_old_backup(kept, folder, set
     with cluster_with(files / "new.key", folder, setting) as cluster:
         cluster.servers[0].serai("snapshot", "restore", files / "old.snap")
         cluster.operate_with(operator)
-        secrets.check(cluster.servers[0])
+        eventually(lambda: secrets.check(cluster.servers[0]) or True)
         assert key_status(cluster.servers[0])["Number"] == 3
 
 
@@ -115,4 +116,4 @@ def test_the_old_key_opens_no_later_backup(kept, folder, setting):
         server = cluster.servers[0]
         assert server.ask("/v1/snapshot", "PUT", (files / "new.snap").read_bytes()).ok
         assert server.ask("/v1/acl/token/self", token=secrets.token).status == 403
-        assert server.logged("the stored CA of the mesh belongs to another cluster")
+        eventually(lambda: server.logged("the stored CA of the mesh belongs to another cluster"))

@@ -34,20 +34,20 @@ def whole(cluster):
 
 
 def test_a_healthy_cluster_gets_one_line(node, reader):
-    report = doctor.is_well(node, reader)
-    assert (report["Servers"], report["Agents"]) == (3, 2)
+    # A busy machine may leave parts of the cluster unseen.
+    report = eventually(lambda: doctor.is_well(node, reader), lambda it: (it["Servers"], it["Agents"]) == (3, 2))
     assert "proxies and routes" in [unseen["What"] for unseen in report["Unseen"]]
-    done = eventually(lambda: node.serai("doctor", token=reader))
-    assert done.stdout.startswith("All is well: 3 servers, 2 client agents")
+    well = "All is well: 3 servers, 2 client agents"
+    done = eventually(lambda: node.serai("doctor", token=reader), lambda done: done.stdout.startswith(well))
     assert (done.stdout.count("\n"), done.stderr) == (1, "")
 
 
 def test_the_commands_of_the_guide(cluster, folder):
     with Terminal.at(cluster.agent(), folder) as terminal:
         terminal.run(PAGE.block("acl policy create").code)
-        text = eventually(lambda: terminal.run(PAGE.block("serai doctor -token-file").code))
+        command = PAGE.block("serai doctor -token-file").code
+        text = eventually(lambda: terminal.run(command), lambda text: "proxies and routes" not in text)
     assert text.startswith("All is well")
-    assert "proxies and routes" not in text
 
 
 def test_other_tokens_are_refused(node):
@@ -55,7 +55,7 @@ def test_other_tokens_are_refused(node):
         ask = functools.partial(node.ask, "/v1/operator/doctor", token=token)
         answer = eventually(ask, lambda answer: answer.status != 503)
         assert (answer.status, text in answer.text) == (403, True), answer
-    assert "operator:read" in doctor.finds(node, "doctor-failed", token=Token())["Summary"]
+    doctor.finds(node, "doctor-failed", token=Token(), Summary="operator:read")
     assert node.ask("/v1/internal/doctor?examine").status == 403
 
 
@@ -64,9 +64,9 @@ def test_a_paused_server_is_named_by_the_others_and_its_own_command_gives_up(clu
     paused.send(signal.SIGSTOP)
     other = next(server for server in cluster.servers if server is not paused)
     for node in (cluster.agent(), other):
-        finding = doctor.finds(node, "server-unreachable", paused, token=reader, only=True)
+        finding = doctor.finds(node, "server-unreachable", paused, token=reader, only=True, Command="restart")
         assert finding["Command"] == f"ssh {paused.host} sudo systemctl restart serai"
-    assert "does not answer in time" in doctor.finds(paused, "doctor-failed", token=reader)["Summary"]
+    doctor.finds(paused, "doctor-failed", token=reader, Summary="does not answer in time")
     paused.send(signal.SIGCONT)
     doctor.is_well(cluster.agent(), reader)
 
@@ -74,7 +74,7 @@ def test_a_paused_server_is_named_by_the_others_and_its_own_command_gives_up(clu
 def test_dead_agents_are_one_finding(cluster, reader):
     for agent in cluster.agents:
         agent.kill()
-    assert "connection refused" in doctor.finds(cluster.agent(), "doctor-failed", token=reader)["Summary"]
+    doctor.finds(cluster.agent(), "doctor-failed", token=reader, Summary="connection refused")
     doctor.finds(cluster.servers[0], "agent-unreachable", *cluster.agents, token=reader, only=True)
     cluster.start()
     doctor.is_well(cluster.servers[0], reader)
@@ -95,7 +95,7 @@ def test_without_a_leader_and_without_servers(cluster):
     assert "server-" not in agent.serai("doctor", token=stranger, check=False).stdout
 
     survivor.kill()
-    assert "connection refused" in doctor.finds(agent, "no-server", token=stranger, only=True)["Summary"]
+    doctor.finds(agent, "no-server", token=stranger, only=True, Summary="connection refused")
 
     # After a start without a leader, a server knows no token but its own.
     survivor.start(wait=False)

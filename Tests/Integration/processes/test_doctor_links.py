@@ -34,21 +34,26 @@ def arriving(node, rule):
             run("nft", "delete table ip cut")
 
 
+def followers(cluster):
+    leader = cluster.leader()
+    return [server for server in cluster.servers if server is not leader]
+
+
 def no_calls(caller, callee):
     return arriving(callee, f"ip saddr {caller.host} tcp dport {callee.port('server')} reject with tcp reset")
 
 
 def test_a_link_that_works_one_way_is_found_from_both_ends_and_from_an_agent(cluster, reader):
-    caller, callee = (server for server in cluster.servers if server is not cluster.leader())
+    caller, callee = followers(cluster)
     with no_calls(caller, callee):
         for node in (cluster.agent(), caller, callee):
-            finding = doctor.finds(node, "link-one-way", caller, callee, token=reader, only=True)
-            assert f"{caller} can't call {callee}, but" in finding["Summary"]
+            summary = f"{caller} can't call {callee}, but"
+            doctor.finds(node, "link-one-way", caller, callee, token=reader, only=True, Summary=summary)
     doctor.is_well(cluster.agent(), reader)
 
 
 def test_lost_packets(cluster, reader):
-    one, other = (server for server in cluster.servers if server is not cluster.leader())
+    one, other = followers(cluster)
     with arriving(one, f"ip saddr {other.host} numgen random mod 100 < 20 drop"):
         doctor.finds(cluster.agent(), "link-lossy", one, other, token=reader)
     doctor.is_well(cluster.agent(), reader)

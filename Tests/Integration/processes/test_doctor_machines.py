@@ -54,7 +54,7 @@ def test_the_disks_of_a_server_and_of_an_agent_fill_up(cluster, reader):
     with fillers[1].open("r+b") as file:
         file.truncate(fillers[1].stat().st_size - (4 << 20))
     fillers[0].unlink()
-    assert "of 128 MiB are free" in doctor.finds(asked, "disk-low", nodes[1], token=reader, only=True)["Summary"]
+    doctor.finds(asked, "disk-low", nodes[1], token=reader, only=True, Summary="of 128 MiB are free")
     fillers[1].unlink()
     doctor.is_well(asked, reader)
 
@@ -63,8 +63,8 @@ def test_the_clocks_of_the_leader_and_of_an_agent(cluster, reader):
     leader, asked = cluster.leader(), follower(cluster)
     set_clock(leader, 600)
     set_clock(cluster.agent(), -300)
-    finding = doctor.finds(asked, "clock-skew", leader, cluster.agent(), token=reader, only=True)
-    assert f"{leader} is 10 minutes ahead; agent-1 is 5 minutes behind." in finding["Summary"]
+    summary = f"{leader} is 10 minutes ahead; agent-1 is 5 minutes behind."
+    doctor.finds(asked, "clock-skew", leader, cluster.agent(), token=reader, only=True, Summary=summary)
     for node in cluster.nodes:
         set_clock(node, 0)
     doctor.is_well(asked, reader)
@@ -79,7 +79,7 @@ def test_a_damaged_log_is_named_until_the_leader_has_restored_it(cluster, reader
     (damaged.data / "raft/promise").write_bytes(b"?" * (damaged.data / "raft/promise").stat().st_size)
     (damaged.data / "raft/raft.db-wal").unlink(missing_ok=True)
     damaged.start(wait=False)
-    assert doctor.finds(other, "disk-damaged", damaged, token=reader)["Severity"] == "critical"
+    doctor.finds(other, "disk-damaged", damaged, token=reader, Severity="critical")
     doctor.finds(other, "no-leader", damaged, leader, token=reader)
     leader.start()
     doctor.is_well(other, reader)
@@ -89,5 +89,4 @@ def test_a_certificate_near_its_end(cluster, reader):
     """It is valid for 72 days. The agent's clock stays wrong, so this test comes last."""
     server = cluster.leader()
     set_clock(cluster.agent(), 60 * 86_400)
-    finding = doctor.finds(server, "certificate-expiring", cluster.agent(), token=reader)
-    assert "expires in 12 days" in finding["Summary"]
+    doctor.finds(server, "certificate-expiring", cluster.agent(), token=reader, Summary="expires in 12 days")

@@ -28,8 +28,7 @@ def test_a_split_to_a_subset_without_instances(mesh, reader, blind):
     mesh.healthy("api")
     mesh.write({"Kind": "service-resolver", "Name": "api", "Subsets": subsets})
     mesh.write({"Kind": "service-splitter", "Name": "api", "Splits": splits})
-    finding = doctor.finds(asked, "route-nowhere", "api", token=reader, only=True)
-    assert "subset v2 of api" in finding["Summary"]
+    finding = doctor.finds(asked, "route-nowhere", "api", token=reader, only=True, Summary="subset v2 of api")
     assert '"v2"' in asked.serai(*finding["Command"].split()[1:], token=reader).stdout
     assert "api" not in str(doctor.is_well(asked, blind))
     mesh.service("api", id="api-2", Meta={"version": "2"})
@@ -37,18 +36,22 @@ def test_a_split_to_a_subset_without_instances(mesh, reader, blind):
 
 
 def test_a_proxy_that_does_not_run_and_then_has_the_wrong_token(mesh, reader, blind):
-    mesh.cluster.expect("refused a proxy")
+    # A check may change while the token has no rights.
+    mesh.cluster.expect("refused a proxy", "the catalog refused", "lacks permission")
     asked, web = mesh.cluster.servers[0], mesh.register("web")
-    finding = doctor.finds(asked, "proxy-unconfigured", web.node, token=reader, only=True)
+    finding = doctor.finds(asked, "proxy-unconfigured", web.node, token=reader, only=True, Command="web-sidecar")
     assert finding["Command"].endswith("serai connect envoy -proxy-id web-sidecar-proxy")
 
     refused, token = mesh.sidecar(web), f"/v1/acl/token/{web.token.accessor}"
+    mesh.healthy("web")
     doctor.is_well(asked, reader)
     asked.put(token, {"ServiceIdentities": []})
-    eventually(lambda: doctor.finds(asked, "proxy-unconfigured", token=reader)["Summary"], lambda it: "refuses" in it)
+    doctor.finds(asked, "proxy-unconfigured", token=reader, Summary="refuses")
     assert "web" not in str(doctor.ask(asked, blind))
     refused.process.kill()
     asked.put(token, {"ServiceIdentities": [{"ServiceName": "web"}]})
+    # The command ends if its agent has not heard of that yet.
+    eventually(lambda: web.node.get("/v1/agent/service/web-sidecar-proxy", token=web.token))
     mesh.sidecar(web)
     doctor.is_well(asked, reader)
 
@@ -59,7 +62,7 @@ def test_a_service_in_a_file_whose_token_lacks_the_right(cluster, reader, blind)
     agent.config["service"] = {"name": "billing", "token": cluster.service_token("other").secret}
     agent.write_config()
     agent.serai("reload", check=False)
-    assert "billing" in doctor.finds(asked, "token-refused", agent, token=reader, only=True)["Summary"]
+    doctor.finds(asked, "token-refused", agent, token=reader, only=True, Summary="billing")
     assert "billing" not in str(doctor.finds(asked, "token-refused", agent, token=blind))
     del agent.config["service"]
     agent.reload()
@@ -70,7 +73,7 @@ def test_an_agents_own_token_is_deleted(cluster, blind):
     agent, asked, token = cluster.agent(2), cluster.servers[0], cluster.token('node_prefix "" { policy = "read" }')
     agent.put("/v1/agent/token/dns", {"Token": token.secret})
     asked.delete(f"/v1/acl/token/{token.accessor}")
-    assert "acl.tokens.dns" in doctor.finds(asked, "token-refused", agent, token=blind, only=True)["Summary"]
+    doctor.finds(asked, "token-refused", agent, token=blind, only=True, Summary="acl.tokens.dns")
     assert token.secret not in str(doctor.ask(asked, blind))
     agent.put("/v1/agent/token/dns", {"Token": cluster.dns_secret})
     doctor.is_well(asked, blind)

@@ -51,15 +51,14 @@ def test_a_lost_server_is_the_same_finding_as_on_the_command_line(browser, clust
     lost.kill()
     page.shows("server-unreachable", ".findings", seconds=90)
 
-    def command_line():
+    def as_on_the_command_line():
         report = json.loads(cluster.agent().serai("doctor", "-format=json", token=operator, check=False).stdout)
-        return next(one for one in report["Findings"] if one["Code"] == "server-unreachable")
+        told = [[one["Remedy"], one["Command"]] for one in report["Findings"] if one["Code"] == "server-unreachable"]
+        # The summary may have a time in it.
+        return [summary for summary, *rest in page.evaluate(SHOWN) if lost.name in summary and rest in told]
 
-    finding = command_line()
-    # The summary may have a time in it.
-    summary, *rest = next(one for one in page.evaluate(SHOWN) if one[2] == finding["Command"])
-    assert lost.name in summary
-    assert rest == [finding["Remedy"], finding["Command"]]
+    # The two look at different times, and the page may pause for a minute.
+    eventually(as_on_the_command_line, seconds=90, pause=1)
     page.evaluate("navigator.clipboard.writeText = async text => { window.copied = text }")
     page.click("Copy", ".findings button")
     page.shows("Copied", ".findings")

@@ -22,16 +22,22 @@ def ask(node: Node, token: Token | None = None) -> dict[str, Any]:
     return report
 
 
-def finds(node: Node, code: str, *subjects: object, token: Token | None = None, only: bool = False) -> dict[str, Any]:
-    """Waits for a finding with this code and at least these subjects. With `only`, there must be no other one."""
+def finds(
+    node: Node, code: str, *subjects: object, token: Token | None = None, only: bool = False, **texts: str
+) -> dict[str, Any]:
+    """Waits for a finding with this code and at least these subjects. With `only`, there must be no other one.
+
+    `texts` are parts of its fields, such as `Summary="refused"`. An earlier finding with this code may say otherwise.
+    """
 
     def fitting(report: dict[str, Any]) -> list[dict[str, Any]]:
         if only and len(report["Findings"]) != 1:
             return []
         names = {str(subject) for subject in subjects}
-        return [one for one in report["Findings"] if one["Code"] == code and names <= set(one["Subjects"])]
+        found = [one for one in report["Findings"] if one["Code"] == code and names <= set(one["Subjects"])]
+        return [one for one in found if all(text in one[field] for field, text in texts.items())]
 
-    return fitting(eventually(lambda: ask(node, token), fitting, what=f"{node} finds {code}", pause=0.5))[0]
+    return fitting(eventually(lambda: ask(node, token), fitting, what=f"{node} finds {code} {texts}", pause=0.5))[0]
 
 
 def is_well(node: Node, token: Token | None = None) -> dict[str, Any]:
