@@ -44,7 +44,7 @@ def test_a_backup_brings_back_what_was_deleted(cluster, terminal):
         agent.put(f"/v1/kv/{key}", 1)
     agent.put(intention, {"Action": "deny"})
     own = agent.put("/v1/acl/token", {"Description": "deployments", "Policies": [{"Name": "global-management"}]})
-    shown = terminal.run(f"CONSUL_HTTP_TOKEN={own['SecretID']} {PAGE.block('restore -dry-run').code}")
+    shown = terminal.run(f"CONSUL_HTTP_TOKEN={own['SecretID']} " + PAGE.block("restore -dry-run").code)
     assert without_times_and_ids(shown) == without_times_and_ids(PAGE.block("These will be lost").code), shown
     terminal.run("\n".join(others))
     eventually(lambda: agent.get("/v1/kv/shop/price?raw") == 1)
