@@ -255,7 +255,8 @@ import Units
     @Test func versionMembersAndMetricsAreShown() async {
         #expect(
             await self.fixture.get("/v1/agent/version").body
-                == #"{"SHA":"abc","BuildDate":"2026-01-01T00:00:00Z","HumanVersion":"1.22.1","FIPS":""}"#)
+                == #"{"SHA":"abc","BuildDate":"2026-01-01T00:00:00Z","HumanVersion":"1.22.1","FIPS":"","#
+                + #""SeraiVersion":"\#(SeraiVersion.number)"}"#)
         #expect(
             await self.fixture.get("/v1/agent/members").body
                 == #"[{"Name":"s1","Addr":"10.0.0.1","Port":8301,"Tags":{"role":"consul","build":"1.22.1:abc"},"Status":1,"ProtocolMin":1,"ProtocolMax":5,"ProtocolCur":2,"DelegateMin":2,"DelegateMax":5,"DelegateCur":4}]"#
