@@ -40,7 +40,7 @@ import Units
             ("after=-1", "400 Invalid after \"-1\""),
             (
                 "kind=keys",
-                "400 Invalid kind \"keys\": the kinds are node, service, check, key, intention, config, query, token, policy, role, authority, restore"
+                "400 Invalid kind \"keys\": the kinds are node, service, check, key, intention, config, query, token, policy, role, authority, restore, admission"
             ),
         ] {
             #expect(await fixture.get("/v1/operator/journal?\(parameter)").short == text)
