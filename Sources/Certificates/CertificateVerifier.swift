@@ -98,7 +98,7 @@ public struct CertificateVerifier: Sendable {
         if named.isEmpty { throw .untrustedCertificate("issued by another CA") }
         if let signer = named.first(where: { leaf.isSigned(by: $0.publicKey) }) { return signer }
         let numbers = trusted.map { AuthorityID($0).number }
-        if let claimed = self.claimedNumber(in: chainDER) {
+        if let claimed = self.claimedNumber(in: chainDER), claimed > 0 {
             if numbers.allSatisfy({ $0 < claimed }) { throw .keyReplaced }
             if numbers.allSatisfy({ $0 > claimed }) {
                 throw .untrustedCertificate("its CA belongs to key \(claimed) of this cluster, which was replaced")
