@@ -40,7 +40,7 @@ extension APIFixture {
     func nothingElse() async {
         for row in Self.rows {
             // Lists are recorded as a whole, not by their rows.
-            let lists = ["GET /v1/health/", "/gateway-services", "/service-topology/"]
+            let lists = ["GET /v1/health/", "/gateway-services", "/service-topology/", "/ui/routing/"]
             guard case .named = row.refusal, !lists.contains(where: { row.route.contains($0) }) else { continue }
             let open = await AccessWorld(isOpen: true)
             _ = open.access.fixture.used()
