@@ -13,7 +13,8 @@ package enum Arguments {
         "kvdetails", "list", "list-primary", "local", "local-only", "log-json", "merge-node-identities",
         "merge-policies", "merge-roles", "merge-service-identities", "mesh-gateway", "no-central-config", "no-color",
         "new-cluster", "no-merge",
-        "omit-deprecated-tags", "pass-stdin", "passingonly", "pem", "prepare", "prune", "quiet", "raw", "recurse", "register",
+        "omit-deprecated-tags", "pass-stdin", "passingonly", "pem", "prepare", "prune", "quiet", "raw", "recurse",
+        "register",
         "release", "replace", "self", "show", "source", "stale", "tags", "values", "verbose", "version",
         "wan",
     ]

@@ -129,7 +129,9 @@ import Units
     }
 
     @Test func aServersTokenOpensWhatTheLast64KeysHaveSealed() throws {
-        let (oldest, kept) = try (Sealer(self.first).seal([1], context: "c"), Sealer(self.second).seal([2], context: "c"))
+        let (oldest, kept) = try (
+            Sealer(self.first).seal([1], context: "c"), Sealer(self.second).seal([2], context: "c")
+        )
         var secret = self.second
         for _ in 0..<64 { secret = try self.replaced(secret) }
         let token = try JoinToken.parse(JoinToken(role: .server, secret: secret.replacing()).text)

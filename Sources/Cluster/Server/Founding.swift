@@ -64,7 +64,8 @@ final class Founding: Sendable {
     private static let addressesMax = 64
 
     init(
-        me: Member, terms: JoinTerms?, settings: ServerSettings, log: OpenedLog, pool: PeerPool, generations: GenerationGate,
+        me: Member, terms: JoinTerms?, settings: ServerSettings, log: OpenedLog, pool: PeerPool,
+        generations: GenerationGate,
         thread: BlockingThread, logger: Logger
     ) throws(StorageError) {
         let kept = try log.use { storage throws(StorageError) in storage.bootstrapPromise }

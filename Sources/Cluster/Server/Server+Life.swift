@@ -154,7 +154,8 @@ extension Server {
     private func makeFounding(_ log: OpenedLog) throws(StorageError) -> Founding {
         let me = Member(id: self.nodeID, name: self.settings.nodeName, address: self.settings.address)
         return try Founding(
-            me: me, terms: self.joinTerms, settings: self.settings, log: log, pool: self.pool, generations: self.generations,
+            me: me, terms: self.joinTerms, settings: self.settings, log: log, pool: self.pool,
+            generations: self.generations,
             thread: self.files, logger: self.logger)
     }
 
