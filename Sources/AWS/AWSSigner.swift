@@ -17,7 +17,7 @@ package struct AWSCredentials: Sendable, Equatable, CustomReflectable {
         self.token = token == "" ? nil : token
     }
 
-    /// What no log may repeat.
+    /// These values must never appear in a log.
     var secrets: [String] { [self.id, self.secret, self.token ?? ""] }
 
     /// A printed value shows nothing.

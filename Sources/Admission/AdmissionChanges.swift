@@ -177,14 +177,14 @@ package struct AdmissionChanges: Sendable {
 }
 
 extension Ledger {
-    /// What a shut-out of this name or UUID would write.
+    /// Returns the records that would shut out the nodes with this name or UUID.
     package func candidates(for text: String, servers: [PeerMember], at time: UInt64, namesMax: Int) -> [ShutOut] {
         let wanted = text.asciiLowercased
         let joins = self.all(Join.self)
         let entry = self.registry.node(named: text).value ?? self.registry.node(withID: wanted).value
         var known = servers.map { Newcomer(name: $0.name, id: NodeID($0.id), role: .server) }
         let serverIDs = Set(known.map(\.id))
-        // Whoever registers a node chooses its id. That must not turn a shut-out against a server.
+        // A client can register a node with any id. Shutting out that node must not shut out a server.
         var others = joins.map(\.node) + self.shutOuts.map { Newcomer(name: $0.node, id: $0.nodeID, role: $0.role) }
         if let entry, let id = NodeID(uuid: entry.id) {
             others.append(Newcomer(name: entry.name, id: id, role: .agent))

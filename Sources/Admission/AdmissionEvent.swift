@@ -1,6 +1,6 @@
 import Registry
 
-/// What the journal says about a changed record.
+/// A changed record, as the journal shows it.
 package struct AdmissionEvent: Sendable {
     package let action: JournalRow.Action
     /// The id of a token, `all`, `JWT`, or the id of a node that is shut out.

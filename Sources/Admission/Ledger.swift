@@ -56,7 +56,7 @@ package struct Ledger: Sendable {
 
     // MARK: - Joining
 
-    /// What a node shows in order to join. Its signature has been checked.
+    /// The credential of a joining node. Its signature has been checked.
     package enum Proof: Sendable {
         case token(JoinTerms)
         case jwt(fingerprint: String)

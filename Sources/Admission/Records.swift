@@ -3,7 +3,7 @@ import FoundationEssentials
 import Registry
 import Units
 
-// What the cluster stores about joining. No record contains a secret. Times are milliseconds since 1970.
+// The records of joins and join tokens. No record contains a secret. Times are milliseconds since 1970.
 
 /// The body of a document.
 package protocol AdmissionRecord: Codable, Sendable {
@@ -32,7 +32,7 @@ extension Encodable {
     }
 }
 
-/// What a join token says of itself, without its secrets.
+/// The fields of a join token, without its secrets.
 package struct JoinTerms: Codable, Sendable, Equatable {
     package var id: String
     package var role: NodeRole
@@ -137,7 +137,7 @@ package struct ShutOut: AdmissionRecord {
     /// Where a server was a member. Nil for all other nodes.
     package var address: String?
     package var time: UInt64
-    /// What the node has joined with: ids of tokens, and fingerprints of JWTs.
+    /// The ids of the tokens and the fingerprints of the JWTs with which the node has joined.
     package var tokens: [String]
     /// The services that it ran.
     package var services: [String]
