@@ -9,6 +9,7 @@ extension PeerConnection {
     package func lostPackets() async -> Int? {
         guard let socket = self.state.withLockedValue({ $0.channel }) as? any SocketOptionProvider else { return nil }
         let asked: EventLoopFuture<SIMD64<UInt32>> = socket.unsafeGetSocketOption(level: .tcp, name: .tcp_info)
-        return (try? await asked.get()).map { Int($0[25]) - Int($0[54]) }
+        // Only the number is awaited. Optimized code of Swift 6.3 crashes when a continuation returns the whole vector.
+        return try? await asked.map { Int($0[25]) - Int($0[54]) }.get()
     }
 }
