@@ -25,13 +25,13 @@ package struct Ledger: Sendable {
 
     /// All tokens that were made until this time are revoked.
     var cutoff: UInt64? {
-        self.registry.documents(Revocation.kind, withPrefix: Revocation.allPrefix).compactMap { Revocation($0)?.time }
-            .max()
+        self.registry.documents(Revocation.kind, withPrefix: Revocation.allPrefix)
+            .compactMap { UInt64($0.name.dropFirst(Revocation.allPrefix.count)) }.max()
     }
 
-    /// When the token was revoked. Nil if it was not.
+    /// When the token was revoked. Nil if it was not. A record counts even if its body can't be read.
     func revocation(of id: String, cutoff: UInt64?) -> UInt64? {
-        if let own = Revocation(self.document(Revocation.self, id)) { return own.time }
+        if let own = self.document(Revocation.self, id) { return Revocation(own)?.time ?? 0 }
         // Tokens of versions up to 0.3.0 don't say when they were made.
         return cutoff.flatMap { JoinToken.timeOfMaking(inID: id) ?? 0 <= $0 ? $0 : nil }
     }
@@ -99,9 +99,11 @@ package struct Ledger: Sendable {
                     + "it was made by version 0.3.0 or older, or on a machine whose clock is slow"
             }
             if let text = terms.refusal(ofName: node.name) { return text }
-            guard let spender = KnownToken(self.document(KnownToken.self, terms.id))?.spender, spender != node else {
-                return nil
+            guard terms.isForOneUse, let stored = self.document(KnownToken.self, terms.id) else { return nil }
+            guard let known = KnownToken(stored) else {
+                return "the join token \(terms.id) is for one use, and its record can't be read: \(advice)"
             }
+            guard let spender = known.spender, spender != node else { return nil }
             return "the join token \(terms.id) is for one use, and node \(spender.name) has used it: \(advice)"
         }
     }

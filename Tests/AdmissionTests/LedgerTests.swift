@@ -118,6 +118,14 @@ private func agent(_ name: String, _ id: UInt64, key: UInt64 = 1) -> Newcomer {
         #expect(try world.join(agent("WEB-1", 2), proof) == "")
     }
 
+    @Test(arguments: [Registry.revocationKind, Registry.joinTokenKind])
+    func aRecordThatCannotBeReadAdmitsNobody(kind: String) throws {
+        var world = try World()
+        let terms = try world.token(.init(isForOneUse: true))
+        try world.put(Document(kind: kind, name: terms.id, body: Array("{".utf8)))
+        #expect(try world.join(agent("a", 1), .token(terms)).contains("make a new one"))
+    }
+
     @Test func revokingAllEndsOlderTokensAndThoseWithoutATime() throws {
         var world = try World()
         try world.put(Document(kind: Registry.revocationKind, name: "all/5000", body: Array(#"{"time":5000}"#.utf8)))
