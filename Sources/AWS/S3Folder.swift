@@ -1,3 +1,4 @@
+import Cryptography
 import NIOCore
 import Units
 import WebClient
@@ -107,10 +108,13 @@ package struct S3Folder: Sendable {
             var request = self.request("POST", name, ["uploadId": upload], body: list)
             request.timeout = .minutes(5)
             _ = try await self.document("CompleteMultipartUpload", "CompleteMultipartUploadResult", request)
-        } catch {
-            // S3 keeps the parts of an unfinished upload, and charges for them.
-            _ = try? await self.send("AbortMultipartUpload", self.request("DELETE", name, ["uploadId": upload]))
-            throw error
+        } catch let failure {
+            do {
+                _ = try await self.send("AbortMultipartUpload", self.request("DELETE", name, ["uploadId": upload]))
+            } catch {
+                throw AWSError("\(failure). The parts of this upload stay in the bucket, and cost money: \(error)")
+            }
+            throw failure
         }
     }
 
@@ -161,7 +165,11 @@ package struct S3Folder: Sendable {
         if !pairs.isEmpty { url.target += "?" + pairs.joined(separator: "&") }
         var request = WebRequest(method, url)
         request.body = body
-        if body.readableBytes > 0 { request.headers.add(name: "Content-Type", value: "application/octet-stream") }
+        if body.readableBytes > 0 {
+            request.headers.add(name: "Content-Type", value: "application/octet-stream")
+            // A bucket with Object Lock refuses an upload without it.
+            request.headers.add(name: "Content-MD5", value: Base64.encode(body.withUnsafeReadableBytes(MD5.hash)))
+        }
         request.timeout = Self.patience(for: body.readableBytes)
         return request
     }

@@ -31,7 +31,7 @@ struct BackupAttempt: Sendable {
         let renewals = Task {
             while true {
                 try await Task.sleep(nanoseconds: BackupTimes.lease(self.schedule).rawValue / 3)
-                _ = try? await self.update { _ in }
+                await self.renew()
             }
         }
         defer { renewals.cancel() }
@@ -56,6 +56,18 @@ struct BackupAttempt: Sendable {
             return record
         }
         return claimed != nil
+    }
+
+    /// The attempt goes on after a failure. Its next change of the record shows whether it still has the claim.
+    private func renew() async {
+        do {
+            try await self.update { _ in }
+        } catch {
+            if error is LostClaim || Task.isCancelled { return }
+            self.scheduler.logger.notice(
+                "the claim of the scheduled backup could not be renewed, so another server may take it over",
+                metadata: ["reason": "\(error)"])
+        }
     }
 
     /// Renews the claim, and changes the record with it.

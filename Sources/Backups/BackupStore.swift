@@ -37,6 +37,16 @@ extension BackupStore {
             .compactMap { file in BackupName(file.name).map { (name: $0, bytes: file.bytes) } }
             .sorted { $0.name < $1.name }
     }
+
+    /// Removes the file of a failed `add`. The result also tells of a file that is left.
+    func removing(_ name: String, after failure: any Error) async -> any Error {
+        do {
+            try await self.remove(name)
+            return failure
+        } catch {
+            return BackupError("\(failure). The file \(name) is unusable, and could not be removed: \(error)")
+        }
+    }
 }
 
 struct S3Store: BackupStore {
@@ -54,8 +64,7 @@ struct S3Store: BackupStore {
         do {
             try await verify { try await self.folder.read(name, upTo: $0) }
         } catch {
-            try? await self.folder.remove(name)
-            throw error
+            throw await self.removing(name, after: error)
         }
     }
 

@@ -26,7 +26,8 @@ struct FolderStore: BackupStore {
         _ name: String, _ pieces: @escaping ByteSource,
         verify: (_ open: (_ bytes: Int) async throws -> ByteSource) async throws -> Void
     ) async throws {
-        let unfinished = "\(self.path)/.\(name)\(Self.unfinishedEnding)"
+        let hidden = ".\(name)\(Self.unfinishedEnding)"
+        let unfinished = "\(self.path)/\(hidden)"
         try await self.call { try $0.createDirectory(self.path) }
         do {
             try await self.write(pieces, to: unfinished)
@@ -36,8 +37,7 @@ struct FolderStore: BackupStore {
                 try files.syncDirectory(self.path)
             }
         } catch {
-            try? await self.call { try $0.remove(unfinished) }
-            throw error
+            throw await self.removing(hidden, after: error)
         }
     }
 

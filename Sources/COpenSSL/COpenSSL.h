@@ -14,6 +14,7 @@
 #include <openssl/ec.h>
 #include <openssl/err.h>
 #include <openssl/evp.h>
+#include <openssl/md5.h>
 #include <openssl/obj_mac.h>
 #include <openssl/param_build.h>
 #include <openssl/sha.h>

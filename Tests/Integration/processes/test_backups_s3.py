@@ -5,7 +5,9 @@
 The nodes get no variable of AWS from outside, and the metadata service is turned off.
 """
 
+import base64
 import contextlib
+import hashlib
 import http.client
 import http.server
 import json
@@ -59,6 +61,10 @@ class Moto:
         return [one["Key"] for one in self.s3.list_objects_v2(Bucket=storage["s3_bucket"]).get("Contents", [])]
 
 
+def md5(body):
+    return base64.b64encode(hashlib.md5(body, usedforsecurity=False).digest()).decode()
+
+
 class Relay(http.server.BaseHTTPRequestHandler):
     """Stands before moto, and has the fault that `server.fault` names."""
 
@@ -70,6 +76,8 @@ class Relay(http.server.BaseHTTPRequestHandler):
             self.server.ended.wait(120)
             return
         code, answer = 200, b""
+        if body:
+            self.server.checksums.add(self.headers["Content-MD5"] == md5(body))
         if fault == "repeats":
             code, answer = 403, f"<Error><Code>No</Code><Message>{self.headers}</Message></Error>".encode()
         elif fault in ("keeps", "damages") and self.command == "DELETE":
@@ -114,6 +122,7 @@ def moto(tmp_path_factory):
 def relay(moto):
     with http.server.ThreadingHTTPServer(("127.0.0.1", 0), Relay) as server:
         server.behind, server.fault, server.first = moto.port, "", b""
+        server.checksums = set()
         server.waiting, server.ended = threading.Event(), threading.Event()
         server.url = f"http://127.0.0.1:{server.server_port}"
         threading.Thread(target=server.serve_forever, daemon=True).start()
@@ -179,16 +188,28 @@ def test_requests_are_signed_and_large_backups_go_in_parts(folder, moto):
         ]
 
 
+def test_a_bucket_with_object_lock_takes_backups(folder, moto):
+    moto.s3.create_bucket(Bucket="locked", ObjectLockEnabledForBucket=True)
+    lock = {"ObjectLockEnabled": "Enabled", "Rule": {"DefaultRetention": {"Mode": "COMPLIANCE", "Days": 1}}}
+    moto.s3.put_object_lock_configuration(Bucket="locked", ObjectLockConfiguration=lock)
+    storage = moto.storage() | {"s3_bucket": "locked"}
+    with Cluster(folder, OPEN, schedule("1s", retain=1, aws_storage=storage)) as cluster:
+        wait_for_more(cluster.any_server(), 2)
+        eventually(lambda: len(moto.keys(storage)) == 1, pause=0.05)
+
+
 def test_a_store_that_lies_or_hangs_costs_no_backup_and_no_write(folder, moto, relay):
     storage = moto.storage(s3_endpoint=relay.url, session_token="CANARY")
     with Cluster(folder, OPEN, {"log_level": "debug", **schedule("1s", retain=1, aws_storage=storage)}) as cluster:
         server = cluster.any_server()
         wait_for_more(server, 2)
+        assert relay.checksums == {True}
         relay.fault = "forgets"
         good = "consul-snapshot/" + wait_for_failure(server, "NoSuchKey")["Last"]["Name"]
         for relay.fault, words in [("stale", "another state"), ("damages", "can't be used"), ("repeats", "<hidden>")]:
             wait_for_failure(server, words)
             assert good in moto.keys(storage) and last(server) == number(good)
+        assert server.logged("is unusable, and could not be removed")
         assert metrics(server)["failures"] >= 4 and len(moto.keys(storage)) > 1
         texts = [server.log.read_text(), server.ask("/v1/agent/self").text, str(status(server))]
         assert not [secret for secret in (moto.id, moto.secret, "CANARY") for text in texts if secret in text]
