@@ -56,7 +56,7 @@ struct RoutingBuilder {
     // MARK: - Services
 
     private mutating func addService() {
-        self.findLeadingServices()
+        defer { self.findLeadingServices() }
         if self.routing.marks.isEmpty { return }
         let speaks = self.registry.serviceSettings(self.name).value.protocol.rawValue
         let routes = self.routes(to: self.name)
@@ -78,6 +78,7 @@ struct RoutingBuilder {
         let kinds: [ConfigEntry.Kind] = [.serviceRouter, .serviceSplitter, .serviceResolver]
         let names = kinds.flatMap { self.registry.documents($0.rawValue, mentioning: [own]).value.map(\.name) }
         let others = Set(names).subtracting([own]).filter { self.sees($0) }
+        if others.count > Self.mostLeading { self.routing.isCut = true }
         for other in others.sorted(by: utf8Precedes).prefix(Self.mostLeading) {
             guard case .success(let chain) = self.chains.chain(of: other).value else { continue }
             if chain.targets.values.contains(where: { $0.service.asciiLowercased == own }) {

@@ -156,7 +156,7 @@ export function routing(signal, name, changed) {
     const title = h('h2', { id: 'routing' }, kind?.endsWith('-gateway') || known?.Kind ? 'Listeners and routes' : 'Where its calls go')
     if (!known) return refusal?.status === 404 && kind && section(h('header', {}, title), h('p', { class: 'dim' }, 'The servers are too old to tell. Upgrade them.'))
     isFiltered ||= isAnonymous
-    const led = known.LedFrom && h('p', { class: 'led' }, 'The routing of ', known.LedFrom.map((other, place) => [place > 0 && ', ', h('a', { href: toService(other) }, other)]), ' leads here, too.')
+    const led = known.LedFrom && h('p', { class: 'led' }, 'The routing of ', known.LedFrom.map((other, place) => [place > 0 && ', ', h('a', { href: toService(other) }, other)]), known.Cut && ' and perhaps others', ' leads here, too.')
     if (!known.Listeners.length) {
       return /^(ingress|api|terminating)-gateway$/.test(kind ?? '') ? section(h('header', {}, title), h('p', {}, known.Kind ? 'Its entry has no listener.'
         : ['It has no ', h('code', {}, kind), ' entry, so it leads nowhere. Write one with ', h('code', {}, 'serai config write FILE'), '.']))
