@@ -136,6 +136,8 @@ public enum TraceEvent: Sendable, Equatable {
     case configurationRolledBack(Configuration, at: LogIndex)
     case steppedDown(term: Term, reason: String)
     case quarantineLifted(at: LogIndex)
+    /// A follower lacks entries that it has acknowledged to this leader, and is not in quarantine.
+    case entriesLost(peer: NodeID, acknowledged: LogIndex)
     case snapshotSendStarted(peer: NodeID, index: LogIndex)
     case snapshotInstalled(index: LogIndex)
     case ignored(String)

@@ -323,6 +323,7 @@ extension RaftNode {
             // If the rejection is older than a later acceptance, it is outdated. If it is newer, the server's disk has
             // lost acknowledged entries, and its progress restarts from where it is now.
             guard response.sequence > progress.acceptedSequence else { return }
+            if !progress.isQuarantined { self.trace(.entriesLost(peer: peer, acknowledged: progress.matchIndex)) }
             self.withProgress(of: peer) {
                 $0.matchIndex = .zero
                 $0.becomeProbe(nextIndex: min(refused, hint.next))

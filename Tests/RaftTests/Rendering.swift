@@ -117,6 +117,7 @@ enum Rendering {
             "configuration back to \(Self.text(configuration)) at \(index)"
         case .steppedDown(_, let reason): "stepped down: \(reason)"
         case .quarantineLifted(let index): "quarantine lifted at \(index)"
+        case .entriesLost(let peer, let index): "\(peer.rawValue) has lost entries up to \(index)"
         case .snapshotSendStarted(let peer, let index): "sends snapshot \(index) to \(peer.rawValue)"
         case .snapshotInstalled(let index): "snapshot \(index) installed"
         case .ignored(let what): "ignored: \(what.prefix { $0 != "0" })"

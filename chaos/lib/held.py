@@ -37,7 +37,7 @@ class Damage(faults.Healing):
 
 
 class RollBack(faults.Healing):
-    """The server gets a copy of its data directory that is some seconds old, and starts with it at the end."""
+    """The server gets a copy of its data directory that is some seconds old, and starts with it."""
 
     def begin(self) -> None:
         super().begin()
@@ -46,10 +46,11 @@ class RollBack(faults.Healing):
         node.start()
         self.run.wait_for_health()
         time.sleep(3)
-        self.in_force = time.monotonic_ns()
         node.kill()
         shutil.rmtree(node.data)
         shutil.move(copy, node.data)
+        self.in_force = time.monotonic_ns()
+        node.start()
 
 
 class Replace(faults.Replace):
@@ -252,9 +253,6 @@ def expected_of(fault: Any) -> Expected | None:
             return None  # the agent has left the cluster
         case "kill" | "power-cut" | "stop" | "pause" | "swap" | "replace" | "rebuild" | "rolling-restart":
             return of_silent(fault.run, struck)
-        case "roll-back":
-            # The server can't know that its copy is old, and the leader repairs it at once. Doctor sees only the pause.
-            return of_silent(fault.run, struck)
         case "fail-sync":
             return of_silent(fault.run, [node for node in struck if not node.is_running] or struck)
         case "outage" | "one-way" | "long-absence" if fault.options.get("alone") or kind == "long-absence":
@@ -285,7 +283,7 @@ def expected_of(fault: Any) -> Expected | None:
 #: For faults whose finding names the nodes that were struck.
 CODES = {
     "starve": "server-starved", "clock": "clock-skew", "disk-full": "disk-full", "slow-sync": "disk-slow",
-    "damage": "disk-damaged", "majority-damage": "disk-damaged",
+    "damage": "disk-damaged", "majority-damage": "disk-damaged", "roll-back": "disk-rolled-back",
     "rolling-upgrade": "mixed-versions", "kill-sidecar": "proxy-unconfigured", "taken-port": "proxy-unconfigured",
 }  # fmt: skip
 

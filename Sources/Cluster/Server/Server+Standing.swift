@@ -27,6 +27,10 @@ extension Server {
         }
         (standing.isQuarantined, standing.damage) = (published.isQuarantined, self.damageAtStart)
         (standing.folder, standing.isFull) = (self.settings.dataDirectory, self.fullFolder != nil)
+        standing.rolledBack = published.lostEntries.filter {
+            now.since($0.value) < .milliseconds(ServerStanding.memory)
+        }
+        .map(\.key.uuid).sorted()
         standing.connected = configuration.allMembers.filter {
             $0.id != self.nodeID && self.server(at: $0.address) == $0.id
         }

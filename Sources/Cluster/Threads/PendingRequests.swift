@@ -46,6 +46,8 @@ package struct Published: Sendable {
     var lastLeaderContact = Instant.start
     var caughtUpAt: Instant = .start
     var isQuarantined: Bool = false
+    /// When this server, as the leader, last saw that a follower lacks acknowledged entries.
+    var lostEntries: [NodeID: Instant] = [:]
     /// Why the server stopped. Nil while it runs.
     var halted: String?
 

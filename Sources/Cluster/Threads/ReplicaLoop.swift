@@ -228,6 +228,11 @@ final class ReplicaLoop: Sendable {
             self.logger.notice("configuration committed", metadata: ["index": "\(index)", "voters": "\(names)"])
         case .quarantineLifted(let index):
             self.logger.notice("the log is complete again, this server votes again", metadata: ["index": "\(index)"])
+        case .entriesLost(let peer, let index):
+            self.published.withLock { $0.lostEntries[peer] = SystemClock.now() }
+            self.logger.warning(
+                "a server lacks entries that it has acknowledged, and gets them again: never start a server from a copy of its data directory",
+                metadata: ["server": "\(peer)", "acknowledged": "\(index)"])
         case .snapshotInstalled(let index):
             self.logger.notice("snapshot installed", metadata: ["index": "\(index)"])
         case .snapshotSendStarted(let peer, let index):

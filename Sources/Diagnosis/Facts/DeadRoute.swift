@@ -40,6 +40,8 @@ package struct DeadRoute: Sendable, Equatable, Codable {
 
 private struct Search {
     static let kinds: [ConfigEntry.Kind] = [.serviceRouter, .serviceSplitter, .serviceResolver]
+    /// After so many, only one sidecar of each service is parsed. They differ in their upstreams only during a rollout.
+    private static let sidecarsMax: Int = 2_000
 
     private let registry: Registry
     private let datacenter: String
@@ -55,9 +57,10 @@ private struct Search {
     var callers: [String: String] {
         var callers: [String: String] = [:]
         var sidecars: Set<String> = []
-        // The sidecars of one service nearly always have the same upstreams, so only the first is parsed.
+        var parsed: Int = 0
         self.registry.forEachSidecar { sidecar in
-            guard sidecars.insert(sidecar.name).inserted else { return }
+            guard sidecars.insert(sidecar.name).inserted || parsed < Self.sidecarsMax else { return }
+            parsed += 1
             let block: ProxyBlock = ProxyBlock(stored: sidecar.proxyJSON)
             for upstream in block.upstreams where !upstream.isPreparedQuery && upstream.destinationPeer.isEmpty {
                 guard ["", self.datacenter].contains(upstream.datacenter) else { continue }

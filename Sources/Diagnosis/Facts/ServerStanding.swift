@@ -36,6 +36,8 @@ package struct ServerStanding: Sendable, Equatable, Codable {
     package var isQuarantined: Bool = false
     /// What the server found wrong with its files at its start.
     package var damage: String?
+    /// The ids of the servers that lacked acknowledged entries in the last `memory`, as this one saw while it led.
+    package var rolledBack: [String]?
     package var folder: String = ""
     /// True while the log waits for free space.
     package var isFull: Bool = false

@@ -1,8 +1,11 @@
 // The disks, processors and clocks.
 extension Picture {
     var machineFindings: [Finding] {
-        [self.fullDisks, self.failingDisks, self.quarantines, self.repairedDisks, self.starvation, self.slowDisks]
-            .compactMap { $0 }
+        [
+            self.fullDisks, self.failingDisks, self.quarantines, self.repairedDisks, self.rolledBackDisks,
+            self.starvation, self.slowDisks,
+        ]
+        .compactMap { $0 }
     }
 
     /// One finding for all servers of which `detail` has something to say.
@@ -55,6 +58,17 @@ extension Picture {
             remedy: "Nothing is lost. Find out whether the disk fails, or somebody has changed the files.",
             command: { _ in "sudo journalctl -k -n 50" }
         ) { $0.standing.flatMap { !$0.isQuarantined && $0.uptime < ServerStanding.memory ? $0.damage : nil } }
+    }
+
+    private var rolledBackDisks: Finding? {
+        let ids: Set<String> = Set(self.servers.flatMap { $0.standing?.rolledBack ?? [] })
+        return self.finding(
+            "disk-rolled-back", .warning, "A server has just come back with an older copy of its data",
+            remedy:
+                "The leader sends it the missing entries. Find out whether the machine or the data directory was restored "
+                + "from a copy, or whether the disk ignores syncs. With a second failure, that can lose acknowledged writes.",
+            command: { _ in Words.showLog }
+        ) { ids.contains($0.member.id) ? "it lacked entries that it had acknowledged" : nil }
     }
 
     private var starvation: Finding? {

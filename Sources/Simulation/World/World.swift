@@ -172,7 +172,7 @@ final class World {
         case .quarantineLifted(let index):
             self.record(.amnesia, slot: slot, index.rawValue, note: "healed")
             self.invariants.quarantineLifted(slot: slot)
-        case .snapshotSendStarted, .snapshotInstalled, .leaderChanged, .ignored: break
+        case .snapshotSendStarted, .snapshotInstalled, .leaderChanged, .entriesLost, .ignored: break
         }
     }
 

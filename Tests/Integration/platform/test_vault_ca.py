@@ -1,5 +1,5 @@
-# takes: 330 s
-# needs: envoy, vault, tofu, terraform-provider-consul
+# takes: 450 s
+# needs: envoy, prometheus, vault, tofu, terraform-provider-consul
 """A real Vault keeps the root of the mesh. Its policies and the configuration come from the guide."""
 
 import gzip
@@ -7,11 +7,12 @@ import json
 import ssl
 import time
 
+import doctor
 import pages
 import pytest
 from company import Certificates
 from conftest import new_folder
-from harness import PRODUCTION, Cluster, Load, Mesh, Token, Workload, eventually, free_port, run
+from harness import PRODUCTION, Cluster, Load, Mesh, Token, Workload, eventually, free_port, monitors, run
 from harness.processes import find_program
 from harness.tofu import Tofu
 from harness.vaults import ServerCertificate, Vault
@@ -225,6 +226,28 @@ def test_each_leader_renews_a_short_intermediate_and_says_when_vault_is_away(vau
         eventually(lambda: gauge(servers[0], "serai.mesh.vault.up"), lambda found: found == 1)
         eventually(lambda: active_root(agent), lambda now: now["SigningKeyID"] != last, seconds=90, pause=1)
         assert is_trusted(leaf(agent, "afterwards"), root)
+
+
+def test_doctor_and_a_real_prometheus_tell_of_a_sealed_vault(vault, folder):
+    vault.root_at("watched")
+    vault.ask("sys/mounts/watched/tune", {"max_lease_ttl": "60s", "default_lease_ttl": "60s"})
+    config = vault.in_files("watched", Token=vault.token(vault.policy("watched", SIGN)))
+    with Cluster(folder, PRODUCTION.sized(servers=1, agents=1), config) as cluster:
+        agent = cluster.agent()
+        eventually(lambda: active_root(agent))
+        monitors.copy_files(folder / "prometheus", cluster.token((monitors.MONITORING / "policy.hcl").read_text()))
+        prometheus = monitors.Prometheus(folder / "prometheus", agent)
+        cluster.processes.append(prometheus.process)
+
+        def fires():
+            return "SeraiVaultUnavailable" in [alert["alertname"] for alert in prometheus.firing()]
+
+        vault.seal()
+        doctor.finds(agent, "vault-failing", Command="vault operator unseal")
+        eventually(fires, seconds=180, pause=1)
+        vault.unseal()
+        eventually(lambda: not fires(), seconds=90, pause=1)
+        assert "vault-failing" not in str(doctor.ask(agent))
 
 
 def test_files_move_a_running_cluster_and_bring_fresh_tokens(vault, folder):

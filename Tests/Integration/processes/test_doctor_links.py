@@ -52,6 +52,13 @@ def test_a_link_that_works_one_way_is_found_from_both_ends_and_from_an_agent(clu
     doctor.is_well(cluster.agent(), reader)
 
 
+def test_two_servers_that_cannot_call_each_other(cluster, reader):
+    one, other = followers(cluster)
+    with no_calls(one, other), no_calls(other, one):
+        doctor.finds(cluster.agent(), "link-down", one, other, token=reader, only=True)
+    doctor.is_well(cluster.agent(), reader)
+
+
 def test_lost_packets(cluster, reader):
     one, other = followers(cluster)
     with arriving(one, f"ip saddr {other.host} numgen random mod 100 < 20 drop"):

@@ -59,6 +59,14 @@ def test_the_disks_of_a_server_and_of_an_agent_fill_up(cluster, reader):
     doctor.is_well(asked, reader)
 
 
+def test_a_server_that_cannot_write_its_test_file(cluster, reader):
+    server = follower(cluster)
+    (server.data / "doctor.tmp").mkdir()
+    doctor.finds(cluster.agent(), "disk-failing", server, token=reader, only=True, Summary="is a directory")
+    (server.data / "doctor.tmp").rmdir()
+    doctor.is_well(cluster.agent(), reader)
+
+
 def test_the_clocks_of_the_leader_and_of_an_agent(cluster, reader):
     leader, asked = cluster.leader(), follower(cluster)
     set_clock(leader, 600)

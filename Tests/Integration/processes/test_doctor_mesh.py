@@ -35,6 +35,15 @@ def test_a_split_to_a_subset_without_instances(mesh, reader, blind):
     doctor.is_well(asked, reader)
 
 
+def test_an_upstream_that_only_one_sidecar_of_a_service_has(mesh, reader):
+    agent = mesh.cluster.agent()
+    for number, upstreams in enumerate([[], [{"DestinationName": "typo", "LocalBindPort": 9191}]]):
+        proxy = {"DestinationServiceName": "shop", "Upstreams": upstreams}
+        sidecar = {"ID": f"shop-{number}", "Name": "shop-proxy", "Kind": "connect-proxy", "Port": 21_100 + number}
+        agent.put("/v1/agent/service/register", sidecar | {"Proxy": proxy})
+    doctor.finds(agent, "route-nowhere", "typo", token=reader, Summary="calls from shop to typo")
+
+
 def test_a_proxy_that_does_not_run_and_then_has_the_wrong_token(mesh, reader, blind):
     # A check may change while the token has no rights.
     mesh.cluster.expect("refused a proxy", "the catalog refused", "lacks permission")

@@ -1,0 +1,76 @@
+# takes: 60 s
+"""`serai doctor` when something is behind or near its end: a server, a backup, the mesh's CA."""
+
+import shutil
+import struct
+
+import doctor
+from backups import into
+from harness import PRODUCTION, SERAI, Cluster, eventually, run
+
+
+def test_a_server_that_does_not_vote_yet(folder):
+    with Cluster(folder, PRODUCTION.sized(3, 1)) as cluster:
+        agent = cluster.agent()
+        agent.serai("operator", "autopilot", "set-config", "-server-stabilization-time=1h")
+        new = cluster.add("server")
+        new.start()
+        doctor.finds(agent, "server-lagging", new, only=True, Summary="does not vote yet")
+        agent.serai("operator", "autopilot", "set-config", "-server-stabilization-time=1s")
+        doctor.is_well(agent)
+
+
+def test_a_server_that_starts_from_a_copy_of_its_data_directory(folder):
+    with Cluster(folder, PRODUCTION.sized(3, 1)) as cluster:
+        cluster.expect("lacks entries that it has acknowledged")
+        server = next(one for one in cluster.servers if one is not cluster.leader())
+        server.kill()
+        copy = shutil.copytree(server.data, folder / "copy")
+        server.start()
+        for value in range(2):
+            cluster.agent().put("/v1/kv/colour", value)
+        eventually(lambda: server.get("/v1/kv/colour?raw&stale") == 1)
+        doctor.is_well(cluster.agent())
+        server.kill()
+        shutil.rmtree(server.data)
+        shutil.move(copy, server.data)
+        server.start(wait=False)
+        doctor.finds(cluster.agent(), "disk-rolled-back", server)
+        assert cluster.leader().logged("lacks entries that it has acknowledged")
+        doctor.is_well(cluster.agent())
+        assert server.get("/v1/kv/colour?raw&stale") == 1
+
+
+def test_backups_that_stop_without_a_failure(folder):
+    cluster = Cluster(folder, PRODUCTION.sized(3, 0))
+    (folder / "clock").write_bytes(bytes(8))
+    for server in cluster.servers:
+        server.config |= into(folder / "backups", "10m")
+        server.program = ["env", f"LD_PRELOAD={doctor.shim('clock', folder)}", f"CLOCK_CONTROL={folder}/clock", SERAI]
+    with cluster:
+        last, *others = cluster.servers
+        eventually(lambda: "Last" in last.get("/v1/operator/backups?stale"), seconds=90)
+        for server in others:
+            server.kill()
+        with (folder / "clock").open("r+b") as file:
+            file.write(struct.pack("q", 3600))
+        doctor.finds(last, "backup-old", Summary="The last good backup is 1h")
+        for server in others:
+            server.start(wait=False)
+        assert "The last good backup" in str(doctor.is_well(last))
+
+
+def test_a_root_of_the_mesh_that_ends_soon(folder):
+    key, root = folder / "key.pem", folder / "root.pem"
+    run("openssl", "ecparam", "-name", "prime256v1", "-genkey", "-noout", "-out", key)
+    with Cluster(folder, PRODUCTION.sized(1, 1)) as cluster:
+        agent = cluster.agent()
+        domain = eventually(lambda: agent.get("/v1/connect/ca/roots")["TrustDomain"])
+        extensions = ["-addext", f"subjectAltName=URI:spiffe://{domain}", "-addext", "keyUsage=keyCertSign,cRLSign"]
+        for days in (20, 2000):
+            run("openssl", "req", "-x509", "-key", key, "-subj", "/CN=root", "-days", days, *extensions, "-out", root)
+            settings = {"PrivateKey": key.read_text(), "RootCert": root.read_text()}
+            agent.put("/v1/connect/ca/configuration", {"Provider": "consul", "Config": settings})
+            if days == 20:
+                doctor.finds(agent, "mesh-ca-expiring", only=True, Severity="warning")
+        doctor.is_well(agent)
