@@ -112,7 +112,9 @@ package struct S3Folder: Sendable {
             do {
                 _ = try await self.send("AbortMultipartUpload", self.request("DELETE", name, ["uploadId": upload]))
             } catch {
-                throw AWSError("\(failure). The parts of this upload stay in the bucket, and cost money: \(error)")
+                // The upload was completed, and only the answer was lost.
+                if "\(error)".contains("NoSuchUpload") { throw failure }
+                throw AWSError("\(failure). The parts of this upload may stay in the bucket, and cost money: \(error)")
             }
             throw failure
         }

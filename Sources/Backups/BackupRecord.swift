@@ -123,6 +123,9 @@ package struct BackupRecord: Sendable, Equatable, Codable {
         let older = own.filter { $0.number < new.number }.sorted()
         // Earlier series stay until this one has enough backups of its own.
         let isFull = retain > 0 && older.count { $0.series == new.series } >= retain - 1
-        return (isFull ? older.dropLast(retain - 1) : []) + failed.sorted()
+        // The cluster of an earlier series may still run, if this one is a copy of it. So its newest backup stays.
+        let newest = Dictionary(own.filter { $0.series != new.series }.map { ($0.series, $0) }, uniquingKeysWith: max)
+        let surplus = older.filter { newest[$0.series] != $0 }.dropLast(max(0, retain - 1))
+        return (isFull ? surplus : []) + failed.filter { $0.series == new.series }.sorted()
     }
 }

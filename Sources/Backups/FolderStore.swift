@@ -41,7 +41,11 @@ struct FolderStore: BackupStore {
         }
     }
 
-    func remove(_ name: String) async throws { try await self.call { try $0.remove("\(self.path)/\(name)") } }
+    func remove(_ name: String) async throws {
+        let file = "\(self.path)/\(name)"
+        // A file system that is read-only refuses to remove even a file that is not there.
+        try await self.call { if try $0.size(file) != nil { try $0.remove(file) } }
+    }
 
     func removeUnfinished(beginning: String) async throws {
         for file in try await self.files(beginning: "." + beginning) where file.name.hasSuffix(Self.unfinishedEnding) {
@@ -127,10 +131,7 @@ package enum DiskRoom {
 
     /// Throws unless the reserve is left after writing so many bytes. This call blocks.
     package static func demand(_ bytes: UInt64, in folder: String) throws {
-        var disk = statvfs()
-        guard statvfs(folder, &disk) == 0 else { return }
-        let free = UInt64(disk.f_bavail) * UInt64(disk.f_frsize)
-        if free >= bytes + Self.reserve { return }
+        guard let free = DiskSpace(of: folder)?.free, free < bytes + Self.reserve else { return }
         throw BackupError(
             "the disk of \(folder) has only \(free >> 20) MiB free, and the log needs them: free space there")
     }

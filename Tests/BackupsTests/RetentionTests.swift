@@ -45,8 +45,17 @@ struct RetentionTests {
     @Test mutating func earlierSeriesStayUntilTheRestoredStateHasEnoughBackups() {
         self.record.series = ["aaaaaaaa", "bbbbbbbb", "eeeeeeee"]
         let earlier = [self.name(1, series: "bbbbbbbb"), self.name(2, series: "eeeeeeee")]
-        #expect(self.record.outdated(among: earlier, by: self.name(3), retain: 2).isEmpty)
-        #expect(self.record.outdated(among: earlier + [self.name(3)], by: self.name(4), retain: 2) == earlier)
+        let stored = earlier + [self.name(3, series: "bbbbbbbb"), self.name(4, series: "eeeeeeee")]
+        #expect(self.record.outdated(among: stored, by: self.name(5), retain: 2).isEmpty)
+        #expect(self.record.outdated(among: stored + [self.name(5)], by: self.name(6), retain: 2) == earlier)
+    }
+
+    @Test mutating func aCopyOfAClusterLeavesTheNewestBackupOfItsOriginal() {
+        self.record.series = ["aaaaaaaa", "bbbbbbbb"]
+        for number in [2, 3] {
+            let stored = [self.name(1), self.name(number, series: "bbbbbbbb")]
+            #expect(self.record.outdated(among: stored, by: self.name(3), retain: 1) == [self.name(1)])
+        }
     }
 
     @Test func aHugeNumberInTheStoreIsPassedOver() {

@@ -109,9 +109,10 @@ def test_new_servers_leave_the_old_backups_until_one_is_restored(folder):
         assert server.get("/v1/kv/kept?raw") == 99
         # One of them may have begun before the restore.
         wait_for_more(server, 3)
-        assert not any(path.exists() for path in old)
+        assert [path for path in old if path.exists()] == old[-1:]
         reload(cluster, into(store, "1h", retain=2))
-        eventually(lambda: [number(path) for path in backups(store)] == [last(server) - 1, last(server)])
+        # The newest of the old servers and that of the empty ones stay.
+        eventually(lambda: [number(path) for path in backups(store)[2:]] == [last(server) - 1, last(server)])
         assert "nothing will be lost" in server.serai("snapshot", "restore", "-dry-run", backups(store)[-1]).stdout
 
 
