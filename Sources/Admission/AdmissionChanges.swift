@@ -83,9 +83,10 @@ package struct AdmissionChanges: Sendable {
         let ledger = try await self.ledger()
         let ids = JoinToken.isID(text) ? [text] : ledger.tokens(withPrefix: text, now: .now()).tokens.map(\.id)
         guard let id = ids.first, ids.count == 1 else {
+            let count = ids.isEmpty ? "no" : "more than one"
             throw .refused(
                 status: ids.isEmpty ? 404 : 400,
-                text: "the ids of \(ids.count) known join tokens begin with \(text): name the whole id")
+                text: "the id of \(count) known join token begins with \(text): name the whole id")
         }
         try await self.prepareServers()
         let earlier = ledger.document(Revocation.self, id)

@@ -23,10 +23,10 @@ package struct Ledger: Sendable {
 
     // MARK: - Revoked tokens
 
-    /// All tokens that were made until this time are revoked.
+    /// All tokens that were made until this time are revoked. The id of a token has no room for a later time than the filter's.
     var cutoff: UInt64? {
         self.registry.documents(Revocation.kind, withPrefix: Revocation.allPrefix)
-            .compactMap { UInt64($0.name.dropFirst(Revocation.allPrefix.count)) }.max()
+            .compactMap { UInt64($0.name.dropFirst(Revocation.allPrefix.count)) }.filter { $0 < 1 << 47 }.max()
     }
 
     /// When the token was revoked. Nil if it was not. A record counts even if its body can't be read.
@@ -99,6 +99,7 @@ package struct Ledger: Sendable {
                     + "it was made by version 0.3.0 or older, or on a machine whose clock is slow"
             }
             if let text = terms.refusal(ofName: node.name) { return text }
+            if terms.node != nil, let text = self.takeover(by: node) { return text }
             guard terms.isForOneUse, let stored = self.document(KnownToken.self, terms.id) else { return nil }
             guard let known = KnownToken(stored) else {
                 return "the join token \(terms.id) is for one use, and its record can't be read: \(advice)"
@@ -106,6 +107,16 @@ package struct Ledger: Sendable {
             guard let spender = known.spender, spender != node else { return nil }
             return "the join token \(terms.id) is for one use, and node \(spender.name) has used it: \(advice)"
         }
+    }
+
+    /// The catalog would rename the node with this id, and remove its services. A token for one name must not do that.
+    private func takeover(by node: Newcomer) -> String? {
+        guard let other = self.registry.node(withID: node.id).value,
+            other.name.asciiLowercased != node.name.asciiLowercased
+        else { return nil }
+        return
+            "node \(other.name) has this node's id: use an empty data directory. If this machine only has a new name, run "
+            + "serai force-leave -prune \(other.name) on another node"
     }
 
     /// The next write for a node that may join, or has joined.

@@ -136,7 +136,7 @@ public struct JoinToken: Sendable, Equatable {
         guard trimmed.count == 1, let word = trimmed.first else { throw .malformedToken("must be one word") }
         let forms = NodeRole.allCases.flatMap { [($0, false), ($0, true)] }
         guard let (role, isLimited) = forms.first(where: { word.hasPrefix(Self.prefix($0, isLimited: $1)) }) else {
-            throw .malformedToken("must begin with serai-server-1. or serai-agent-1.")
+            throw .malformedToken("must begin with serai-server- or serai-agent-")
         }
         let prefix = Self.prefix(role, isLimited: isLimited)
         guard let bytes = Base64URL.decode(String(word.dropFirst(prefix.count))) else {

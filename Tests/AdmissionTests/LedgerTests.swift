@@ -118,6 +118,14 @@ private func agent(_ name: String, _ id: UInt64, key: UInt64 = 1) -> Newcomer {
         #expect(try world.join(agent("WEB-1", 2), proof) == "")
     }
 
+    @Test func aTokenForOneNameDoesNotBringTheIDOfAnotherNode() throws {
+        var world = try World()
+        try world.register("db-1", 1)
+        let proof = Ledger.Proof.token(try world.token(.init(node: "web-7")))
+        #expect(try world.join(agent("web-7", 1), proof).contains("node db-1 has this node's id"))
+        #expect(try world.join(agent("renamed", 1), .token(try world.token())) == "")
+    }
+
     @Test(arguments: [Registry.revocationKind, Registry.joinTokenKind])
     func aRecordThatCannotBeReadAdmitsNobody(kind: String) throws {
         var world = try World()

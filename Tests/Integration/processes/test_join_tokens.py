@@ -117,7 +117,7 @@ def test_mistakes_in_a_revocation_are_named(cluster, folder):
     for words, text in {
         (): "name one token",
         ("-all", "0123abcd"): "name one token",
-        ("0123abcd",): "0 known join tokens",
+        ("0123abcd",): "no known join token",
         ("abc",): "32 hexadecimal digits",
         ("agent-1",): "neither the id",
         ("-file", folder / "cluster.key"): "malformed join token",
