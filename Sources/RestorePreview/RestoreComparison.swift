@@ -110,18 +110,25 @@ package struct RestoreComparison {
     }
 
     private var catalog: [Difference] {
-        let nodes = self.compare("nodes", { $0.allNodes().value }) { node in
+        // A restore brings back no node that is shut out.
+        func admitted(_ state: Registry) -> [Node] {
+            state.allNodes().value.filter { NodeID(uuid: $0.id).map(self.present.isRevoked) != true }
+        }
+        let nodes = self.compare("nodes", admitted) { node in
             var content = node
             (content.createIndex, content.modifyIndex) = (0, 0)
             return (node.name.asciiLowercased, node.name, content)
         }
         func instances(_ state: Registry) -> [ServiceInstance] {
-            state.allNodes().value.flatMap { state.services(onNode: $0.name) }
+            admitted(state).flatMap { state.services(onNode: $0.name) }
         }
         let services = self.compare("services", instances) { instance in
             var content = instance
             (content.createIndex, content.modifyIndex) = (0, 0)
-            return ("\(instance.node)\0\(instance.id)".asciiLowercased, "\(instance.id) on \(instance.node)", content)
+            // A long id is cut off, so it comes last.
+            let name =
+                "\(instance.name) on \(instance.node)" + (instance.id == instance.name ? "" : " (\(instance.id))")
+            return ("\(instance.node)\0\(instance.id)".asciiLowercased, name, content)
         }
         let sessions = self.compare("sessions", { $0.allSessions().value }) {
             ($0.id, $0.name.isEmpty ? $0.id : $0.name, true)
@@ -175,7 +182,10 @@ package struct RestoreComparison {
             let secret =
                 token.id == ReservedID.anonymous
                 ? AccessToken.anonymousSecret : try? self.secrets.open(token.sealedSecret, accessor: token.id)
-            return (token, token.label.isEmpty ? token.id : "\(token.id.prefix(8)) \(token.label)", secret)
+            // The tokens of logins all have the same description.
+            let service = token.method.isEmpty ? nil : token.grants.services.first
+            let label = service.map { "login of \($0.name)" } ?? token.label
+            return (token, label.isEmpty ? token.id : "\(token.id.prefix(8)) \(label)", secret)
         }
     }
 

@@ -40,6 +40,11 @@ enum RestoreText {
         if preview.differences.contains(where: { ["nodes", "services"].contains($0.kind) }) {
             lines.append("Running agents register their own nodes and services again within seconds.")
         }
+        if preview.differences.contains(where: { $0.kind == "tokens" && $0.lost.count > 0 }) {
+            lines.append(
+                "Warning: a service whose token is lost stays out of the catalog and the mesh until it has a new one. "
+                    + "For a job of Nomad, run: nomad job restart -reschedule JOB")
+        }
         if preview.differences.contains(where: { $0.kind == "tokens" && $0.returning.count > 0 }) {
             lines.append("Warning: tokens that were deleted after the backup will work again.")
         }
