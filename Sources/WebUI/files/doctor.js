@@ -26,6 +26,8 @@ export function notice(now) {
 
 const current = () => known.secret === token.get() ? known : { at: 0 }
 
+export const hasLooked = () => current().at > 0
+
 /** Worst first. */
 export const findings = () => current().report?.Findings ?? []
 

@@ -27,7 +27,7 @@ function told(row, here, areMany = false) {
   if (!row.Name && row.Count > 1) return [many(row.Count, `more ${row.Kind}`), ` ${row.Action}`]
   if (row.Kind === 'check') {
     const owner = row.Service && row.Service !== here ? [' of ', link(toService(row.Service), row.Service)] : null
-    return [row.Name, owner, ` ${states[row.After]?.[+areMany] ?? (row.Action === 'changed' ? row.After : row.Action)}`]
+    return [row.Name.replace(/^_nomad-check-(\w{8})\w+$/, "Nomad's check $1"), owner, ` ${states[row.After]?.[+areMany] ?? (row.Action === 'changed' ? row.After : row.Action)}`]
   }
   if (row.Kind === 'node') return [link(toNode(row.Node), row.Node) ?? 'The node', ` ${row.Action === 'found' && !row.Before ? 'answers' : registered[row.Action] ?? row.Action}`, tail]
   if (row.Kind === 'service') return [link(toService(row.Service || row.Name), row.Service || row.Name) ?? 'The service', ` ${registered[row.Action] ?? row.Action}`, row.Before && row.After && `, version ${row.Before} → ${row.After}`, tail]

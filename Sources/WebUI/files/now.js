@@ -1,6 +1,6 @@
 // Now: what is wrong, since when, and who is hit by it.
 
-import { diagnosis, examine, findings } from './doctor.js'
+import { diagnosis, examine, findings, hasLooked } from './doctor.js'
 import { count, h, many, patch, sign, skyline } from './dom.js'
 import { headline, sky, stateOf, troubled, words } from './health.js'
 import { axis, birth, past, prior, roots } from './past.js'
@@ -36,7 +36,7 @@ export function open(main, signal) {
       // The latest failure first. `sort` keeps what fails before what warns.
       all.sort((a, b) => (a.state === 'critical' ? 0 : 1) - (b.state === 'critical' ? 0 : 1) || +(b.since?.at ?? 0) - +(a.since?.at ?? 0))
       const isHidden = isPartial && !overview.ServiceCount
-      const text = !all.length && findings().length ? trouble() : isHidden ? 'Nothing that you may see' : headline(all, isPartial)
+      const text = !all.length && findings().length ? trouble() : isHidden ? 'Nothing that you may see' : all.length || isPartial || hasLooked() ? headline(all, isPartial) : 'All checks pass'
       const failing = all.filter(cause => cause.state === 'critical').length
       this.title = failing ? `${count(failing)} failing` : text
       this.heard = text

@@ -109,7 +109,7 @@ export function traffic(signal, name, changed) {
   let rates
   let problem = '', isCounting = false
 
-  follow(`internal/ui/service-topology/${encodeURIComponent(name)}?kind=${hasMetrics ? '' : '&traffic'}`, value => {
+  follow(`internal/ui/service-topology/${encodeURIComponent(name)}?kind=&traffic`, value => {
     near = value
     if (!hasMetrics && !isCounting && (near.Upstreams.length || near.Downstreams.length)) {
       isCounting = true
