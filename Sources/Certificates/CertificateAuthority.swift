@@ -83,8 +83,8 @@ public struct CertificateAuthority: Sendable {
     static let namePrefix = "Serai RPC CA "
     private static let lifetime: Int64 = 100 * 365 * UnixSeconds.day
 
-    /// All CAs of a cluster have the same name. The first one allows no CA below it, but one of its own name does not count
-    /// (RFC 5280 §4.2.1.9). Go counts it all the same, so later CAs have no such limit.
+    /// All CAs of a cluster have the same name, and each may sign its successor. Versions up to 0.3.0 allow no CA below the
+    /// first one. One of the same name does not count there (RFC 5280 §4.2.1.9), but Go counts it all the same.
     private static func certificate(
         of secret: ClusterSecret, _ key: PublicKey, signer: PrivateKey
     ) throws(CertificatesError) -> Certificate {
@@ -99,7 +99,7 @@ public struct CertificateAuthority: Sendable {
                 notBefore: secret.createdAt.adding(seconds: -UnixSeconds.day).rawValue,
                 notAfter: secret.createdAt.adding(seconds: Self.lifetime).rawValue,
                 extensions: [
-                    .authority(pathLength: secret.number == 1 ? 0 : nil),
+                    .authority(pathLength: nil),
                     .usage([.certificateSigning, .revocationListSigning]),
                     .subjectKey(key.identifier),
                 ] + (secret.number == 1 ? [] : [.authorityKey(signer.publicKey.identifier)]),

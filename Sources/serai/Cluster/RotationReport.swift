@@ -93,6 +93,10 @@ struct RotationReport {
 
               - Left behind: \(self.list(without)). Give each a new join token, and keep its data directory.
             """
+        let go = """
+
+                Programs in Go, such as Nomad, can't connect any more if theirs is from version 0.3.0 or older.
+            """
         return """
             The cluster has key \(number). The old CA and all older join tokens are refused.
 
@@ -100,7 +104,7 @@ struct RotationReport {
               - Save DATA/cluster.key of a server in a safe place. It opens all backups; the old file opens no new one.
               - Make new join tokens on a server: serai cluster token -role agent -key DATA/cluster.key
               - Give the new ca.pem to clients of HTTPS, and restart Envoys that use grpc_tls. They trust the old CA until then.\
-            \(without.isEmpty ? "" : left)
+            \(number == 2 ? go : "")\(without.isEmpty ? "" : left)
 
             Whoever has the old key and an older backup still has the secrets in it:
               - Replace the tokens of access control, and the secrets of auth methods and inline certificates.

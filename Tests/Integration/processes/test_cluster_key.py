@@ -1,11 +1,11 @@
 # takes: 70 s
-# needs: envoy
+# needs: envoy, consul
 """The cluster's key and its CA are replaced under load, with the commands of docs/guides/cluster-key.md."""
 
 import json
 
 import pages
-from harness import Load, eventually, request, tls_context
+from harness import ROOT, Load, eventually, request, run, tls_context
 from keys import has_only_the_newest_key, key_status, new_join_token, steady_load, web_and_api
 from terminal import Terminal
 
@@ -51,6 +51,11 @@ def test_no_request_fails_and_the_old_key_ends(cluster, mesh, folder):
     for node in cluster.nodes:
         for trusted in (old_ca, both, server.ca_file.read_text()):
             assert request(f"{node.url}/v1/status/leader", tls=tls_context(trusted)).ok
+    # Go checks a chain more strictly than OpenSSL.
+    (folder / "old.pem").write_text(old_ca)
+    consul = run(ROOT / "scripts/fetch-debian", "consul").stdout.strip()
+    variables = cluster.agent().environment() | {"CONSUL_CACERT": str(folder / "old.pem")}
+    assert "api" in run(consul, "catalog", "services", env=variables).stdout
 
     # This Envoy knows only the old CA, and must connect again.
     web.node.kill()
