@@ -79,7 +79,27 @@ public struct CertificateVerifier: Sendable {
         return (identity, UnixSeconds(leaf.notAfter).adding(seconds: self.clockSkew), AuthorityID(authority))
     }
 
-    private static let chainLengthMax = 4
+    /// True if the chain is that of a server, and leads over cross certificates to a CA that is trusted here. Then a majority of
+    /// the servers has replaced this CA. The chain is public, so this says nothing about who has shown it.
+    public func provesReplacement(chainDER: [[UInt8]]) -> Bool {
+        guard case .authorities(let trusted) = self.trust, chainDER.count <= Self.chainLengthMax,
+            let chain = try? chainDER.map(Self.parse), let leaf = chain.first,
+            let identity = try? Self.identity(of: leaf), identity.role == .server, identity.clusterID == self.clusterID
+        else { return false }
+        var signed: Certificate = leaf
+        // The second one is the new CA's own certificate.
+        for cross in chain.dropFirst(2) {
+            guard case .authority = try? cross.extensions.basicConstraints(), signed.isSigned(by: cross.publicKey),
+                !trusted.contains(where: { $0.publicKey == cross.publicKey })
+            else { return false }
+            if trusted.contains(where: { cross.isSigned(by: $0.publicKey) }) { return true }
+            signed = cross
+        }
+        return false
+    }
+
+    /// Released versions refuse longer chains.
+    public static let chainLengthMax = 4
     private static let certificateBytesMax = 16 * 1024
 
     static func parse(_ der: [UInt8]) throws(CertificatesError) -> Certificate {
@@ -121,7 +141,11 @@ public struct CertificateVerifier: Sendable {
         case .pin(let pin):
             for der in chainDER.dropFirst() {
                 let certificate = try Self.parse(der)
-                if publicKeyHash(certificate.publicKey) == pin { return [certificate] }
+                guard publicKeyHash(certificate.publicKey) == pin else { continue }
+                // A cross certificate has the key of an earlier CA.
+                if self.claimedNumber(in: chainDER) ?? 0 <= 1 || AuthorityID(certificate).number > 0 {
+                    return [certificate]
+                }
             }
             if self.claimedNumber(in: chainDER) ?? 0 > 1 {
                 throw .untrustedCertificate(

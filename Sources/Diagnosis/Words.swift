@@ -62,9 +62,13 @@ package enum Words {
     }
 
     /// The host of `host:port` or `[host]:port`.
-    static func host(of address: String) -> String {
+    package static func host(of address: String) -> String {
         let host: Substring = address.lastIndex(of: ":").map { address[..<$0] } ?? address[...]
         return String(host.hasPrefix("[") ? host.dropFirst().dropLast() : host)
+    }
+
+    package static func rejoin(in folder: String) -> String {
+        "sudo serai operator raft rejoin -data-dir \(self.quoted(folder))"
     }
 
     static let start: String = "sudo systemctl start serai"

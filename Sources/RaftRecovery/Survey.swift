@@ -66,6 +66,8 @@ package struct Survey: Codable, Sendable {
     package var isRemoved = false
     /// The addresses at which a server refuses the one who asks.
     package var refusing: [String] = []
+    /// The addresses at which a server is from before a recovery, or has a key that was replaced.
+    package var outdated: [String] = []
 
     package init() {}
 
@@ -79,6 +81,7 @@ package struct Survey: Codable, Sendable {
         self.servers = answers.flatMap(\.servers).filter { seen.insert($0.id).inserted }.sorted { $0.name < $1.name }
         self.isRemoved = answers.contains(where: \.isRemoved)
         self.refusing = answers.flatMap(\.refusing).sorted()
+        self.outdated = answers.flatMap(\.outdated).sorted()
     }
 
     private static func ask(_ address: String, _ pool: PeerPool) async -> Survey {
@@ -96,6 +99,9 @@ package struct Survey: Codable, Sendable {
             if case .refused(_, let reason) = error {
                 survey.refusing = [address]
                 survey.isRemoved = reason.contains("was removed from the cluster")
+                if reason.contains("is from before") { survey.outdated = [address] }
+            } else if case .unreachable(_, let reason) = error, reason.contains("of this cluster, which was replaced") {
+                survey.outdated = [address]
             }
         }
         return survey

@@ -21,8 +21,18 @@ public final class TransportSecurity: Sendable {
         let client: NIOSSLContext
     }
 
+    /// What this node knows of a server's CA that is newer than its own.
+    public enum NewerAuthority: Sendable {
+        /// This node trusts it already.
+        case trusted
+        /// A CA of this node has signed it. So the cluster has gone on without this node.
+        case proven
+        /// Nothing proves what the server says.
+        case claimed
+    }
+
     private let current: NIOLockedValueBox<Contexts>
-    private let newer = AsyncStream.makeStream(of: Bool.self, bufferingPolicy: .bufferingNewest(1))
+    private let newer = AsyncStream.makeStream(of: NewerAuthority.self, bufferingPolicy: .bufferingNewest(8))
     private let now: @Sendable () -> UnixSeconds
     private let refusal: @Sendable (NodeIdentity) -> String?
     private let clusterLevel: @Sendable () -> UInt32
@@ -96,9 +106,9 @@ public final class TransportSecurity: Sendable {
     /// True if this node has got a certificate of another CA since the handshake.
     func hasChangedAuthority(since peer: VerifiedPeer) -> Bool { self.credentials.keyNumber != peer.ownKey }
 
-    /// Has an element after a connection has failed because the server has a newer CA than this node. It is true if this node
-    /// trusts that CA. If not, nothing proves what the server says. Only one task may read this.
-    public var newerAuthorities: AsyncStream<Bool> { self.newer.stream }
+    /// Has an element after a connection has failed because the server has a newer CA than this node. Only one task may read
+    /// this.
+    public var newerAuthorities: AsyncStream<NewerAuthority> { self.newer.stream }
 
     /// Call this when a connection to a server has failed.
     /// - Parameter isDistrusted: the server has refused this node's certificate.
@@ -106,8 +116,8 @@ public final class TransportSecurity: Sendable {
     func noteFailure(with peer: VerifiedPeer, isDistrusted: Bool) -> String? {
         if self.hasChangedAuthority(since: peer) { return nil }
         let isTrusted = isDistrusted && peer.identity?.role == .server && peer.authority?.number ?? 0 > peer.ownKey
-        guard isTrusted || peer.claimsNewerKey else { return nil }
-        self.newer.continuation.yield(isTrusted)
+        guard let newer = isTrusted ? .trusted : peer.newerAuthority else { return nil }
+        self.newer.continuation.yield(newer)
         let role = self.identity.role
         return role == .server && isTrusted ? nil : Self.adviceAfterNewKey(for: role)
     }
@@ -129,9 +139,11 @@ public final class TransportSecurity: Sendable {
             let leaf = try NIOSSLCertificate(bytes: credentials.certificateDER, format: .der)
             let authority = try NIOSSLCertificate(bytes: credentials.caDER, format: .der)
             let key = try NIOSSLPrivateKey(bytes: Array(credentials.key.pem.utf8), format: .pem)
-            // Send the CA certificate, too, because a joining agent knows only its hash.
+            let crosses = try credentials.crossCertificatesDER.prefix(CertificateVerifier.chainLengthMax - 2)
+                .map { try NIOSSLCertificate(bytes: $0, format: .der) }
+            // A joining agent knows only the hash of the CA. Cross certificates tell a server that its key was replaced.
             var server = TLSConfiguration.makeServerConfiguration(
-                certificateChain: [.certificate(leaf), .certificate(authority)], privateKey: .privateKey(key))
+                certificateChain: ([leaf, authority] + crosses).map { .certificate($0) }, privateKey: .privateKey(key))
             server.trustRoots = .certificates([authority])
             // TLS accepts clients without a certificate, because joining agents have none. `AcceptorHandler` closes a
             // connection without a verified certificate before it reads any data, unless the client uses the bootstrap
@@ -179,7 +191,7 @@ final class VerifiedPeer: Sendable {
         /// The peer showed no certificate, or the handshake has not reached that point.
         case unknown
         case verified(NodeIdentity, acceptedUntil: UnixSeconds, AuthorityID)
-        case failed(String, claimsNewerKey: Bool)
+        case failed(String, TransportSecurity.NewerAuthority?)
     }
 
     private let outcome = NIOLockedValueBox(Outcome.unknown)
@@ -191,16 +203,20 @@ final class VerifiedPeer: Sendable {
     func verify(
         _ certificates: [NIOSSLCertificate], with verifier: CertificateVerifier, now: UnixSeconds
     ) -> NIOSSLVerificationResult {
+        var chain: [[UInt8]] = []
         do {
-            let found = try verifier.check(chainDER: try certificates.map { try $0.toDERBytes() }, now: now)
+            chain = try certificates.map { try $0.toDERBytes() }
+            let found = try verifier.check(chainDER: chain, now: now)
             self.outcome.withLockedValue {
                 $0 = .verified(found.identity, acceptedUntil: found.acceptedUntil, found.authority)
             }
             return .certificateVerified
         } catch {
-            self.outcome.withLockedValue {
-                $0 = .failed("\(error)", claimsNewerKey: error as? CertificatesError == .keyReplaced)
+            var newer: TransportSecurity.NewerAuthority?
+            if error as? CertificatesError == .keyReplaced {
+                newer = verifier.provesReplacement(chainDER: chain) ? .proven : .claimed
             }
+            self.outcome.withLockedValue { $0 = .failed("\(error)", newer) }
             return .failed
         }
     }
@@ -220,9 +236,9 @@ final class VerifiedPeer: Sendable {
         return authority
     }
 
-    var claimsNewerKey: Bool {
-        guard case .failed(_, let claims) = self.outcome.withLockedValue({ $0 }) else { return false }
-        return claims
+    var newerAuthority: TransportSecurity.NewerAuthority? {
+        guard case .failed(_, let newer) = self.outcome.withLockedValue({ $0 }) else { return nil }
+        return newer
     }
 
     var failure: String? {

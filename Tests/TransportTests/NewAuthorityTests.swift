@@ -68,6 +68,23 @@ import Units
         await server.stop()
     }
 
+    @Test func onlyAServersChainToTheOwnCAProvesAReplacement() throws {
+        func proves(_ role: NodeRole, _ secret: ClusterSecret, crosses: Int = 2) throws -> Bool {
+            let shown = try self.credentials(role, secret)
+            let chain = [shown.certificateDER, shown.caDER] + shown.crossCertificatesDER.prefix(crosses)
+            return try CertificateAuthority(self.cluster.secret).verifier.provesReplacement(chainDER: chain)
+        }
+        let twice = try self.done.replacing().advanced().advanced()
+        #expect(try proves(.server, self.done) && proves(.server, twice))
+        #expect(try !proves(.server, twice, crosses: 1) && !proves(.server, self.done, crosses: 0))
+        #expect(try !proves(.agent, self.done) && !proves(.server, self.sharing))
+        let (own, new) = (try self.credentials(.server, self.cluster.secret), try self.credentials(.server, self.done))
+        for wrong in [own.caDER, own.certificateDER, new.caDER] {
+            #expect(try !own.verifier().provesReplacement(chainDER: [new.certificateDER, new.caDER, wrong]))
+            #expect(try !own.verifier().provesReplacement(chainDER: [own.certificateDER, new.caDER, wrong]))
+        }
+    }
+
     @Test(arguments: [false, true])
     func aConnectionUnderTheOldCAIsClosedAndTheAgentIsToldWhatToDo(_ trustsNewCA: Bool) async throws {
         let server = try await TestServer(self.cluster, credentials: self.credentials(.server, self.sharing))
@@ -76,7 +93,7 @@ import Units
         try server.security.update(self.credentials(.server, self.done))
         try await eventually("no connection is left") { server.listener.peers.isEmpty }
         try await eventually("the advice") { client.failures.contains { $0.contains("cluster token -role agent") } }
-        #expect(await client.security.newerAuthorities.first { _ in true } == trustsNewCA)
+        #expect(await client.security.newerAuthorities.first { _ in true } == (trustsNewCA ? .trusted : .proven))
         client.pool.shutdown()
         await server.stop()
     }

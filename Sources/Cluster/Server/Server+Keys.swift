@@ -90,9 +90,15 @@ extension Server: KeyRotationPorts, KeyAccess {
 
     /// Follows other servers that went on with a replacement while this one was away. Runs until cancelled.
     func followNewerKeys() async {
-        var hasTold = false
-        for await isTrusted in self.security.newerAuthorities {
-            guard isTrusted else {
+        var (hasTold, hasHalted): (Bool, Bool) = (false, false)
+        for await newer in self.security.newerAuthorities {
+            // Servers that were lost before a recovery could elect a leader among themselves, and never hear of the recovery.
+            if newer == .proven, self.isRunning, !hasHalted {
+                hasHalted = true
+                self.halt("the cluster's key was replaced without this server")
+                self.logger.warning("this server serves nothing until it has the cluster's new key")
+            }
+            guard newer == .trusted else {
                 if !hasTold { self.logger.error("\(TransportSecurity.adviceAfterNewKey(for: .server))") }
                 hasTold = true
                 continue

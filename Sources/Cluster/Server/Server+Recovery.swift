@@ -76,9 +76,11 @@ extension Server {
         }
     }
 
-    /// The threads of the storage go on, so the data directory stays locked.
-    private func halt(for successor: Generation) {
-        self.loop.halt("this server is from before \(successor)")
+    private func halt(for successor: Generation) { self.halt("this server is from before \(successor)") }
+
+    /// Stops serving for good. The threads of the storage go on, so the data directory stays locked.
+    func halt(_ reason: String) {
+        self.loop.halt(reason)
         self.watches.publish([], at: self.loop.published.withLock { $0.registry.appliedIndex }, everything: true)
         for address in self.pool.addresses { self.pool.close(address) }
     }
@@ -104,16 +106,17 @@ extension Server {
 
     /// For `serai doctor`: this server if it is from before a recovery, or those that the leader has last found.
     package var recoveryRemarks: Remarks {
-        let names =
-            self.generations.successor != nil
-            ? [self.identity.nodeName] : self.life.withLock { $0.returned }.map(\.name)
+        let returned = self.life.withLock { $0.returned }
+        let names = self.generations.successor != nil ? [self.identity.nodeName] : returned.map(\.name)
         guard let newest = self.generations.newest, !names.isEmpty else { return Remarks(findings: [], notes: []) }
+        let key = " If the cluster's key was replaced since, first give it a new join token, and restart it."
         let finding = Finding(
             "server-outdated", .warning, subjects: names,
-            summary: "A server from before \(newest) runs, and is refused.",
-            remedy:
-                "Run this on that server. It then joins as a new one. If it has version 0.3.0 or older, upgrade it first.",
-            command: "serai operator raft rejoin -data-dir DATA")
+            summary: "The cluster refuses \(Words.list(names)), whose log is from before \(newest).",
+            remedy: "The command makes such a server join as a new one. With version 0.3.0 or older, upgrade it first."
+                + (self.authority.secret.hasOlderKeys ? key : ""),
+            command: Words.command(
+                Words.rejoin(in: self.settings.dataDirectory), on: returned.map { Words.host(of: $0.address) }))
         return Remarks(findings: [finding], notes: [])
     }
 
@@ -133,7 +136,7 @@ extension Server {
             let former = own.former.filter { old in !members.contains { $0.address == old.address } }
             let survey = await Survey(of: former.map(\.address), through: self.pool)
             PeerSearch(self).close(Set(former.map(\.address)))
-            returned = survey.refusing.compactMap { address in former.first { $0.address == address } }
+            returned = survey.outdated.compactMap { address in former.first { $0.address == address } }
         }
     }
 
@@ -148,6 +151,8 @@ extension Server {
             guard let (file, request) = taken else { continue }
             var answer: OperatorAnswer? = .failed("the server has restarted, or has waited too long: try again")
             switch request {
+            case .look where self.generations.successor == nil && self.loop.published.withLock { $0.halted != nil }:
+                answer = .failed("nothing was changed: " + TransportSecurity.adviceAfterNewKey(for: .server))
             case .look:
                 let situation = await self.situation()
                 ticket = (.random(in: 1 ... .max), SystemClock.now() + .seconds(60))

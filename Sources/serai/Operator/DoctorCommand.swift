@@ -51,16 +51,27 @@ struct DoctorCommand: AsyncParsableCommand {
                 client, "The agent at \(client.base) does not answer in time.",
                 remedy: "Ask another node with -http-addr. If this one hangs, restart it on its machine.",
                 command: "sudo systemctl restart serai")
-        case .failure(let error):
-            let reason: Substring = "\(error)".prefix { $0 != "\n" }
-            return Self.failure(
-                client, "\(reason).",
-                remedy:
-                    "Start Serai on that machine, or ask another node with -http-addr. For HTTPS, -ca-file names the CA.",
-                command: "sudo systemctl start serai")
+        case .failure(let error): return Self.noAnswer("\(error)".prefix { $0 != "\n" }, client)
         case .success(let reply):
             return (reply.status == 200 ? try? reply.decoded(Report.self) : nil) ?? Self.refusal(reply, client)
         }
+    }
+
+    private static func noAnswer(_ reason: Substring, _ client: APIClient) -> Report {
+        let base: String = "\(client.base)"
+        let secure: String = Words.quoted(base.replacing("http://", with: "https://"))
+        let advice: (remedy: String, command: String) =
+            if reason.contains("certificate") {
+                (
+                    "The agent runs. Name the cluster's CA, and an address that its certificate has.",
+                    "serai doctor -http-addr \(secure) -ca-file /run/serai/ca.pem"
+                )
+            } else if reason.contains("closed the connection"), !base.hasPrefix("https://") {
+                ("The port may speak HTTPS.", "serai doctor -http-addr \(secure) -ca-file /run/serai/ca.pem")
+            } else {
+                ("Start Serai on that machine, or ask another node with -http-addr.", "sudo systemctl start serai")
+            }
+        return self.failure(client, "\(reason).", remedy: advice.remedy, command: advice.command)
     }
 
     private static func refusal(_ reply: AgentReply, _ client: APIClient) -> Report {

@@ -180,7 +180,8 @@ struct RaftRejoin: AsyncParsableCommand {
         guard server.situation.successor != nil else {
             throw CommandFailure(
                 "Error! This server knows of no recovery after its log. Nothing was changed. If there was one, start this "
-                    + "server, let it reach the recovered one, and try again.")
+                    + "server, let it reach the recovered one, and try again. If the cluster's key was replaced since, it needs a new "
+                    + "join token first: its log says how.")
         }
         let path = try await server.putLogAside()
         if self.format == .json { return Output.line(try JSONText.of(["OldLog": path])) }

@@ -38,6 +38,9 @@ struct RemainingServer {
                 guard case .situation(var situation, let ticket) = answer else { throw Self.failure(answer) }
                 situation.own?.place = directory
                 return RemainingServer(directory: directory, situation: situation, ticket: ticket)
+            } catch StorageError.invalid(let text) where text.hasPrefix("there is no raft.db") {
+                throw CommandFailure(
+                    "Error! \(directory): \(text). Name the data_dir of a server: client agents have no log.")
             } catch let error as StorageError {
                 throw CommandFailure("Error! \(directory): \(error)")
             }

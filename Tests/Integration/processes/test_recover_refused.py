@@ -52,6 +52,10 @@ def test_a_server_that_missed_a_new_key_does_not_take_the_others_for_lost(folder
         cluster.leader().serai("cluster", "rotate-key", "-force")
         late.start(wait=False)
         eventually(lambda: late.logged(told))
+        eventually(lambda: late.logged("serves nothing"))
+        for verb in ("recover", "rejoin"):
+            assert told in raft(verb, late, check=False).stderr
+        late.kill()
         is_not_recovered_running_or_stopped(late, others)
 
 

@@ -1,8 +1,10 @@
-# takes: 70 s
+# takes: 110 s
 """A recovery keeps the key, so servers from before it have valid certificates. They must not win agents or servers."""
 
+import doctor
 import pytest
 from harness import PRODUCTION, SERAI, Cluster, eventually, run, stays
+from keys import new_join_token
 
 OUTDATED = "this server is from before the recovery"
 FOLLOWS = "this agent follows the recovery"
@@ -62,6 +64,31 @@ def test_an_agent_leaves_lost_servers_that_have_a_leader_and_never_goes_back(clu
     stays(lambda: [server.known_leader() for server in lost], lambda leaders: not any(leaders), seconds=3)
     refused = run(SERAI, "operator", "raft", "recover", "-data-dir", lost[0].data, "-allow-data-loss", check=False)
     assert refused.returncode and "raft rejoin" in refused.stderr
+
+
+def test_lost_servers_stop_although_they_have_missed_a_new_key(cluster):
+    cluster.expect("key was replaced", "which was replaced")
+    *lost, survivor = cluster.servers
+    for server in lost:
+        server.kill()
+    recover(survivor)
+    reads(cluster.agent(), "side", 0)
+    survivor.serai("cluster", "rotate-key")
+    for server in lost:
+        server.start(wait=False)
+    eventually(lambda: all(server.logged("serves nothing until it has the cluster's new key") for server in lost))
+    stays(lambda: [server.known_leader() for server in lost], lambda leaders: not any(leaders), seconds=3)
+    assert not lost[0].ask("/v1/kv/side?stale").ok
+    doctor.finds(lost[0], "node-refused", Command="cluster token -role server")
+    finding = doctor.finds(cluster.agent(), "server-outdated", *lost, Remedy="new join token")
+    assert all(server.name in finding["Summary"] and server.host in finding["Command"] for server in lost)
+
+    lost[0].kill()
+    new_join_token(survivor, "server", lost[0])
+    lost[0].start(wait=False)
+    finding = doctor.finds(lost[0], "node-refused", Command="raft rejoin")
+    run(SERAI, *finding["Command"].split()[2:])
+    reads(lost[0], "side", 0)
 
 
 def test_of_two_recoveries_the_later_one_wins(cluster):
