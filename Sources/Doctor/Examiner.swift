@@ -37,7 +37,8 @@ package final class Examiner: Sendable {
         self.check = check
         self.authority = authority
         self.checks = checks
-        self.machine = MachineTests(folder: check.folder)
+        // The log may have a disk of its own.
+        self.machine = MachineTests(folder: "\(check.folder)/raft")
     }
 
     /// Notes the changes of the leader, and forgets agents that have gone. Runs until cancelled.
@@ -61,6 +62,7 @@ package final class Examiner: Sendable {
         var standing: ServerStanding = self.server.raftStanding
         standing.version = SeraiVersion.number
         standing.uptime = now.since(self.started).inMilliseconds
+        standing.behind = min(standing.behind, standing.uptime)
         standing.wallTime = SystemClock.wallMilliseconds
         standing.newLeaders = self.newLeaders.withLock { $0 }
             .filter { now.since($0.at).inMilliseconds < ServerStanding.memory }.map(\.name)
@@ -93,6 +95,7 @@ package final class Examiner: Sendable {
         (found.links, found.stalled, found.catalog) = await (links, stalled, catalog ?? nil)
         (found.fastestSync, found.diskFailure) = await (disk.fastest?.inMilliseconds, disk.failure)
         found.remarks = await remarks
+        found.load = MachineTests.load
         found.troubles[self.server.identity.nodeName] = await own
         self.addAgents(to: &found)
         return found

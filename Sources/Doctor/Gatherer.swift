@@ -98,7 +98,7 @@ package struct Gatherer: DoctorAccess {
             return .success(try await self.node.call(request, at: address, timeout: end.since(SystemClock.now())))
         } catch {
             let isClosed: Bool = if case .connectionLost = error { true } else { error == .shutDown }
-            guard isClosed, retries > 0 else { return .failure(CallFailure(error)) }
+            guard isClosed, retries > 0 else { return .failure(CallFailure(error, of: self.node.identity)) }
             return await self.call(request, at: address, until: end, retries: retries - 1)
         }
     }

@@ -74,6 +74,12 @@ final class MachineTests: Sendable {
         }
     }
 
+    /// The load average of the last minute, for each processor.
+    static var load: Int? {
+        var average: Double = 0
+        return getloadavg(&average, 1) == 1 ? Int(average) / max(1, sysconf(Int32(_SC_NPROCESSORS_ONLN))) : nil
+    }
+
     private static func onThread<Value: Sendable>(_ body: @escaping @Sendable () -> Value) async -> Value {
         await withCheckedContinuation { continuation in
             _ = WorkerThread(name: "serai-doctor") { continuation.resume(returning: body()) }

@@ -1,3 +1,4 @@
+import Certificates
 import ClusterAPI
 import Diagnosis
 import Protocol
@@ -64,6 +65,21 @@ package enum DoctorQuestions {
 }
 
 extension CallFailure {
+    /// Between nodes, a refusal is only a text. `GenerationGate`, `Ledger` and `TransportSecurity` write these.
+    init(_ error: TransportError, of caller: LocalIdentity) {
+        self.init(error)
+        guard case .refused = error else { return }
+        // The caller's own refusal of a server has the same texts, with that server's name.
+        let node: String = "node \(caller.nodeName) (\(NodeID(uuid: caller.nodeUUID) ?? .none))"
+        let oldKey: Refusal = .oldKey(role: caller.role.rawValue)
+        let signs: [(text: String, refusal: Refusal)] = [
+            ("server \(caller.nodeName) is from before", .beforeRecovery),
+            ("\(node) was shut out", .shutOut(id: caller.nodeUUID)), ("\(node) was removed", .removed),
+            ("key was replaced without this node", oldKey), ("key was replaced, and \(caller.nodeName) has", oldKey),
+        ]
+        self.refusal = signs.first { self.reason.contains($0.text) }?.refusal
+    }
+
     init(_ error: TransportError) {
         switch error {
         case .unreachable(_, let reason): self.init(reason, isClosed: reason == "connection refused")

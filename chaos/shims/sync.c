@@ -4,7 +4,8 @@
 //
 // The file holds a number of milliseconds that each fsync and fdatasync takes longer, or "fail": each fails with EIO, and
 // the time of the first whose file's path has SYNC_FATAL in it, in nanoseconds by the monotonic clock, is written into
-// /path.failed. A file that is missing or empty changes nothing.
+// /path.failed. A file that is missing or empty changes nothing. With SYNC_ONLY, only the files whose paths have that
+// text are concerned.
 
 #define _GNU_SOURCE
 #include <dlfcn.h>
@@ -33,12 +34,17 @@ static int obey(void) {
     return 0;
 }
 
+static int has_in_path(int descriptor, const char *text) {
+    char link[64], path[4096] = {0};
+    snprintf(link, sizeof link, "/proc/self/fd/%d", descriptor);
+    return readlink(link, path, sizeof path - 1) >= 0 && strstr(path, text);
+}
+
 static void note_failure(int descriptor) {
     const char *path = getenv("SYNC_CONTROL"), *fatal = getenv("SYNC_FATAL");
-    char link[64], synced[4096] = {0}, name[4096], text[32];
+    char name[4096], text[32];
     struct timespec now;
-    snprintf(link, sizeof link, "/proc/self/fd/%d", descriptor);
-    if (!fatal || readlink(link, synced, sizeof synced - 1) < 0 || !strstr(synced, fatal)) return;
+    if (!fatal || !has_in_path(descriptor, fatal)) return;
     if (!path || snprintf(name, sizeof name, "%s.failed", path) >= (int)sizeof name) return;
     int file = open(name, O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, 0600);
     if (file < 0) return;
@@ -50,7 +56,8 @@ static void note_failure(int descriptor) {
 
 static int sync_by(const char *name, int descriptor) {
     int (*real)(int) = (int (*)(int))dlsym(RTLD_NEXT, name);
-    if (obey()) {
+    const char *only = getenv("SYNC_ONLY");
+    if ((!only || has_in_path(descriptor, only)) && obey()) {
         note_failure(descriptor);
         errno = EIO;
         return -1;

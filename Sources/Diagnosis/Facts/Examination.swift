@@ -10,6 +10,8 @@ package struct Examination: Sendable, Equatable, Codable {
     package var diskFailure: String?
     /// The share of the time in which the process did not run although it had work, in percent.
     package var stalled: Int = 0
+    /// The machine's load average of the last minute, for each processor.
+    package var load: Int?
     /// The names of the client agents that have renewed their lease here in the last 5 s.
     package var leases: [String] = []
     /// How far the clocks of these agents are ahead of this server's.

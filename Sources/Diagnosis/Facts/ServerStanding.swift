@@ -58,7 +58,14 @@ package struct ServerStanding: Sendable, Equatable, Codable {
 
 /// Why a call to a server has failed.
 package struct CallFailure: Error, Sendable, Equatable, Codable {
+    /// Why a server wants nothing to do with the node that calls.
+    package enum Refusal: Sendable, Equatable, Codable {
+        case beforeRecovery, shutOut(id: String), removed
+        case oldKey(role: String)
+    }
+
     package var reason: String
+    package var refusal: Refusal?
     /// True if the machine answers that nothing listens at the port.
     package var isClosed: Bool
 

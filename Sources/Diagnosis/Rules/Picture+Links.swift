@@ -55,16 +55,31 @@ extension Picture {
                 return
                     "from \(link.from.name) to \(link.to.name), \(loss) in \(Words.count(link.facts.answered, "call"))"
             },
-            Self.finding(
-                "link-slow", slow, "The network between servers is slow",
-                remedy:
-                    "Move the servers closer together. If this is normal for them, raise -last-contact-threshold of "
-                    + "serai operator autopilot set-config above twice that time.",
-                command: ping
-            ) { "from \($0.from.name) to \($0.to.name), a call takes \(Words.time(milliseconds: $0.facts.fastest))" },
+            Self.slowness(of: slow, ping: ping),
             self.agentLinks,
         ]
         return findings.compactMap { $0 }
+    }
+
+    /// A machine with a high load answers late, too.
+    private static func slowness(of links: [Link], ping: (Link) -> String) -> Finding? {
+        func times(_ link: Link) -> String {
+            "from \(link.from.name) to \(link.to.name), a call takes \(Words.time(milliseconds: link.facts.fastest))"
+        }
+        let ends: [Server] = links.flatMap { [$0.from, $0.to] }
+        guard let busy = ends.first(where: { $0.examination?.load ?? 0 >= 4 }), let load = busy.examination?.load else {
+            return self.finding(
+                "link-slow", links, "The network between servers is slow",
+                remedy:
+                    "Move the servers closer together. If this is normal for them, raise -last-contact-threshold of "
+                    + "serai operator autopilot set-config above twice that time.",
+                command: ping, times)
+        }
+        return self.finding(
+            "link-slow", links, "Calls between servers are slow",
+            remedy:
+                "The likely cause is the load of \(busy.name): \(load) for each processor. Stop what else runs there.",
+            command: { _ in Words.command("top -b -n 1", on: [busy.host]) }, times)
     }
 
     private static func finding(

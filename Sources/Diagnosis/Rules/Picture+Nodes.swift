@@ -137,7 +137,7 @@ extension Picture {
             Advice(
                 code: "token-refused", headline: "The catalog lacks services, because their tokens are refused, of",
                 remedy: "Register them with a token that has service:write for their names. The agent tries again "
-                    + "within 30 s.",
+                    + "within 30 s. A job of Nomad gets new tokens by nomad job restart -reschedule.",
                 command: "serai acl status")
         case .ownTokenRefused:
             Advice(

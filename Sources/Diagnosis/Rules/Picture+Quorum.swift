@@ -1,14 +1,17 @@
 // Which servers are there, and whether one of them leads.
 extension Picture {
     var quorumFindings: [Finding] {
-        if let finding = self.noServer(subjects: [self.seen.node]) { return [finding] }
+        if let finding = self.refusal(subjects: [self.seen.node]) ?? self.noServer(subjects: [self.seen.node]) {
+            return [finding]
+        }
         guard self.hasLeader else { return [self.noLeader(naming: \.name)] }
         return [self.unreachableServers, self.fewVoters, self.unstableLeader].compactMap { $0 }
     }
 
     /// The same without the names of nodes.
     var publicFinding: Finding? {
-        self.noServer(subjects: []) ?? (self.hasLeader ? nil : self.noLeader(naming: \.member.address))
+        self.refusal(subjects: []) ?? self.noServer(subjects: [])
+            ?? (self.hasLeader ? nil : self.noLeader(naming: \.member.address))
     }
 
     private func noServer(subjects: [String]) -> Finding? {

@@ -103,7 +103,8 @@ struct ClusterRotateKey: AsyncParsableCommand {
         let names = status.waiting.isEmpty ? "" : " It waits for \(RotationReport.list(status.waiting.map(\.node)))."
         return CommandFailure(
             "The replacement is not finished after \(self.timeout), and the old key still works.\(names) The leader goes on "
-                + "by itself. Run this command again to follow it, or with -force to go on without the missing nodes.",
+                + "by itself. Run this command again to follow it, or with -force to go on without the missing nodes. "
+                + "serai doctor says what is wrong with them.",
             code: 2)
     }
 

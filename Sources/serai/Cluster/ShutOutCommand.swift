@@ -51,7 +51,7 @@ struct ClusterShutOut: AsyncParsableCommand {
     private static func show(_ nodes: [ListedShutOut]) {
         if nodes.isEmpty { return Output.error("No node is shut out.") }
         let rows = nodes.map { node in
-            let tokens = node.tokens.map { "\($0.id) (\($0.state))" } + (node.hasUsedJWT ? ["a JWT"] : [])
+            let tokens = node.tokens.map { "\($0.id) (\($0.state.rawValue))" } + (node.hasUsedJWT ? ["a JWT"] : [])
             return [
                 node.node.isEmpty ? "-" : node.node, node.id, node.role.rawValue,
                 node.isRefused ? node.time : "not removed yet",
@@ -88,7 +88,8 @@ struct ClusterShutOut: AsyncParsableCommand {
         }
         let services = Set(nodes.flatMap(\.services)).sorted().map(\.debugDescription)
         steps.append(
-            "Its disk has its ACL tokens and those of its services. Delete them:\n    serai acl token delete -id ACCESSOR"
+            "Its disk has its ACL tokens and those of its services. Find their accessors, and delete them:\n"
+                + "    serai acl token list\n    serai acl token delete -id ACCESSOR"
         )
         if !services.isEmpty {
             steps.append(

@@ -8,7 +8,7 @@ import uuid
 import doctor
 import pages
 import pytest
-from harness import Token, eventually
+from harness import SERAI, Token, eventually, run
 from terminal import Terminal
 
 PAGE = pages.read("docs/guides/doctor.md")
@@ -78,6 +78,25 @@ def test_dead_agents_are_one_finding(cluster, reader):
     doctor.finds(cluster.servers[0], "agent-unreachable", *cluster.agents, token=reader, only=True)
     cluster.start()
     doctor.is_well(cluster.servers[0], reader)
+
+
+def test_a_node_that_is_shut_out_is_told_how_to_come_back(cluster, reader):
+    cluster.expect("shut out")
+    agent = cluster.agent(2)
+    cluster.leader().serai("cluster", "shut-out", agent.name)
+    finding = doctor.finds(agent, "node-refused", token=reader, only=True, Summary="an operator has shut it out")
+    cluster.leader().serai(*finding["Command"].split()[1:])
+    doctor.is_well(cluster.agent(), reader)
+    eventually(lambda: agent.get("/v1/catalog/node/agent-2"), seconds=90)
+
+
+@pytest.mark.parametrize("flaw", ["no CA", "no TLS"])
+def test_a_mistake_about_tls_does_not_blame_the_agent(cluster, flaw):
+    variables = cluster.agent().environment() | {"CONSUL_CACERT": ""}
+    if flaw == "no TLS":
+        variables["CONSUL_HTTP_ADDR"] = cluster.agent().url.replace("https", "http")
+    done = run(SERAI, "doctor", env=variables, check=False)
+    assert done.returncode == 2 and f"-http-addr {cluster.agent().url} -ca-file" in done.stdout
 
 
 def test_without_a_leader_and_without_servers(cluster):

@@ -1,22 +1,27 @@
-# takes: 60 s
+# takes: 130 s
 """`serai doctor` when something is behind or near its end: a server, a backup, the mesh's CA."""
 
 import shutil
-import struct
+import time
 
 import doctor
-from backups import into
+from backups import into, wait_for_more
 from harness import PRODUCTION, SERAI, Cluster, eventually, run
 
 
-def test_a_server_that_does_not_vote_yet(folder):
-    with Cluster(folder, PRODUCTION.sized(3, 1)) as cluster:
-        agent = cluster.agent()
-        agent.serai("operator", "autopilot", "set-config", "-server-stabilization-time=1h")
-        new = cluster.add("server")
-        new.start()
-        doctor.finds(agent, "server-lagging", new, only=True, Summary="does not vote yet")
-        agent.serai("operator", "autopilot", "set-config", "-server-stabilization-time=1s")
+def test_a_server_that_needs_long_for_a_snapshot(folder):
+    with Cluster(folder, PRODUCTION.sized(3, 1), {"raft": {"snapshot_threshold": 20, "trailing_logs": 5}}) as cluster:
+        agent, late = cluster.agent(), next(one for one in cluster.servers if one is not cluster.leader())
+        late.kill()
+        eventually(lambda: agent.put("/v1/kv/colour", 0))
+        for value in range(300):
+            agent.put("/v1/kv/colour", value)
+        library = f"LD_PRELOAD={doctor.shim('sync', folder)}"
+        late.program = ["env", library, f"SYNC_CONTROL={folder}/sync", "SYNC_ONLY=raft/snapshots/", SERAI]
+        (folder / "sync").write_text("15000")
+        late.start(wait=False)
+        doctor.finds(agent, "server-lagging", late, Summary="entries behind")
+        (folder / "sync").unlink()
         doctor.is_well(agent)
 
 
@@ -43,18 +48,16 @@ def test_a_server_that_starts_from_a_copy_of_its_data_directory(folder):
 
 def test_backups_that_stop_without_a_failure(folder):
     cluster = Cluster(folder, PRODUCTION.sized(3, 0))
-    (folder / "clock").write_bytes(bytes(8))
     for server in cluster.servers:
-        server.config |= into(folder / "backups", "10m")
-        server.program = ["env", f"LD_PRELOAD={doctor.shim('clock', folder)}", f"CLOCK_CONTROL={folder}/clock", SERAI]
+        server.config |= into(folder / "backups", "1s")
     with cluster:
         last, *others = cluster.servers
-        eventually(lambda: "Last" in last.get("/v1/operator/backups?stale"), seconds=90)
+        wait_for_more(last)
         for server in others:
             server.kill()
-        with (folder / "clock").open("r+b") as file:
-            file.write(struct.pack("q", 3600))
-        doctor.finds(last, "backup-old", Summary="The last good backup is 1h")
+        # A backup is old after two intervals and a minute.
+        time.sleep(60)
+        doctor.finds(last, "backup-old", Summary="One is due every 1s")
         for server in others:
             server.start(wait=False)
         assert "The last good backup" in str(doctor.is_well(last))

@@ -61,9 +61,9 @@ def test_the_disks_of_a_server_and_of_an_agent_fill_up(cluster, reader):
 
 def test_a_server_that_cannot_write_its_test_file(cluster, reader):
     server = follower(cluster)
-    (server.data / "doctor.tmp").mkdir()
+    (server.data / "raft/doctor.tmp").mkdir()
     doctor.finds(cluster.agent(), "disk-failing", server, token=reader, only=True, Summary="is a directory")
-    (server.data / "doctor.tmp").rmdir()
+    (server.data / "raft/doctor.tmp").rmdir()
     doctor.is_well(cluster.agent(), reader)
 
 
@@ -82,6 +82,11 @@ def test_a_damaged_log_is_named_until_the_leader_has_restored_it(cluster, reader
     cluster.expect("are missing on its disk", "damaged")
     damaged, leader = follower(cluster), cluster.leader()
     other = next(server for server in cluster.servers if server not in (damaged, leader))
+    # A clean stop moves the server's id from the write-ahead log into the database. Without it, this is a new server.
+    damaged.stop()
+    damaged.start()
+    leader.put("/v1/kv/late", 1)
+    assert damaged.get("/v1/kv/late?raw") == 1
     for server in (damaged, leader):
         server.kill()
     (damaged.data / "raft/promise").write_bytes(b"?" * (damaged.data / "raft/promise").stat().st_size)

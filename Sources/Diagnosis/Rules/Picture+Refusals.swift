@@ -1,0 +1,52 @@
+// The servers run, and refuse the node that was asked.
+extension Picture {
+    func refusal(subjects: [String]) -> Finding? {
+        let refusals: [CallFailure.Refusal] = self.failedCalls.compactMap(\.failure.refusal)
+        // One server that refuses may be the one that is wrong.
+        guard let refusal = refusals.first, !self.hasLeader || self.seen.outcomes[""] != nil && self.isCutOffByKey
+        else {
+            return nil
+        }
+        let advice: (why: String, remedy: String, command: String) = self.advice(after: refusal)
+        return Finding(
+            "node-refused", .critical, subjects: subjects,
+            summary: "The servers refuse \(subjects.first ?? "this node"), because \(advice.why).",
+            remedy: advice.remedy,
+            command: advice.command)
+    }
+
+    /// Servers with a replaced key may have elected a leader among themselves.
+    private var isCutOffByKey: Bool { self.failedCalls.contains { $0.failure.refusal == .oldKey(role: "server") } }
+
+    private func advice(after refusal: CallFailure.Refusal) -> (why: String, remedy: String, command: String) {
+        var folder: String = "/var/lib/serai"
+        if case .answered(let own) = self.seen.outcomes[""] { folder = own.standing.folder }
+        return switch refusal {
+        case .beforeRecovery:
+            (
+                "its log is from before a recovery", "Run this here. The server then joins as a new one.",
+                Words.rejoin(in: folder)
+            )
+        case .shutOut(let id):
+            (
+                "an operator has shut it out",
+                "A rebuilt machine joins with an empty data directory and a new join token. After a mistake, run this on "
+                    + "another node.", "serai cluster shut-out -undo \(Words.quoted(id))"
+            )
+        case .removed:
+            (
+                "it was removed from the cluster",
+                "Stop it, move its data directory aside, and start it with a join token. Make the token on another node.",
+                "serai cluster token -role server"
+            )
+        case .oldKey(let role):
+            (
+                "the cluster's key was replaced without it",
+                "Make a join token on another node, and put it into the join_token_file of this one. "
+                    + (role == "server"
+                        ? "Then restart it." : "With auto_config, give it the new ca.pem and a JWT instead.")
+                    + " Keep its data directory.", "serai cluster token -role \(role)"
+            )
+        }
+    }
+}
