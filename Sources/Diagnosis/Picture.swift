@@ -13,6 +13,7 @@ struct Picture {
         var name: String { self.member.name }
         var host: String { Words.host(of: self.member.address) }
         var isStarved: Bool { self.examination?.stalled ?? 0 >= Examination.starved }
+        var isOverloaded: Bool { self.examination?.load ?? 0 >= 4 }
 
         func link(to other: Server) -> LinkFacts? { self.examination?.links.first { $0.to == other.member.id } }
     }

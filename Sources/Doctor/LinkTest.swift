@@ -36,6 +36,8 @@ struct LinkTest {
         var request: PeerRequest = DoctorQuestions.status
         request.token = String(repeating: "-", count: 4_096)
         var isBroken: Bool = false
+        var times: [UInt64] = []
+        defer { link.pauses = times.count { $0 >= link.fastest + 200 } }
         while link.answered < Self.calls {
             let sent: Instant = SystemClock.now()
             guard sent < began + (link.answered < 3 ? Self.longestTime : Self.usualTime) else { return }
@@ -49,6 +51,7 @@ struct LinkTest {
                 let time: UInt64 = SystemClock.now().since(sent).inMilliseconds
                 link.fastest = link.answered == 0 ? time : min(link.fastest, time)
                 link.answered += 1
+                times.append(time)
                 link.knowsLeader = !response.status.leaderAddress.isEmpty
                 if isBroken { link.breaks += 1 }
                 isBroken = false

@@ -106,6 +106,16 @@ import Testing
         #expect(ward.found == ["link-lossy s1,s2", "link-slow s2,s3"])
     }
 
+    @Test func pausesAndSlowCallsOfAnOverloadedMachineDoNotBlameTheNetwork() {
+        var ward = Ward()
+        ward.link("s1", "s2") { ($0.answered, $0.pauses) = (20, 2) }
+        #expect(ward.found == ["link-lossy s1,s2"])
+        ward.examination("s2") { $0.load = 4 }
+        #expect(ward.found == [])
+        ward.link("s1", "s2") { $0.fastest = 150 }
+        #expect(ward.report.findings.map(\.command) == ["ssh 10.0.0.2 top -b -n 1"])
+    }
+
     @Test func aStarvedServerExplainsItsDiskItsLinksAndItsLag() {
         var ward = Ward()
         ward.examination("s2") { ($0.stalled, $0.fastestSync) = (90, 200) }

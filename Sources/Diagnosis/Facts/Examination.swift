@@ -46,6 +46,8 @@ package struct LinkFacts: Sendable, Equatable, Codable {
     package var fastest: UInt64 = 0
     /// The packets that TCP had to send again meanwhile.
     package var lostPackets: Int = 0
+    /// The calls that took 200 ms longer than the fastest. TCP waits at least so long before it sends a lost packet again.
+    package var pauses: Int?
     /// How often the connection broke between two answers.
     package var breaks: Int = 0
     package var failure: CallFailure?

@@ -7,6 +7,15 @@ extension Picture {
 
         var pair: Set<String> { [self.from.member.id, self.to.member.id] }
 
+        /// TCP sometimes sends a packet again on a sound network.
+        var losesPackets: Bool { self.facts.lostPackets >= max(2, self.facts.answered / 10) }
+
+        /// Behind a relay of TCP, lost packets show only as pauses. Those of a busy machine say nothing about the network.
+        var stalls: Bool {
+            let isCalm: Bool = [self.from, self.to].allSatisfy { $0.examination?.stalled == 0 && !$0.isOverloaded }
+            return isCalm && self.facts.pauses ?? 0 >= 2
+        }
+
         /// A connection may look open for 10 s after it has died, so a test of the other direction counts more.
         var worksBack: Bool {
             if let back = self.to.link(to: self.from) { return back.answered > 0 }
@@ -23,9 +32,8 @@ extension Picture {
             }
         }
         let dead: [Link] = links.filter { $0.facts.answered == 0 }
-        // TCP sometimes sends a packet again on a sound network.
         let lossy: [Link] = links.filter {
-            $0.facts.answered > 0 && ($0.facts.breaks > 0 || $0.facts.lostPackets >= max(2, $0.facts.answered / 10))
+            $0.facts.answered > 0 && ($0.facts.breaks > 0 || $0.losesPackets || $0.stalls)
         }
         let explained: Set<Set<String>> = Set((dead + lossy).map(\.pair))
         // A busy machine delays some calls, but not all.
@@ -50,8 +58,13 @@ extension Picture {
                 remedy: "Look for a bad cable, a full line or a rate limit.", command: ping
             ) { link in
                 let loss: String =
-                    link.facts.breaks > 0
-                    ? "the connection broke" : "\(Words.count(link.facts.lostPackets, "packet")) were lost"
+                    if link.facts.breaks > 0 {
+                        "the connection broke"
+                    } else if link.losesPackets {
+                        "\(Words.count(link.facts.lostPackets, "packet")) were lost"
+                    } else {
+                        "there were \(link.facts.pauses ?? 0) pauses of 200 ms or more"
+                    }
                 return
                     "from \(link.from.name) to \(link.to.name), \(loss) in \(Words.count(link.facts.answered, "call"))"
             },
@@ -67,7 +80,7 @@ extension Picture {
             "from \(link.from.name) to \(link.to.name), a call takes \(Words.time(milliseconds: link.facts.fastest))"
         }
         let ends: [Server] = links.flatMap { [$0.from, $0.to] }
-        guard let busy = ends.first(where: { $0.examination?.load ?? 0 >= 4 }), let load = busy.examination?.load else {
+        guard let busy = ends.first(where: \.isOverloaded), let load = busy.examination?.load else {
             return self.finding(
                 "link-slow", links, "The network between servers is slow",
                 remedy:
