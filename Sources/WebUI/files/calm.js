@@ -1,6 +1,7 @@
 // What Now shows while all is well: the last day, the last failure, and what runs out next.
 
 import { followJournal, get } from './api.js'
+import { mayRead } from './doctor.js'
 import { h } from './dom.js'
 import { moment } from './history.js'
 import { absences } from './past.js'
@@ -25,7 +26,7 @@ export function calm(signal, changed) {
   let cluster, roots
 
   followJournal('kind=check,node&since=24h', most, value => { rows = value; changed() }, signal)
-  get('operator/servers', signal).then(({ value }) => { cluster = value; changed() }, () => {})
+  mayRead().then(may => may && get('operator/servers', signal).then(({ value }) => { cluster = value; changed() }, () => {}))
   get('connect/ca/roots', signal).then(({ value }) => { roots = value.Roots; changed() }, () => {})
 
   return nodes => {

@@ -38,9 +38,7 @@ async function look() {
   isLooking = true
   setTimeout(() => end.abort(new Error('nothing came within 20 s.')), 20_000)
   try {
-    // A refused request would be a line in the log and in the audit file, each time.
-    const may = document.documentElement.dataset.access !== 'on' || current().report || await mayRead()
-    if (may) report = (await get('operator/doctor', end.signal, secret)).value
+    if (await mayRead()) report = (await get('operator/doctor', end.signal, secret)).value
     else why = lacking()
   } catch (error) {
     why = error.status === 403 ? lacking() : error.status === 404 ? () => 'This agent or its servers are too old for serai doctor. Upgrade them.'
@@ -51,8 +49,8 @@ async function look() {
   redraw()
 }
 
-/** Without an answer, the look itself will tell. */
-const mayRead = () => send('POST', 'internal/acl/authorize', '[{"Resource":"operator","Access":"read"}]')
+/** Asks for `operator:read` first, because each refused request is a line in the log. Without an answer, the request will tell. */
+export const mayRead = async () => document.documentElement.dataset.access !== 'on' || current().report || send('POST', 'internal/acl/authorize', '[{"Resource":"operator","Access":"read"}]')
   .then(({ value }) => value[0].Allow, error => error.status !== 403)
 const lacking = () => () => ['What serai doctor finds needs a token with the right ', h('code', {}, 'operator:read'), '.']
 
