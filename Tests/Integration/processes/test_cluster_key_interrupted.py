@@ -2,14 +2,23 @@
 # needs: envoy
 """The leader and the command are killed at each step of a new key, under load."""
 
+import contextlib
+import time
+
 from harness import eventually
 from keys import has_only_the_newest_key, key_status, rotate_in_background, steady_load, web_and_api
 
 
 def block(file):
     """The node can't replace this file until the returned folder is removed. That holds the replacement at its step."""
-    (folder := file.with_name(f"{file.name}.tmp")).mkdir()
-    return folder
+    folder = file.with_name(f"{file.name}.tmp")
+    # The node may be writing the file just now.
+    for _ in range(1000):
+        with contextlib.suppress(FileExistsError):
+            folder.mkdir()
+            return folder
+        time.sleep(0.02)
+    raise FileExistsError(folder)
 
 
 def follower(cluster):
