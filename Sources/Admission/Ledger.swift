@@ -23,7 +23,7 @@ package struct Ledger: Sendable {
 
     // MARK: - Revoked tokens
 
-    /// All tokens that were made until this time are revoked. The id of a token has no room for a later time than the filter's.
+    /// All tokens that were made until this time are revoked. Times in the far future are ignored: they would overflow.
     var cutoff: UInt64? {
         self.registry.documents(Revocation.kind, withPrefix: Revocation.allPrefix)
             .compactMap { UInt64($0.name.dropFirst(Revocation.allPrefix.count)) }.filter { $0 < 1 << 47 }.max()

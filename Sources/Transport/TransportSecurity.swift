@@ -21,7 +21,7 @@ public final class TransportSecurity: Sendable {
         let client: NIOSSLContext
     }
 
-    /// What this node knows of a server's CA that is newer than its own.
+    /// A server has shown a newer CA than this node's. This says how far the node can trust that CA.
     public enum NewerAuthority: Sendable {
         /// This node trusts it already.
         case trusted

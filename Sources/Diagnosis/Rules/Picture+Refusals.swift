@@ -2,7 +2,7 @@
 extension Picture {
     func refusal(subjects: [String]) -> Finding? {
         let refusals: [CallFailure.Refusal] = self.failedCalls.compactMap(\.failure.refusal)
-        // One server that refuses may be the one that is wrong.
+        // If there is a leader, the server that refuses is probably the faulty one.
         guard let refusal = refusals.first, !self.hasLeader || self.seen.outcomes[""] != nil && self.isCutOffByKey
         else {
             return nil
