@@ -16,7 +16,7 @@ ACL ?=
 PROXY ?= envoy
 
 .PHONY: debug up down mesh-demo platform platform-down \
-    test test-nomad test-providers test-platform verify chaos bench simulate acceptance lint format pictures package dist \
+    test test-nomad test-providers test-platform test-migration verify chaos bench bench-agents simulate acceptance lint format pictures package dist \
     build build-all needs-build needs-test needs-bench needs-chaos clean
 
 debug: needs-build
@@ -81,6 +81,11 @@ test-platform: needs-test build
 	@.ci/need containernetworking-plugins iptables
 	Tests/Integration/platform/run
 
+# A real Consul cluster moves to Serai, while Patroni, Vault and others use it.
+test-migration: needs-test build
+	$(SWIFT) build -c release --product judge
+	Tests/Integration/migration/run
+
 # `test`, and slower tests that rarely find anything.
 verify: test needs-chaos
 	@.ci/need protobuf-compiler
@@ -93,11 +98,18 @@ chaos: needs-chaos build
 	$(SWIFT) build -c release --product judge
 	chaos/run standard
 
+# What many client agents cost their servers. It needs root, and a megabyte of memory for each agent.
+bench-agents: AGENTS = 1000
+bench-agents: needs-test build
+	$(SWIFT) build -c release --product fleet
+	packaging/build binary
+	SERAI=$(CURDIR)/.build/dist/serai Benchmarks/agents --agents $(AGENTS)
+
 # Measures the program of the packages. It is linked statically, which makes it faster and smaller than the one for tests.
 bench: needs-bench build
 	$(SWIFT) build -c release --product load
 	packaging/build binary
-	@export SERAI=$(CURDIR)/.build/dist/serai; status=0; for part in run discovery mesh; do Benchmarks/$$part || status=$$?; done; \
+	@export SERAI=$(CURDIR)/.build/dist/serai; status=0; for part in run discovery production mesh; do Benchmarks/$$part || status=$$?; done; \
 	    exit $$status
 
 simulate: needs-build

@@ -49,6 +49,8 @@ let modules: [Module] = [
     Module(name: "APIModel", imports: ["Units", "JSON"]),
     Module(name: "PersistentMap", imports: ["Units"], testsCompute: true),
     Module(name: "TextFiles"),
+    Module(name: "MessagePack"),
+    Module(name: "ConsulRecords", imports: ["JSON", "MessagePack"], tested: false),
     Module(name: "Pattern"),
     Module(name: "Filter", imports: ["Pattern"]),
     Module(name: "HCL", imports: ["JSON"], optimized: false),
@@ -65,7 +67,7 @@ let modules: [Module] = [
         name: "PreparedQueries", imports: ["Units", "Pattern", "Registry", "MeshPolicy"], testImports: ["Protocol"]),
     Module(
         name: "AccessPolicy",
-        imports: ["Units", "Filter", "HCL", "Protocol", "Registry", "PreparedQueries", "MeshPolicy"]),
+        imports: ["Units", "JSON", "Filter", "HCL", "Protocol", "Registry", "PreparedQueries", "MeshPolicy"]),
     Module(
         name: "Replica", imports: ["Units", "PersistentMap", "Protocol", "Raft", "Registry"],
         products: [deque, protobuf], testsCompute: true),
@@ -77,6 +79,7 @@ let modules: [Module] = [
     Module(name: "Processes", imports: ["Units"], optimized: false),
     Module(name: "Threads", imports: ["Units"], products: [nioCore], testProducts: [nioPosix]),
     Module(name: "Allocator", tested: false, kind: .c),
+    Module(name: "CDescriptors", tested: false, kind: .c),
     Module(name: "CFaultVFS", tested: false, kind: .c),
     Module(name: "CZlib", tested: false, kind: .system(package: "zlib1g-dev")),
     Module(name: "Gzip", imports: ["CZlib"], products: [nioCore], tested: false),
@@ -115,6 +118,10 @@ let modules: [Module] = [
     Module(
         name: "ServerDiscovery", imports: ["Units", "TextFiles", "JSON", "Processes", "Transport", "WebClient", "AWS"],
         products: [nioCore, logging], optimized: false),
+    Module(
+        name: "ConsulGossip", imports: ["Units", "MessagePack", "Cryptography"],
+        products: [nioCore, nioPosix, logging],
+        optimized: false),
     // interface
     Module(
         name: "ClusterAPI", imports: ["Cryptography", "Units", "Protocol", "Registry", "AccessPolicy", "Certificates"]),
@@ -163,10 +170,11 @@ let modules: [Module] = [
     Module(
         name: "Views", imports: ["Units", "Protocol", "Registry", "Certificates", "ClusterAPI"],
         products: [logging], tested: false),
+    Module(name: "Leases", imports: ["Units", "Registry"]),
     Module(
         name: "Cluster",
         imports: [
-            "Diagnosis", "KeyRotation", "Views",
+            "Diagnosis", "KeyRotation", "Views", "Leases",
             "Cryptography", "Units", "Protocol", "Raft", "Registry", "AccessPolicy", "Replica", "Threads", "Storage",
             "Certificates", "Transport", "ClusterAPI", "Journal", "Authentication", "RaftRecovery",
             "Audit", "Admission",
@@ -220,6 +228,12 @@ let modules: [Module] = [
             "Authentication",
         ],
         tested: false, optimized: false),
+    Module(
+        name: "ConsulTakeover",
+        imports: [
+            "Units", "JSON", "APIModel", "Cryptography", "Certificates", "ConsulGossip", "ClusterAPI", "LocalAgent",
+            "CDescriptors", "ConsulRecords",
+        ], products: [nioCore], optimized: false),
     // front ends
     Module(name: "WebUI", tested: false, kind: .c),
     Module(
@@ -281,11 +295,26 @@ let modules: [Module] = [
             "ClusterAPI", "LocalAgent", "WebUI", "HTTPAPI", "MeshRoutes",
         ],
         products: [nioCore], tested: false),
+    // It reads Consul's records with the decoders of the routes.
+    Module(
+        name: "ConsulImport",
+        imports: [
+            "Units", "JSON", "MessagePack", "ConsulRecords", "HCL", "Protocol", "Registry", "MeshPolicy",
+            "PreparedQueries", "AccessPolicy", "Cryptography", "Certificates", "ClusterAPI", "Authentication",
+            "SnapshotArchive", "RestorePreview", "HTTPAPI", "ACLRoutes", "QueryRoutes",
+        ], products: [nioCore]),
+    Module(
+        name: "Migration",
+        imports: [
+            "Units", "JSON", "Protocol", "Registry", "MeshPolicy", "PreparedQueries", "AccessPolicy", "Cryptography",
+            "Certificates", "Transport", "WebClient", "ConsulGossip", "ClusterAPI", "Authentication", "RestorePreview",
+            "HTTPAPI", "ConsulRecords", "ConsulImport",
+        ], products: [nioCore, nioPosix, nioSSL, logging], testImports: ["MessagePack"]),
     Module(
         name: "AllRoutes",
         imports: [
             "AccessPolicy", "LocalAgent", "HTTPAPI", "ACLRoutes", "AgentRoutes", "MeshRoutes", "OperatorRoutes",
-            "QueryRoutes", "UIRoutes", "Doctor",
+            "QueryRoutes", "UIRoutes", "Doctor", "Migration",
         ],
         tested: false, optimized: false),
     Module(
@@ -307,7 +336,7 @@ let modules: [Module] = [
             "Units", "TextFiles", "JSON", "APIModel", "Pattern", "HCL", "Registry", "MeshPolicy", "AccessPolicy",
             "Replica",
             "Storage", "Certificates", "WebClient", "HealthChecks", "ClusterAPI", "Audit", "LocalAgent", "HTTPAPI",
-            "DNSServer", "AWS", "Backups", "ServerDiscovery", "VaultCA", "AutoConfig",
+            "DNSServer", "AWS", "Backups", "ServerDiscovery", "VaultCA", "AutoConfig", "ConsulTakeover",
         ], products: [nioCore, nioSSL], tested: false, optimized: false),
     Module(
         name: "Agent",
@@ -318,7 +347,8 @@ let modules: [Module] = [
             "HealthChecks", "IdentityProviders", "ClusterAPI", "Audit", "Authentication", "MeshCA", "Cluster",
             "ServerDiscovery", "Diagnosis", "Doctor", "Backups", "Admission",
             "LocalAgent", "Xds", "SnapshotArchive", "HTTPAPI", "AgentRoutes", "MeshRoutes", "OperatorRoutes",
-            "AllRoutes", "DNSServer", "AgentConfig", "VaultCA", "AutoConfig",
+            "AllRoutes", "DNSServer", "AgentConfig", "VaultCA", "AutoConfig", "RestorePreview", "ConsulGossip",
+            "ConsulTakeover", "ConsulImport", "Migration",
         ],
         products: [nioCore, nioPosix, nioHTTP1, nioSSL, logging],
         testImports: ["APIModel", "Compatibility"], optimized: false),
@@ -334,6 +364,13 @@ let modules: [Module] = [
             "AgentConfig", "Terminal",
         ], products: [arguments, nioCore, nioPosix, logging], optimized: false),
     Module(
+        name: "MigrationCommands",
+        imports: [
+            "Units", "JSON", "Processes", "Storage", "Certificates", "APIClient", "ConsulGossip", "ClusterAPI",
+            "LocalAgent", "RestorePreview", "ConsulTakeover", "ConsulImport", "Migration", "AgentConfig", "Agent",
+            "Terminal",
+        ], products: [arguments, nioPosix, logging], tested: false),
+    Module(
         name: "serai",
         imports: [
             "Units", "TextFiles", "JSON", "Pattern", "HCL", "Protocol", "Raft", "Registry", "MeshPolicy",
@@ -342,7 +379,7 @@ let modules: [Module] = [
             "AWS", "Backups", "RestorePreview", "Admission",
             "Processes", "Allocator", "Gzip", "Storage", "Certificates", "WebClient", "APIClient", "ClusterAPI",
             "Audit", "Cluster", "LocalAgent", "SnapshotArchive", "SidecarProxy", "AgentConfig", "Agent", "Terminal",
-            "MeshCommands",
+            "MeshCommands", "ConsulImport", "MigrationCommands",
         ],
         products: [arguments, nioCore, nioPosix, nioHTTP1, nioSSL, protobuf, logging],
         testImports: ["Compatibility", "HTTPAPI"], optimized: false, kind: .executable),
@@ -361,7 +398,7 @@ let modules: [Module] = [
         imports: [
             "Units", "APIModel", "Protocol", "Raft", "Registry", "AccessPolicy", "Replica", "Storage", "FaultDisk",
             "Transport", "ClusterAPI", "Authentication", "Views", "Cluster", "LocalAgent", "HTTPAPI", "ACLRoutes",
-            "Linearizability", "RaftInvariants",
+            "Linearizability", "RaftInvariants", "Leases",
         ],
         products: [protobuf, nioCore, nioHTTP1, logging], testsCompute: true, skipsAccessChecks: true),
     Module(
@@ -371,6 +408,13 @@ let modules: [Module] = [
     Module(
         name: "rows", imports: ["Units", "Protocol", "Registry"], products: [arguments], tested: false,
         kind: .executable),
+    Module(
+        name: "fleet",
+        imports: [
+            "Units", "JSON", "APIModel", "Protocol", "Registry", "AccessPolicy", "ClusterAPI", "Authentication",
+            "Cluster", "LocalAgent",
+        ],
+        products: [nioPosix, logging, arguments], tested: false, optimized: false, kind: .executable),
     Module(
         name: "load", imports: ["EnvoyProtocol", "WebClient", "GRPC"],
         products: [nioCore, nioPosix, histogram, arguments, protobuf], tested: false, kind: .executable),
@@ -408,7 +452,7 @@ for module in modules where wanted?.contains(module.name) ?? true {
     let path =
         module.name == "EnvoyProtocol"
         ? "Sources/Protocol/Generated/Envoy"
-        : ["load", "rows"].contains(module.name) ? "Benchmarks/\(module.name)" : "Sources/\(module.name)"
+        : ["fleet", "load", "rows"].contains(module.name) ? "Benchmarks/\(module.name)" : "Sources/\(module.name)"
     switch module.kind {
     case .library:
         let excluded = module.name == "Protocol" ? ["Schemas", "generate", "Generated/Envoy"] : []
@@ -464,6 +508,8 @@ if Context.environment["SERAI_FUZZ"] != nil {
         ("Filter", nil, ["Pattern"]),
         ("Cryptography", nil, ["COpenSSL", "Units"]),
         ("TextFiles", nil, []),
+        ("MessagePack", nil, []),
+        ("ConsulRecords", nil, ["JSON", "MessagePack"]),
         ("Certificates", nil, ["Cryptography", "Units", "TextFiles", "Protocol"]),
         ("AccessPolicy", ["Login/AuthMethodSettings.swift"], []),
         (
@@ -504,6 +550,7 @@ if Context.environment["SERAI_FUZZ"] != nil {
         ("dns", ["Units", "DNSCodec"]),
         ("hcl", ["Units", "TextFiles", "HCL"]),
         ("filter", ["Units", "Filter"]),
+        ("consul", ["Units", "JSON", "MessagePack", "ConsulRecords"]),
         ("der", ["Units", "Cryptography"]),
         ("x509", ["Units", "Cryptography", "Certificates"]),
         ("jwt", ["Units", "Cryptography", "Certificates", "AccessPolicy", "IdentityProviders"]),

@@ -5,7 +5,7 @@ local prefix = "/v1/kv/wrk/" .. tostring(os.time()) .. "/"
 
 request = function()
     number = number + 1
-    return wrk.format("PUT", prefix .. number, { ["Content-Length"] = "128" }, value)
+    return wrk.format("PUT", prefix .. number, nil, value)
 end
 
 response = function(status, headers, body)

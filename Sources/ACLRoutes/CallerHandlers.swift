@@ -28,7 +28,11 @@ enum CallerHandlers {
         if view.registry.accessIndex < UInt64(request.query[CallerQuestions.since]) ?? 0 {
             view = try await api.view(.default)
         }
-        let outdated = callers.outdated(proofs, rightAt: UInt64(request.query[CallerQuestions.rightAt]) ?? 0, in: view)
+        let index: UInt64 = UInt64(request.query[CallerQuestions.rightAt]) ?? 0
+        guard
+            let outdated = await OneProcessor.shared.run({ [view] in callers.outdated(proofs, rightAt: index, in: view)
+            })
+        else { throw .clientGone }
         if !outdated.isEmpty {
             api.logger.debug(
                 "an agent knows tokens that have ended or changed",
@@ -44,7 +48,12 @@ enum CallerHandlers {
             APIResponse.json(request, mark: mark) { writer in writer.object { _ in } }.with(AccessMode.header, mode)
         }
         guard let believed = request.query.first(AccessMode.parameter), believed != mode else {
-            return try await api.read(request, { $0.accessChanges }, reply)
+            let lines = request.body.readableBytesView.split(separator: 0x0A, maxSplits: TokenProof.mostInQuestion)
+            guard request.isFromAgent, request.query.has(CallerQuestions.only), lines.count <= TokenProof.mostInQuestion
+            else { return try await api.read(request, { $0.accessChanges }, reply) }
+            let accessors: [String] = lines.map { String(decoding: $0, as: UTF8.self) }
+            let known: UInt64 = UInt64(request.query["index"]) ?? 0
+            return try await api.read(request, { $0.accessChanges(ofTokens: accessors, after: known) }, reply)
         }
         // This server has started with other settings than the agent knows.
         if request.onlyParks { return .undecided }
@@ -52,4 +61,12 @@ enum CallerHandlers {
         let changes = view.registry.accessChanges
         return reply(changes.value, ReadHeaders(view, index: changes.index))
     }
+}
+
+/// After the change of a common policy, thousands of agents ask at once. The other processors stay free for leases and requests.
+private actor OneProcessor {
+    static let shared: OneProcessor = OneProcessor()
+
+    /// Nil if the task was cancelled while it waited.
+    func run<Value: Sendable>(_ work: @Sendable () -> Value) -> Value? { Task.isCancelled ? nil : work() }
 }

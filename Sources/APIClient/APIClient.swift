@@ -49,10 +49,26 @@ public struct APIClient: AgentAPI {
     public func respond(
         _ method: HTTPVerb, _ path: String, query: [(String, String?)], body: [UInt8]?, timeout: TimeAmount
     ) async throws -> AgentReply {
+        try await self.respond(method, path, query: query, timeout: timeout) { request in
+            if let body { request.body = ByteBuffer(bytes: body) }
+        }
+    }
+
+    /// The same with a body that is read while it is sent.
+    public func respond(
+        _ method: HTTPVerb, _ path: String, query: [(String, String?)] = [], upload: Upload, timeout: TimeAmount
+    ) async throws -> AgentReply {
+        try await self.respond(method, path, query: query, timeout: timeout) { $0.upload = upload }
+    }
+
+    private func respond(
+        _ method: HTTPVerb, _ path: String, query: [(String, String?)], timeout: TimeAmount,
+        fill: (inout WebRequest) -> Void
+    ) async throws -> AgentReply {
         let client = try self.connections.client()
         do {
             var request = try self.request(method, path, query)
-            if let body { request.body = ByteBuffer(bytes: body) }
+            fill(&request)
             request.timeout = timeout
             let reply = try await Self.collect(try await client.send(request), upTo: Self.bodyMax)
             self.observe(reply)

@@ -82,7 +82,7 @@ extension LogCommand {
         case .register, .deregister, .sessionDestroy, .batch: true
         case .txn(let txn): txn.ops.contains { if case .kv? = $0.kind { false } else { true } }
         case .kvPut, .kvDelete, .sessionCreate, .documentPut, .documentDelete, .stateHash, .restoreBegin, .restoreChunk,
-            .restoreCommit, .setFeatureLevel, .revokeNode, nil:
+            .restoreCommit, .setFeatureLevel, .revokeNode, .copy, nil:
             false
         }
     }

@@ -84,7 +84,7 @@ struct CommandNeeds {
             self.change(query: delete.name)
         // These are written by the cluster itself, or by routes that have checked the rights of their kind.
         case .documentPut, .documentDelete, .stateHash, .restoreBegin, .restoreChunk, .restoreCommit,
-            .setFeatureLevel, .revokeNode, nil:
+            .setFeatureLevel, .revokeNode, .copy, nil:
             self.ask(.write(.operator))
         }
     }

@@ -1,3 +1,4 @@
+import JSON
 import Registry
 import Units
 
@@ -16,6 +17,23 @@ extension Registry {
     public var accessChanges: Answer<Shown<UInt64>> {
         let index = self.accessIndex
         return Answer(value: Shown(index), index: index, watch: Self.accessWatch)
+    }
+
+    /// The same for somebody who knows only these tokens. The index stays at `known` while their rights are unchanged, so the
+    /// logins and policies of others wake nobody.
+    public func accessChanges(ofTokens accessors: [String], after known: UInt64) -> Answer<Shown<UInt64>> {
+        guard known > 0, known <= self.accessIndex else { return self.accessChanges }
+        var sources: RightsSources = RightsSources(self)
+        for accessor in accessors { sources.add(token: accessor) }
+        let index: UInt64 = sources.lastChange > known ? self.accessIndex : known
+        return Answer(value: Shown(index), index: index, watch: sources.watch)
+    }
+
+    /// Nothing that the token's rights come from has changed after this index.
+    public func lastAccessChange(ofToken accessor: String) -> UInt64 {
+        var sources: RightsSources = RightsSources(self)
+        sources.add(token: accessor)
+        return sources.lastChange
     }
 
     /// The keys to watch for changes of `accessIndex`.
@@ -46,4 +64,61 @@ extension AccessRefusal {
     /// The token is unknown, like many others from the same address. The client gets status 429.
     public static let tooManyUnknownTokens = AccessRefusal(
         "too many unknown tokens from this address: ACL not found")
+}
+
+/// The records that a token or a role names. Each wait of an agent reads these for all its tokens, and `Codable` is too slow for that.
+package struct RecordLinks {
+    package private(set) var policies: [String] = []
+    package private(set) var roles: [String] = []
+    /// Nil unless the token ends with its auth method.
+    package private(set) var method: String?
+
+    package init?(_ document: Document) {
+        guard case .object(let fields)? = try? JSONValue.parse(document.body) else { return nil }
+        for field in fields {
+            switch field.name {
+            case "grants": self.policies = field.value.fields["policies"]?.elements.compactMap(\.text) ?? []
+            case "roles": self.roles = field.value.elements.compactMap(\.text)
+            case AccessToken.methodField: self.method = fields.first { $0.name == "method" }?.value.text
+            default: break
+            }
+        }
+    }
+}
+
+/// The documents that the rights of some tokens come from: the tokens, their auth methods, roles and policies.
+private struct RightsSources {
+    private let registry: Registry
+    private var seen: Set<[String]> = []
+    private(set) var lastChange: UInt64
+    private(set) var watch: [WatchKey] = []
+
+    init(_ registry: Registry) { (self.registry, self.lastChange) = (registry, registry.restoreIndex) }
+
+    mutating func add(token accessor: String) {
+        // The anonymous token has no document until it is changed.
+        let document: Document? = self.add(
+            AccessToken.kind, accessor, ifMissing: accessor == ReservedID.anonymous ? 0 : .max)
+        guard let token = document.flatMap({ RecordLinks($0) }) else { return }
+        if let method = token.method { self.add(AuthMethod.kind, AuthMethod.id(of: method)) }
+        let roles: [RecordLinks] = token.roles.compactMap {
+            self.add(AccessRole.kind, $0.lowercased()).flatMap { RecordLinks($0) }
+        }
+        for id in token.policies + roles.flatMap(\.policies) {
+            let isBuiltin: Bool = StoredAccessPolicy.builtins.contains { $0.id == id }
+            self.add(StoredAccessPolicy.kind, id.lowercased(), ifMissing: isBuiltin ? 0 : nil)
+        }
+    }
+
+    /// - Parameter ifMissing: the index for a document that does not exist. Nil for the last change of its kind, which may
+    ///   have been its deletion.
+    /// - Returns: the document, unless it was added before.
+    @discardableResult
+    private mutating func add(_ kind: String, _ name: String, ifMissing: UInt64? = nil) -> Document? {
+        guard self.seen.insert([kind, name]).inserted else { return nil }
+        let found: Answer<Document?> = self.registry.document(kind, namedExactly: name)
+        self.lastChange = max(self.lastChange, found.value?.modifyIndex ?? ifMissing ?? found.index)
+        self.watch += found.watch
+        return found.value
+    }
 }

@@ -87,8 +87,11 @@ final class AccessUseReporter: Sendable {
             if round % Self.saving == Self.saving - 1 { await self.save() }
             if round % Self.rare == Self.rare - 1 { await self.share(through: server) }
         case .agent(let link):
-            await self.noteRegistrations(of: agent, callers, evenOld: round % Self.quiet == 0)
-            await self.report(to: link, evenNothing: round % Self.quiet == 0)
+            // Servers take a node for silent after ten minutes.
+            let isDue: Bool = round.isMultiple(of: Self.quiet * Int(link.intervalFactor))
+            await self.noteRegistrations(of: agent, callers, evenOld: isDue)
+            self.hold(self.uses.collect(at: Self.now))
+            if round.isMultiple(of: Int(link.intervalFactor)) { await self.report(to: link, evenNothing: isDue) }
         }
     }
 
@@ -120,7 +123,10 @@ final class AccessUseReporter: Sendable {
             return waiting
         }
         if report.uses.isEmpty, report.lost == 0, !evenNothing { return }
-        if await link.send(.accessUses(report)) { return }
+        if await !link.send(.accessUses(report)) { self.hold(report) }
+    }
+
+    private func hold(_ report: AccessUseReport) {
         self.waiting.withLock { waiting in
             let kept = report.uses.prefix(max(0, Self.mostWaiting - waiting.uses.count))
             waiting.uses += kept
@@ -144,8 +150,9 @@ final class AccessUseReporter: Sendable {
     private func share(through server: Server) async {
         guard let store = self.uses.store else { return }
         if let registry = server.currentView?.registry {
-            let tokens = Set(registry.accessTokens().value.map(\.id))
-            store.tidy(at: Self.now) { tokens.contains($0) }
+            store.tidy(at: Self.now) {
+                $0 == ReservedID.anonymous || registry.document(AccessToken.kind, namedExactly: $0).value != nil
+            }
         }
         var report = AccessUseReport()
         report.tokens = store.tokens

@@ -1,4 +1,3 @@
-import Backups
 import Cluster
 import ClusterAPI
 import HTTPAPI
@@ -87,28 +86,7 @@ struct AgentCatalog: CatalogReader {
     let link: AgentLink
 
     func node(_ name: String) async throws -> CatalogNode? {
-        let answer = try await self.link.nodeCatalog(name)
-        return answer.found ? CatalogNode(node: answer.node, services: answer.services, checks: answer.checks) : nil
-    }
-}
-
-struct ServerSnapshots: SnapshotAccess {
-    let server: Server
-    let scheduler: BackupScheduler
-
-    var scheduled: BackupStatus { self.scheduler.status }
-
-    func save(stale: Bool) async throws(ClusterError) -> SavedSnapshot {
-        let backup = try await self.server.backup(stale: stale)
-        return SavedSnapshot(index: backup.index.rawValue, bytes: BodyStream(next: backup.archive))
-    }
-
-    func read(_ archive: BodyStream) async throws(ClusterError) -> (state: Registry, made: UInt64?) {
-        try await self.server.read(backup: Backup.state(in: archive.next))
-    }
-
-    func restore(_ archive: BodyStream) async throws(ClusterError) {
-        try await self.server.restore(Backup.state(in: archive.next))
+        CatalogNode(try await self.link.nodeCatalog(name), intervalFactor: self.link.intervalFactor)
     }
 }
 

@@ -35,6 +35,7 @@ package final class RunningAgent: Sendable {
     private let traffic: TrafficReporter
     private let doctor: AgentDoctor
     private let access: AgentAccess
+    private let succession: ConsulSuccession
     /// Nil without an audit file.
     private let audit: AuditTrail?
     private let listeners: Mutex<Listeners>
@@ -85,6 +86,7 @@ package final class RunningAgent: Sendable {
             let agent = try await RunningAgent(configuration, role, reload: reload, logger: logger, end: end)
             do {
                 if let former { agent.access.slots.take(from: former.access.slots) }
+                try await agent.succession.start(configuration, group: group)
                 // Clients would take services that are not loaded yet for lost ones.
                 try await agent.local.start(holdsChecks: true)
                 try await agent.openListeners(group)
@@ -123,6 +125,9 @@ package final class RunningAgent: Sendable {
         let facilities = Facilities(role, configuration)
         let store = try await LocalStore.open(
             directory: configuration.dataDirectory, node: role.cluster.identity.nodeName)
+        let succession = try ConsulSuccession(role, configuration, logger: logger)
+        self.succession = succession
+        let hasTakenOver = try await succession.takeOver(into: store, configuration)
         let catalog: any CatalogReader
         let snapshots: any SnapshotAccess
         let backups: BackupScheduler?
@@ -133,7 +138,7 @@ package final class RunningAgent: Sendable {
         case .server(let server):
             catalog = ServerCatalog(server: server)
             let scheduler = ServerBackups.scheduler(server, configuration, logger)
-            (snapshots, backups) = (ServerSnapshots(server: server, scheduler: scheduler), scheduler)
+            (snapshots, backups) = (ServerSnapshots(server: server, scheduler: scheduler, logger: logger), scheduler)
             debug = ServerDebug(server: server)
             entries = BootstrapEntries(server: server, logger: logger)
             identities = IdentityVerifier(sealer: server.sealer, logger: logger)
@@ -150,6 +155,7 @@ package final class RunningAgent: Sendable {
         self.access = access
         var localSettings = Self.localSettings(configuration, identity, credentials)
         localSettings.slots = access.slots
+        localSettings.inheritsStatuses = hasTakenOver
         let local = LocalAgent(
             settings: localSettings, cluster: role.cluster,
             catalog: catalog, store: store,
@@ -173,10 +179,10 @@ package final class RunningAgent: Sendable {
         let routes = RouteTable.complete(
             agent: local, snapshot: snapshots, debug: debug,
             process: ThisProcess(dataDirectory: configuration.dataDirectory), identities: identities, mesh: meshParts,
-            doctor: self.doctor.gatherer)
+            doctor: self.doctor.gatherer, migration: succession.migration)
         let http = HTTPAPI(
             cluster: role.cluster, routes: routes, settings: settings, callers: access.callers, audit: audit,
-            logger: logger)
+            relay: succession.relay, logger: logger)
         let traffic = TrafficReporter(role, configuration, logger)
         meshParts.take(traffic: traffic.store)
         self.traffic = traffic
@@ -243,6 +249,7 @@ package final class RunningAgent: Sendable {
             self.listeners.withLock { $0.tls = tls }
             for address in self.configuration.httpsAddresses { try await self.listen(address, port, tls, group) }
         }
+        self.succession.sockets?.close()
         try await self.answerForAgents(group)
         let publishing = Task { [role = self.role, logger = self.logger] in
             await PublishedAuthority.write(role, logger)
@@ -268,7 +275,11 @@ package final class RunningAgent: Sendable {
                 isBound.withLock { $0 = true }
                 bound.continuation.yield(failure.map { .failure(AgentFailure("\($0)")) } ?? .success(()))
             }
-            : self.http.makeListener(host: address, port: port, tls: tls, group: group) { _ in
+            : self.http.makeListener(
+                host: address, port: port, tls: tls,
+                inherited: self.succession.sockets?.take(host: address, port: port),
+                group: group
+            ) { _ in
                 isBound.withLock { $0 = true }
                 bound.continuation.yield(.success(()))
             }
@@ -455,6 +466,7 @@ package final class RunningAgent: Sendable {
         listeners.publishing?.cancel()
         for names in listeners.names { await names.stop() }
         await Self.drain(listeners.http, within: self.configuration.performance.leaveDrainTime)
+        self.succession.stop()
         await Self.stop(self.role)
         // These come last, because their pending requests to the cluster have ended by now. Without a quorum, those
         // requests would otherwise wait until their timeouts.

@@ -44,8 +44,11 @@ extension Backup {
     }
 
     static func state(in archive: @escaping ByteSource) -> @Sendable () async throws -> [UInt8]? {
-        let state = SnapshotPackage.unpacked(archive)
-        return { try await state().flatMap { $0.getBytes(at: $0.readerIndex, length: $0.readableBytes) } }
+        self.bytes(of: SnapshotPackage.unpacked(archive))
+    }
+
+    static func bytes(of state: @escaping ByteSource) -> @Sendable () async throws -> [UInt8]? {
+        { try await state().flatMap { $0.getBytes(at: $0.readerIndex, length: $0.readableBytes) } }
     }
 }
 

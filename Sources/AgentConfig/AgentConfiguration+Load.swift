@@ -1,4 +1,6 @@
 import APIModel
+import ConsulTakeover
+import FoundationEssentials
 import HCL
 import Registry
 import Units
@@ -8,6 +10,15 @@ extension AgentConfiguration {
     /// files in the given order (files of a folder in lexical order), flags. Maps are merged, lists are appended, and
     /// all other values are replaced.
     public static func load(
+        arguments: [String], machine: Machine = .current
+    ) throws(AgentConfigurationError) -> AgentConfiguration {
+        let made = try self.examine(arguments: arguments, machine: machine)
+        if let problem = made.problems.first ?? made.joinLack { throw problem }
+        return made
+    }
+
+    /// The same, but it throws only if the flags or the files can't be read. The result has the other `problems`.
+    package static func examine(
         arguments: [String], machine: Machine = .current
     ) throws(AgentConfigurationError) -> AgentConfiguration {
         let parsed = try AgentFlags.parse(arguments)
@@ -27,9 +38,9 @@ extension AgentConfiguration {
             }
         }
         reader.lay(parsed.values.placed, .flags)
+        self.readJoinFile(&reader, machine)
         if let problem = reader.problems.first { throw problem }
         var made = self.made(from: reader, development: parsed.development, machine: machine)
-        if let problem = made.problems.first ?? made.joinLack { throw problem }
         if reader.flag("auto_reload_config") == true {
             for path in made.tlsFiles { watched.add(path) }
             made.watchedFiles = watched
@@ -50,11 +61,31 @@ extension AgentConfiguration {
         return made
     }
 
+    /// The same for the files of a Consul agent, without what `serai migrate node` replaces or supplies.
+    package static func examine(consulPaths paths: [String], machine: Machine = .current) -> AgentConfiguration {
+        var reader = ConfigurationReader()
+        for path in paths { reader.attempt { try $0.read(path: path, format: nil) } }
+        reader.forget(Self.joinKeys)
+        return self.made(from: reader, development: false, machine: machine)
+    }
+
+    private static let joinKeys = ["retry_join", "start_join", "auto_config"]
+
     /// The values of `-config-format`.
     public enum Format: String, Sendable, CaseIterable {
         case hcl
         case json
         var syntax: HCLDocument.Syntax { self == .hcl ? .hcl : .json }
+    }
+
+    /// On a machine that has moved, Consul's configuration stays as it is, for the way back. Its ways to join lead to Consul.
+    private static func readJoinFile(_ reader: inout ConfigurationReader, _ machine: Machine) {
+        guard let path = reader.text("data_dir"),
+            let file = ConsulFolder(path.hasPrefix("/") ? path : "\(machine.workingDirectory)/\(path)")?.joinFile,
+            FileManager.default.fileExists(atPath: file)
+        else { return }
+        reader.forget(Self.joinKeys)
+        reader.attempt { try $0.read(path: file, format: .json) }
     }
 
     private static let developmentLayer = ConfigurationValue.object([
@@ -142,6 +173,7 @@ extension AgentConfiguration {
         if !self.dataDirectory.isEmpty, !self.dataDirectory.hasPrefix("/") {
             self.dataDirectory = machine.workingDirectory + "/" + self.dataDirectory
         }
+        if let folder = ConsulFolder(self.dataDirectory) { self.dataDirectory = folder.own }
         self.http.allowedHosts.insert(machine.hostName.asciiLowercased)
         if self.advertiseAddress.isEmpty {
             self.advertiseAddress =

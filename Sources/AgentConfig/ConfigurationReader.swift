@@ -161,6 +161,12 @@ struct ConfigurationReader {
         self.watches += cleaner.watches
     }
 
+    /// Removes keys of the top level.
+    mutating func forget(_ keys: [String]) {
+        guard case .object(let fields) = self.tree else { return }
+        self.tree = .object(fields.filter { !keys.contains($0.key) })
+    }
+
     /// Merges a layer that needs no check.
     mutating func lay(_ layer: ConfigurationValue) { self.tree = self.tree.merged(with: layer) }
 

@@ -5,6 +5,7 @@ import Doctor
 import HTTPAPI
 import LocalAgent
 import MeshRoutes
+import Migration
 import OperatorRoutes
 import QueryRoutes
 import UIRoutes
@@ -14,7 +15,7 @@ extension RouteTable {
     package static func complete(
         agent: any LocalAgentAccess, snapshot: any SnapshotAccess, debug: any DebugAccess = NoDebugAccess(),
         process: any ProcessAccess = NoProcessAccess(), identities: any IdentityProviders = NoIdentityProviders(),
-        mesh: MeshParts = MeshParts(), doctor: any DoctorAccess = NoDoctor()
+        mesh: MeshParts = MeshParts(), doctor: any DoctorAccess = NoDoctor(), migration: ServerMigration? = nil
     ) -> RouteTable {
         let operators = OperatorRoutes(
             agent: agent, snapshot: snapshot, debug: debug, host: { await process.host() },
@@ -27,6 +28,7 @@ extension RouteTable {
             MeshRoutes(agent: agent, mesh: mesh).all,
             operators.all,
             DoctorRoutes(doctor).all,
+            MigrationRoutes(migration).all,
             UIRoutes(mesh: mesh).all,
         ]
         return RouteTable(lists.flatMap { $0 }, pages: UIRoutes.pages)

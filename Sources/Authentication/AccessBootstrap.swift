@@ -57,8 +57,7 @@ public struct AccessBootstrap: Sendable {
         if case .refused(let failure) = try await self.first.put(token.document, ifModifiedAt: 0) {
             throw .refused(status: 500, text: failure.text)
         }
-        let body = [UInt8]((try? JSONEncoder().encode(Body(accessor: accessor))) ?? Data())
-        let state = Document(kind: Self.kind, name: Self.name, body: body)
+        let state = Self.document(by: accessor)
         guard try await self.further.put(state, ifModifiedAt: existing?.modifyIndex ?? 0) == .done else {
             // Another request was faster.
             _ = try await self.further.delete(AccessToken.kind, accessor)
@@ -67,6 +66,12 @@ public struct AccessBootstrap: Sendable {
         }
         let stored = try await self.cluster.view(.default, timeout: .seconds(10)).registry.accessToken(accessor).value
         return stored ?? token
+    }
+
+    /// Says that the bootstrap is used up.
+    package static func document(by accessor: String) -> Document {
+        let body = [UInt8]((try? JSONEncoder().encode(Body(accessor: accessor))) ?? Data())
+        return Document(kind: Self.kind, name: Self.name, body: body)
     }
 
     private func token(_ accessor: String, _ description: String, at now: UInt64) -> AccessToken {

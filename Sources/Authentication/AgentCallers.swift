@@ -24,13 +24,16 @@ public final class AgentCallers: CallerDirectory {
     /// The wait for the next change at a server.
     private let following: Mutex<Task<Void, Never>?> = Mutex(nil)
 
+    /// True while the configuration names a token that does not exist. Each new token may be that one.
+    private let lacksOwnToken: Atomic<Bool> = Atomic(false)
+
     /// The questions of waiting requests that began before the servers counted as away, by number.
     private let asking: Mutex<[UInt64: Task<Result<Caller, ClusterError>, Never>]> = Mutex([:])
 
     /// The sleep of `nextChange`.
     private let sleep = Mutex<Task<Void, Never>?>(nil)
 
-    private static let followingTime = Nanoseconds.seconds(60)
+    private static let followingTime = Nanoseconds.seconds(300)
 
     /// - Parameters:
     ///   - node: the name of this node.
@@ -132,12 +135,9 @@ public final class AgentCallers: CallerDirectory {
     }
 
     package func take(_ event: LinkEvent) {
-        let endsWait: Bool = self.change { state, _ in
-            defer { state.take(event) }
-            return state.endsWait(event)
-        }
+        if case .using = event { self.servers.noteNewServer() }
+        self.change { state, _ in state.take(event) }
         if event == .away { for task in self.asking.withLock({ Array($0.values) }) { task.cancel() } }
-        if endsWait { self.following.withLock { $0 }?.cancel() }
     }
 
     /// Nil unless the down policy extends the rights that are known.
@@ -151,9 +151,12 @@ public final class AgentCallers: CallerDirectory {
         _ body: (inout KnownCallers, KnownCallers.Moment) throws(Failure) -> Value
     ) throws(Failure) -> Value {
         let moment: KnownCallers.Moment = self.moment
+        var endsWait: Bool = false
+        defer { if endsWait { self.following.withLock { $0 }?.cancel() } }
         return try self.state.withLock { state throws(Failure) in
             let (epoch, version): (UInt64, UInt64?) = (state.epoch, state.stored?.version)
             defer {
+                endsWait = state.needsNewWait
                 if state.stored?.version != version { self.storeNotice.yield() }
                 if state.epoch != epoch {
                     self.sleep.withLock { $0 }?.cancel()
@@ -165,13 +168,18 @@ public final class AgentCallers: CallerDirectory {
     }
 
     private func ask(
-        _ question: KnownCallers.Question, about secret: String, client: String
+        _ question: KnownCallers.Question, about secret: String, client: String, repeats: Int = 3
     ) async -> Result<Caller, ClusterError> {
         let request: PeerHTTPRequest = CallerQuestions.rights(of: secret, since: question.since, client: client)
         do throws(ClusterError) {
             let reply: PeerHTTPResponse = try await self.forwarder.forward(request, timeout: KnownCallers.askingTime)
             return .success(try CallerQuestions.caller(in: reply))
+        } catch .refused(let status, let text) {
+            return .failure(.refused(status: status, text: text))
         } catch {
+            if repeats > 0, !Task.isCancelled, self.state.withLock({ $0.awaitsOtherServer }) {
+                return await self.ask(question, about: secret, client: client, repeats: repeats - 1)
+            }
             return .failure(error)
         }
     }
@@ -192,10 +200,17 @@ public final class AgentCallers: CallerDirectory {
     /// - Parameter ownTokens: their rights are stored even if nobody uses them. An outage may come before their first use.
     public func follow(ownTokens: @escaping @Sendable () -> Set<String> = { [] }) async {
         async let _ = self.checkTokens(ownTokens)
+        var (began, count): (Instant, Int) = (self.now(), 0)
         while !Task.isCancelled {
+            // Each new token ends the wait. While they come faster than the server's answers, no change would be heard.
+            (began, count) = self.now().since(began) > .seconds(1) ? (self.now(), 1) : (began, count + 1)
+            if count > 16 {
+                await self.awaitChange(for: .seconds(1))
+                continue
+            }
             // Under the lock, so that a new history either comes before the question or cancels it.
             let task: Task<Void, Never> = self.following.withLock { following in
-                let task: Task<Void, Never> = Task { await self.awaitChange() }
+                let task: Task<Void, Never> = Task { await self.awaitChange(for: Self.followingTime) }
                 following = task
                 return task
             }
@@ -207,15 +222,23 @@ public final class AgentCallers: CallerDirectory {
         }
     }
 
-    private func awaitChange() async {
-        let inquiry: KnownCallers.Inquiry = self.state.withLock { $0.nextChange(wait: Self.followingTime) }
-        let time: Nanoseconds = Self.followingTime + .seconds(15)
+    private func awaitChange(for wait: Nanoseconds) async {
+        let ofAll: Bool = self.lacksOwnToken.load(ordering: .relaxed)
+        let inquiry: KnownCallers.Inquiry = self.state.withLock {
+            $0.nextChange(wait: wait, ofAll: ofAll)
+        }
+        let time: Nanoseconds = wait + .seconds(15)
         if let (answer, isNewMode) = try? await self.servers.follow(inquiry.request, by: self.forwarder, timeout: time),
             self.change({ state, _ in state.heard(inquiry, answer, isNewMode: isNewMode) })
         {
             self.checkNotice.yield()
+            // A wait that still names a deleted token would end with each login of anybody. The check removes it.
+            for _ in 0..<25 where self.state.withLock({ $0.isChecking }) {
+                try? await Task.sleep(nanoseconds: 10_000_000)
+            }
             return
         }
+        self.state.withLock { $0.notHeard() }
         try? await Task.sleep(nanoseconds: 1_000_000_000)
     }
 
@@ -229,17 +252,22 @@ public final class AgentCallers: CallerDirectory {
                 }
                 do { try await Task.sleep(nanoseconds: 1_000_000_000) } catch { return }
             }
-            for token in ownTokens() { await self.keep(token) }
+            var isLacking: Bool = false
+            for token in ownTokens() where await !self.keep(token) { isLacking = true }
+            if self.lacksOwnToken.exchange(isLacking, ordering: .relaxed) != isLacking {
+                self.following.withLock { $0 }?.cancel()
+            }
             // Many logins lead to one question.
             do { try await Task.sleep(nanoseconds: 100_000_000) } catch { return }
         }
     }
 
-    private func keep(_ token: String) async {
+    /// - Returns: false if no server knows the token.
+    private func keep(_ token: String) async -> Bool {
         let (hash, now): (String, UInt64) = (TokenProof.hash(ofSecret: self.used(token)), self.clock())
-        guard self.isEnabled, self.state.withLock({ $0.stored?.keeps(hash, at: now) }) == false,
-            (try? await self.findSoon(token)) != nil
-        else { return }
+        guard self.isEnabled, self.state.withLock({ $0.stored?.keeps(hash, at: now) }) == false else { return true }
+        guard (try? await self.findSoon(token)) != nil else { return false }
         self.store(token)
+        return true
     }
 }

@@ -4,6 +4,7 @@ import Units
 
 // How an agent follows the changes of tokens, policies and roles. A token may end while no client uses it here. Its old rights
 // would count again when the servers are lost. So after each change, a server is asked about all tokens in memory and on the disk.
+// Only changes of these tokens count, and those of their policies, roles and auth methods.
 extension KnownCallers {
     struct Changes {
         var epoch: UInt64 = 0
@@ -19,12 +20,25 @@ extension KnownCallers {
         /// The check that is under way: the change that it is for, and the tokens that are left.
         var check: (index: UInt64, epoch: UInt64, rest: ArraySlice<TokenProof>)?
 
+        /// The wait for the next change that a server holds, and whether the lease was renewed since it began.
+        var wait: (tokens: Followed, hasSeenRenewal: Bool)?
+        /// Until then, a server would have reported a change of these tokens.
+        var quiet: (tokens: Followed, until: Instant)?
+        var needsNewWait: Bool = false
+
         init() {}
 
         init(after earlier: Changes) {
             (self.epoch, self.history) = (earlier.epoch + 1, earlier.history + 1)
             self.checked.epoch = self.epoch
         }
+    }
+
+    struct Followed {
+        /// Nil for all.
+        let accessors: Set<String>?
+
+        func contains(_ accessor: String) -> Bool { accessor.isEmpty || self.accessors?.contains(accessor) ?? true }
     }
 
     /// A request about all tokens. Its answer means nothing in another history.
@@ -34,8 +48,36 @@ extension KnownCallers {
     }
 
     /// The request that waits for the next change.
-    package func nextChange(wait: Nanoseconds) -> Inquiry {
-        Inquiry(request: CallerQuestions.change(after: self.changes.last, wait: wait), history: self.changes.history)
+    /// It must end with `heard` or `notHeard`.
+    /// - Parameter ofAll: true to hear of new tokens, too.
+    package mutating func nextChange(wait: Nanoseconds, ofAll: Bool = false) -> Inquiry {
+        let known: Set<String> = Set(self.proofs.map(\.accessor)).subtracting([""])
+        let accessors: Set<String>? = ofAll || known.count > TokenProof.mostInQuestion ? nil : known
+        (self.changes.wait, self.changes.needsNewWait) = ((Followed(accessors: accessors), false), false)
+        return Inquiry(
+            request: CallerQuestions.change(after: self.changes.last, of: accessors, wait: wait),
+            history: self.changes.history)
+    }
+
+    /// True if the wait for the next change must begin again, because it lacks a token, or belongs to another server or history.
+    package var needsNewWait: Bool { self.changes.needsNewWait }
+
+    /// True from a change until a server has checked the known tokens.
+    var isChecking: Bool { self.changes.checked.epoch != self.epoch }
+
+    /// No server has answered `nextChange`.
+    package mutating func notHeard() { self.changes.wait = nil }
+
+    private var proofs: [TokenProof] { self.entries.values.compactMap(\.proof) + (self.stored?.proofs ?? []) }
+
+    /// A server that holds the wait would have reported any change. So each renewal of the lease confirms the rights, too. The
+    /// first one may have been sent before the wait.
+    mutating func note(_ renewal: LeaseRenewal) {
+        guard let wait = self.changes.wait else { return }
+        self.changes.wait?.hasSeenRenewal = true
+        guard wait.hasSeenRenewal else { return }
+        let age: UInt64 = min(renewal.serverContact.rawValue, renewal.sent.rawValue)
+        self.changes.quiet = (wait.tokens, Instant(nanoseconds: renewal.sent.rawValue - age))
     }
 
     /// A server has answered `nextChange`.
@@ -43,11 +85,12 @@ extension KnownCallers {
     /// - Returns: false if it must be asked again after a pause.
     package mutating func heard(_ inquiry: Inquiry, _ answer: PeerHTTPResponse, isNewMode: Bool) -> Bool {
         guard inquiry.history == self.changes.history else { return true }
+        self.changes.wait = nil
         if isNewMode { (self.changes.last, self.changes.checked.index, self.changes.check) = (0, 0, nil) }
         guard let index = CallerQuestions.index(in: answer) else { return false }
         self.loss = nil
         if index == self.changes.last { return true }
-        self.changes.epoch += 1
+        (self.changes.epoch, self.changes.quiet) = (self.changes.epoch + 1, nil)
         (self.changes.last, self.changes.newest) = (index, max(self.changes.newest, index))
         return true
     }
@@ -55,8 +98,7 @@ extension KnownCallers {
     /// The next request that checks the known tokens. Nil at the end of a check, and while nothing has changed since.
     package mutating func nextCheck() -> Inquiry? {
         if self.changes.check == nil, self.changes.checked.epoch != self.epoch {
-            let proofs: Set<TokenProof> = Set(self.entries.values.compactMap(\.proof) + (self.stored?.proofs ?? []))
-            self.changes.check = (self.changes.last, self.epoch, Array(proofs)[...])
+            self.changes.check = (self.changes.last, self.epoch, Array(Set(self.proofs))[...])
         }
         guard let check = self.changes.check else { return nil }
         if check.rest.isEmpty {

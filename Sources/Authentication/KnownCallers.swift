@@ -47,6 +47,8 @@ package struct KnownCallers: Sendable {
         var extendsUntil: Instant
         /// Until then and within this epoch, requests use the rights without a further look.
         var good: (until: Instant, epoch: UInt64)
+        /// Renewals of the lease confirm the rights up to this time. Then a server is asked, which renews those on the disk, too.
+        var renewableUntil: Instant = .start
     }
 
     /// The questions about one token that are under way.
@@ -71,6 +73,7 @@ package struct KnownCallers: Sendable {
     /// When a question had no answer, and why. Nil since a server has answered.
     var loss: (at: Instant, error: ClusterError)?
     private var reach: Reach = .server
+    private var isInLargeCluster: Bool = false
     private var open: [TokenMark: Open] = [:]
     private var lastNumber: UInt64 = 0
 
@@ -81,21 +84,20 @@ package struct KnownCallers: Sendable {
 
     var isAway: Bool { self.reach == .away }
 
+    /// In a large cluster, the search for another server can outlast a question. That is no outage, so the down policy must wait.
+    var awaitsOtherServer: Bool { self.reach == .searching && self.isInLargeCluster }
+
     /// Increases whenever rights may have changed.
     package var epoch: UInt64 { self.changes.epoch }
 
-    /// True if the wait for the next change must begin again after this event. It may be for an index of the old history, or
-    /// at a former server that hears of no changes.
-    package func endsWait(_ event: LinkEvent) -> Bool {
-        if case .using = event { self.reach == .server } else { event == .newHistory }
-    }
-
     package mutating func take(_ event: LinkEvent) {
         switch event {
-        case .using: (self.reach, self.loss) = (.server, nil)
-        case .lost: self.reach = .searching
+        case .using: (self.reach, self.loss, self.changes.wait, self.changes.needsNewWait) = (.server, nil, nil, true)
+        case .lost: (self.reach, self.changes.wait) = (.searching, nil)
         case .away: self.reach = .away
-        case .renewed: break
+        case .renewed(let renewal):
+            self.isInLargeCluster = renewal.extraTime > .zero
+            self.note(renewal)
         case .newHistory:
             // A server has just answered. Requests that come before `using` must wait for it.
             if self.reach == .away { self.reach = .searching }
@@ -103,6 +105,7 @@ package struct KnownCallers: Sendable {
             self.entries.removeAll { _ in true }
             self.forget(Set(self.stored?.proofs ?? []))
             self.changes = Changes(after: self.changes)
+            self.changes.needsNewWait = true
         }
     }
 
@@ -110,10 +113,28 @@ package struct KnownCallers: Sendable {
 
     /// The token's caller, if there is nothing to decide.
     package mutating func known(_ token: TokenMark, at moment: Moment) -> Caller? {
-        guard let entry = self.entries[token], entry.good.epoch == self.epoch, moment.now < entry.good.until,
-            !entry.caller.isExpired(at: moment.wallTime)
-        else { return nil }
-        return entry.caller
+        guard let entry = self.entries[token], !entry.caller.isExpired(at: moment.wallTime) else { return nil }
+        if entry.good.epoch == self.epoch, moment.now < entry.good.until { return entry.caller }
+        return moment.now < self.renew(entry, of: token) ? entry.caller : nil
+    }
+
+    /// Confirms the rights as far as the renewals of the lease allow.
+    /// - Returns: until when they are good.
+    private mutating func renew(_ entry: Entry, of token: TokenMark) -> Instant {
+        guard let confirmed = entry.confirmed,
+            confirmed.epoch == self.epoch || self.changes.verifiedEpoch == self.epoch,
+            let quiet = self.changes.quiet, quiet.tokens.contains(entry.caller.accessor),
+            case let time = min(quiet.until, entry.renewableUntil), time > confirmed.asked
+        else { return .start }
+        var entry: Entry = entry
+        self.confirm(&entry, at: time)
+        self.entries[token] = entry
+        return entry.good.until
+    }
+
+    private func confirm(_ entry: inout Entry, at time: Instant) {
+        (entry.confirmed, entry.extendsUntil) = ((time, self.epoch), time + self.settings.longestExtension)
+        entry.good = (time + Nanoseconds(self.settings.tokenTTL.rawValue / 4 * 3), self.epoch)
     }
 
     package mutating func find(_ secret: String, at moment: Moment) throws(CallerFailure) -> Finding {
@@ -265,10 +286,11 @@ package struct KnownCallers: Sendable {
             return
         }
         let asked: Instant = question.asked.now
-        self.entries[token] = Entry(
-            caller: caller, proof: proof, confirmed: (asked, self.epoch),
-            extendsUntil: asked + self.settings.longestExtension,
-            good: (asked + Nanoseconds(self.settings.tokenTTL.rawValue / 4 * 3), self.epoch))
+        var entry: Entry = Entry(caller: caller, proof: proof, extendsUntil: .start, good: (.start, self.epoch))
+        self.confirm(&entry, at: asked)
+        entry.renewableUntil = asked + Nanoseconds(self.settings.longestExtension.rawValue / 48)
+        self.entries[token] = entry
+        if self.changes.wait?.tokens.contains(caller.accessor) == false { self.changes.needsNewWait = true }
         self.stored?.put(caller, proof, hash, confirmed: question.asked.wallTime)
     }
 }

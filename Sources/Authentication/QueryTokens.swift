@@ -87,6 +87,6 @@ package struct ReadableQueryTokens {
     /// The index of the last entry that has sealed tokens, or of a later restore. Nil if there was none.
     package static func lastSealing(in registry: Registry) -> LogIndex? {
         let isThere = registry.document(self.sealingKind, namedExactly: PreparedQuery.kind).value != nil
-        return isThere ? LogIndex(registry.documentIndex(self.sealingKind)) : nil
+        return isThere ? registry.position(ofIndex: registry.documentIndex(self.sealingKind)) : nil
     }
 }

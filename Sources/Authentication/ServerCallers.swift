@@ -121,12 +121,13 @@ public final class ServerCallers: CallerDirectory {
         let registry = view.registry
         let isSharedSame = index > 0 && registry.sharedAccessIndex <= index
         return proofs.filter { proof in
-            // After a login, every agent asks about all its tokens.
+            // After a login, every older agent asks about all its tokens.
             if isSharedSame, let token = registry.document(AccessToken.kind, namedExactly: proof.accessor).value,
                 token.modifyIndex <= index
             {
                 return false
             }
+            if index > 0, registry.lastAccessChange(ofToken: proof.accessor) <= index { return false }
             guard let token = registry.accessToken(proof.accessor).value,
                 let secret = token.id == ReservedID.anonymous
                     ? "" : try? self.secrets.open(token.sealedSecret, accessor: token.id),

@@ -49,6 +49,9 @@ public final class ServersAccessMode: Sendable {
 
     var awaitsFirstServer: Bool { self.own == .off && self.state.withLock { $0.mode == nil } && !self.hasServer() }
 
+    /// Another server may have another mode, so it must say it at once.
+    func noteNewServer() { self.state.withLock { $0.isCurrent = false } }
+
     /// Sends `CallerQuestions.change`, and learns the mode from the answer.
     /// - Returns: the answer, and whether the mode has changed.
     func follow(
@@ -65,7 +68,8 @@ public final class ServersAccessMode: Sendable {
             let said = answer.headers.first { $0.name == AccessMode.header }.flatMap { AccessMode(rawValue: $0.value) }
             if let said { mode = said } else { mode = try await Self.ask(forwarder) }
         } catch {
-            self.state.withLock { $0.isCurrent = false }
+            // The wait begins again for each new token. Only an open cluster must then say its mode once more.
+            if !Task.isCancelled || before.mode == .off { self.state.withLock { $0.isCurrent = false } }
             throw error
         }
         self.state.withLock { $0 = State(mode: mode, isCurrent: true) }

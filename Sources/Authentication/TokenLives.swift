@@ -20,32 +20,23 @@ package struct TokenLives {
 
     /// By accessor. Tokens that can't end by themselves are missing.
     private(set) var lives: [String: Life] = [:]
-    /// The indexes of the state that they were read from.
-    private var tokens: UInt64?
+    private var changes: DocumentChanges = DocumentChanges(kind: AccessToken.kind)
     private(set) var methods: Set<UInt64> = []
 
     package init() {}
 
     mutating func update(from registry: Registry) {
         self.methods = Set(registry.documents(AuthMethod.kind).value.map(\.createIndex))
-        let index = registry.documentIndex(AccessToken.kind)
-        if index == self.tokens { return }
-        self.tokens = index
-        var lives: [String: Life] = [:]
-        lives.reserveCapacity(self.lives.count)
-        for document in registry.documents(AccessToken.kind).value {
-            if let known = self.lives[document.name], known.modifyIndex == document.modifyIndex {
-                lives[document.name] = known
-                continue
-            }
+        let (old, new): ([Document], [Document]) = self.changes.take(from: registry)
+        for document in old { self.lives[document.name] = nil }
+        for document in new {
             let life = Life(document)
-            if life.end != nil || life.method != nil { lives[document.name] = life }
+            if life.end != nil || life.method != nil { self.lives[document.name] = life }
         }
-        self.lives = lives
     }
 }
 
-/// How many living tokens each auth method has. Counting takes some 50 ms for 100,000 tokens, so logins use a count that is
+/// How many living tokens each auth method has. Counting visits each token that can end, so logins use a count that is
 /// some seconds old, and add their own tokens to it.
 package struct LoginCounts {
     private var lives = TokenLives()

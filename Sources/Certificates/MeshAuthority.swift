@@ -41,7 +41,7 @@ public struct MeshAuthority: Sendable {
         try self.init(intermediate.given, settings, trustDomain, sealer, now)
     }
 
-    private init(
+    init(
         _ given: GivenAuthority, _ settings: MeshAuthoritySettings, _ trustDomain: String, _ sealer: Sealer,
         _ now: UnixSeconds
     ) throws(CertificatesError) {

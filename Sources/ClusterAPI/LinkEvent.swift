@@ -35,8 +35,12 @@ package struct LeaseRenewal: Sendable, Equatable {
     package var serverContact: Nanoseconds
     /// Nil if the server has an older version, which does not say it.
     package var position: HistoryPosition?
+    /// How much later the next renewal comes than in a small cluster.
+    package var extraTime: Nanoseconds
 
-    package init(sent: Instant, serverContact: Nanoseconds, position: HistoryPosition?) {
+    package init(sent: Instant, serverContact: Nanoseconds, position: HistoryPosition?, extraTime: Nanoseconds = .zero)
+    {
+        self.extraTime = extraTime
         self.sent = sent
         self.serverContact = serverContact
         self.position = position

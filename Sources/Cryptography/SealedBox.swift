@@ -10,18 +10,19 @@ public enum SealedBox {
 
     /// Encrypts bytes with a random nonce. At most 2^32 boxes may be made with one key (§8.3).
     /// - Parameter place: authenticated data that is not part of the box. The same value is needed to open the box.
+    /// - Parameter acceptsShortKey: true for a protocol of others, whose keys may have 16 or 24 bytes.
     public static func seal(
-        _ bytes: [UInt8], key: SecretBytes, place: [UInt8]
+        _ bytes: [UInt8], key: SecretBytes, place: [UInt8], acceptsShortKey: Bool = false
     ) throws(CryptographyError) -> [UInt8] {
         var generator = SystemRandomNumberGenerator()
         let nonce = (0..<Self.nonceBytes).map { _ in UInt8.random(in: .min ... .max, using: &generator) }
-        return try Self.seal(bytes, key: key, place: place, nonce: nonce)
+        return try Self.seal(bytes, key: key, place: place, nonce: nonce, acceptsShortKey: acceptsShortKey)
     }
 
     static func seal(
-        _ bytes: [UInt8], key: SecretBytes, place: [UInt8], nonce: [UInt8]
+        _ bytes: [UInt8], key: SecretBytes, place: [UInt8], nonce: [UInt8], acceptsShortKey: Bool = false
     ) throws(CryptographyError) -> [UInt8] {
-        let cipher = try Cipher(key: key, nonce: nonce, encrypts: true)
+        let cipher = try Cipher(key: key, nonce: nonce, encrypts: true, acceptsShortKey: acceptsShortKey)
         try cipher.authenticate(place)
         let sealed = try cipher.process(bytes[...])
         guard cipher.finish() else { throw .openSSL("EVP_CipherFinal_ex") }
@@ -32,10 +33,11 @@ public enum SealedBox {
 
     /// Throws `.notAuthentic` for a wrong key or place, and for a changed or truncated box.
     public static func open(
-        _ box: ArraySlice<UInt8>, key: SecretBytes, place: [UInt8]
+        _ box: ArraySlice<UInt8>, key: SecretBytes, place: [UInt8], acceptsShortKey: Bool = false
     ) throws(CryptographyError) -> [UInt8] {
         guard box.count >= Self.overhead else { throw .notAuthentic }
-        let cipher = try Cipher(key: key, nonce: Array(box.prefix(Self.nonceBytes)), encrypts: false)
+        let cipher = try Cipher(
+            key: key, nonce: Array(box.prefix(Self.nonceBytes)), encrypts: false, acceptsShortKey: acceptsShortKey)
         try cipher.authenticate(place)
         let opened = try cipher.process(box.dropFirst(Self.nonceBytes).dropLast(Self.tagBytes))
         var tag = Array(box.suffix(Self.tagBytes))
@@ -52,15 +54,19 @@ public enum SealedBox {
 private final class Cipher {
     private let context: OpaquePointer
 
-    init(key: SecretBytes, nonce: [UInt8], encrypts: Bool) throws(CryptographyError) {
-        guard key.count == SealedBox.keyBytes else { throw .malformed("the key must have \(SealedBox.keyBytes) bytes") }
+    init(key: SecretBytes, nonce: [UInt8], encrypts: Bool, acceptsShortKey: Bool) throws(CryptographyError) {
+        let shorter: Bool = acceptsShortKey && (key.count == 16 || key.count == 24)
+        guard key.count == SealedBox.keyBytes || shorter else {
+            throw .malformed("the key must have \(SealedBox.keyBytes) bytes")
+        }
         Library.start()
         guard let context = EVP_CIPHER_CTX_new() else { throw .openSSL("EVP_CIPHER_CTX_new") }
         self.context = context
         // GCM uses a nonce of 12 bytes by default.
+        let kind = key.count == 16 ? EVP_aes_128_gcm() : key.count == 24 ? EVP_aes_192_gcm() : EVP_aes_256_gcm()
         let isReady = key.withUnsafeBytes {
             EVP_CipherInit_ex(
-                context, EVP_aes_256_gcm(), nil, $0.baseAddress?.assumingMemoryBound(to: UInt8.self), nonce,
+                context, kind, nil, $0.baseAddress?.assumingMemoryBound(to: UInt8.self), nonce,
                 encrypts ? 1 : 0)
         }
         guard isReady == 1 else { throw .openSSL("EVP_CipherInit_ex") }

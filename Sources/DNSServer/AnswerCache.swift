@@ -49,10 +49,9 @@ extension DNSRecordData {
     }
 }
 
-/// Caches prepared answers as long as the catalog is unchanged. It holds answers for only one state of the catalog. The
-/// first question after a change of nodes, services, checks or documents (such as queries and config entries) empties it, but
-/// writes of keys and sessions don't. If an answer would exceed the size limit, the cache is emptied, too, so the
-/// limit always holds.
+/// Caches each prepared answer as long as the catalog that it was made from is unchanged. On a client agent, that is one view.
+/// Changes of nodes, services, checks and documents (such as queries and config entries) count, but writes of keys and
+/// sessions don't. If an answer would exceed the size limit, the cache is emptied, so the limit always holds.
 final class AnswerCache: Sendable {
     struct Key: Hashable, Sendable {
         enum Kind: Hashable, Sendable {
@@ -96,8 +95,7 @@ final class AnswerCache: Sendable {
     }
 
     private struct State {
-        var catalog: Catalog?
-        var entries: [Key: PreparedAnswer] = [:]
+        var entries: [Key: (catalog: Catalog, answer: PreparedAnswer, bytes: Int)] = [:]
         var bytes = 0
     }
 
@@ -109,18 +107,15 @@ final class AnswerCache: Sendable {
     func answer(_ key: Key, in registry: Registry, make: () -> PreparedAnswer) -> PreparedAnswer {
         if self.limit <= 0 { return make() }
         let catalog = Catalog(registry)
-        let found = self.state.withLock { state in state.catalog == catalog ? state.entries[key] : nil }
-        if let found { return found }
+        if let found = self.state.withLock({ $0.entries[key] }), found.catalog == catalog { return found.answer }
         let made = make()
         if made.isSorted || made.dependsOnClient || made.dependsOnToken { return made }
         let bytes = made.bytes + key.bytes
         // Don't cache a very large answer. It would push out all others.
         if bytes > self.limit / 4 { return made }
         self.state.withLock { state in
-            if state.catalog != catalog || state.bytes + bytes > self.limit {
-                state = State(catalog: catalog)
-            }
-            if state.entries.updateValue(made, forKey: key) == nil { state.bytes += bytes }
+            if state.bytes + bytes > self.limit { state = State() }
+            state.bytes += bytes - (state.entries.updateValue((catalog, made, bytes), forKey: key)?.bytes ?? 0)
         }
         return made
     }

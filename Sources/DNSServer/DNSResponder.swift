@@ -44,11 +44,8 @@ public struct DNSResponder: Sendable {
         case draft(DNSDraft)
     }
 
-    /// - Parameter isWhole: false if `view` contains only one topic. There are many different states of this kind, so
-    ///   their answers are not cached.
     func begin(
-        packet: [UInt8], overTCP: Bool, view: ReadView, isWhole: Bool = true, asker: DNSAsker, seed: UInt64,
-        wallTime: UInt32
+        packet: [UInt8], overTCP: Bool, view: ReadView, asker: DNSAsker, seed: UInt64, wallTime: UInt32
     ) -> PartialAnswer {
         let query: DNSMessage
         switch self.read(packet) {
@@ -60,7 +57,7 @@ public struct DNSResponder: Sendable {
         if let address = subnet?.address { asker.address = address }
         var work = ResponderWork(
             settings: self.settings, registry: view.registry,
-            cache: isWhole && asker.caller.seesCatalog ? self.cache : nil,
+            cache: asker.caller.seesCatalog ? self.cache : nil,
             question: query.questions[0],
             isPlainUDP: !overTCP && query.extension == nil, room: overTCP ? 65_535 : self.datagramLimit(query),
             asker: asker, order: SplitMix64(seed: seed), wallTime: wallTime)

@@ -126,7 +126,7 @@ extension DNSServer {
             view = ReadView(registry: rows, lastContact: view.lastContact, knownLeader: false)
         }
         let beginning = self.responder.begin(
-            packet: packet, overTCP: overTCP, view: view, isWhole: false, asker: asker,
+            packet: packet, overTCP: overTCP, view: view, asker: asker,
             seed: self.seed(), wallTime: self.wallTime())
         guard case .draft(let draft) = beginning else {
             return try await forwarder.forward(
@@ -160,7 +160,7 @@ extension DNSServer {
             guard let rows = await self.ownRows(topic, nil),
                 case .draft(let draft) = self.responder.begin(
                     packet: packet, overTCP: overTCP,
-                    view: ReadView(registry: rows, lastContact: .zero, knownLeader: false), isWhole: false,
+                    view: ReadView(registry: rows, lastContact: .zero, knownLeader: false),
                     asker: asker, seed: self.seed(), wallTime: self.wallTime()),
                 draft.response.responseCode == .noError
             else { throw error }

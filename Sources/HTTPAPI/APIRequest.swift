@@ -74,6 +74,8 @@ package struct APIRequest: Sendable {
     package var topic: ViewTopic?
     /// True when that view existed before this request.
     var topicWasThere = true
+    /// True when the relay has left the request to its handler.
+    var hasPassedRelay = false
 
     init(
         _ received: ReceivedRequest, body: ByteBuffer, stream: BodyStream? = nil, connection: ConnectionSignal? = nil

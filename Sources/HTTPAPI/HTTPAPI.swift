@@ -24,6 +24,7 @@ public final class HTTPAPI: Sendable {
     let watches: CallerWatches
     /// Nil without an audit file.
     let audit: AuditTrail?
+    let relay: (any Relay)?
     /// The record of the rights that are used here, which belongs to `callers`.
     package let uses: AccessUses?
     package let logger: Logger
@@ -33,6 +34,7 @@ public final class HTTPAPI: Sendable {
     public let counters = RequestCounters()
     package let requestTimes: RequestTimes
     let answerCache: AnswerCache
+    let receivedBodies: ReceivedBodies
     let clients: ClientConnections
     let exposedTokens = Mutex(ExposedTokens())
     /// The number of requests that wait for a change.
@@ -41,8 +43,8 @@ public final class HTTPAPI: Sendable {
     /// `settings` must be valid.
     package init(
         cluster: any ClusterAccess, routes: RouteTable, settings: HTTPAPISettings = HTTPAPISettings(),
-        callers: any CallerDirectory = NoAccessControl(), audit: AuditTrail? = nil, logger: Logger,
-        surroundings: ClusterSurroundings = .process
+        callers: any CallerDirectory = NoAccessControl(), audit: AuditTrail? = nil, relay: (any Relay)? = nil,
+        logger: Logger, surroundings: ClusterSurroundings = .process
     ) {
         self.cluster = cluster
         self.answerer = cluster.answerer
@@ -51,6 +53,7 @@ public final class HTTPAPI: Sendable {
         self.callers = callers
         self.watches = CallerWatches(callers)
         self.audit = audit
+        self.relay = relay
         self.uses = callers.uses
         self.logger = logger
         self.surroundings = surroundings
@@ -58,6 +61,7 @@ public final class HTTPAPI: Sendable {
         self.routes = routes
         self.requestTimes = RequestTimes(routes)
         self.answerCache = AnswerCache(limit: settings.answerCacheSize)
+        self.receivedBodies = ReceivedBodies(limit: ByteCount(settings.answerCacheSize.rawValue / 4))
         self.clients = ClientConnections(limit: settings.maximumConnectionsPerClient)
         cluster.observeHistory { [weak cache = self.answerCache] in cache?.removeAll() }
     }
@@ -65,13 +69,15 @@ public final class HTTPAPI: Sendable {
     /// Creates a listener for this API. Port 0 means any free port.
     /// - Parameters:
     /// - tls: the settings for HTTPS. Nil for plain HTTP.
+    /// - inherited: a socket that listens on this address already.
     /// - onRunning: called with the port of the bound address when the listener accepts connections.
     public func makeListener(
-        host: String, port: Int, tls: ServerTLS? = nil,
+        host: String, port: Int, tls: ServerTLS? = nil, inherited: Int32? = nil,
         group: any EventLoopGroup = MultiThreadedEventLoopGroup.singleton,
         onRunning: @escaping @Sendable (Int) async -> Void = { _ in }
     ) -> HTTPListener {
-        HTTPListener(api: self, address: .host(host, port: port), tls: tls, group: group) { channel in
+        let address: HTTPListener.Address = inherited.map { .inherited($0) } ?? .host(host, port: port)
+        return HTTPListener(api: self, address: address, tls: tls, group: group) { channel in
             await onRunning(channel.localAddress?.port ?? port)
         }
     }

@@ -6,6 +6,9 @@ import Units
 
 /// The settings of the local agent. `LocalAgent` adjusts values that are out of range.
 public struct LocalAgentSettings: Sendable {
+    /// True when this agent has just taken the place of another one. The checks of the configuration then begin with their
+    /// statuses in the catalog, so that healthy services stay in DNS.
+    public var inheritsStatuses: Bool = false
     public var nodeName: String
     /// A UUID of 36 characters.
     public var nodeUUID: String

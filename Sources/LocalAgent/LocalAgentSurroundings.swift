@@ -7,6 +7,8 @@ public struct CatalogNode: Sendable, Equatable {
     public var node: LogNode
     public var services: [LogService]
     public var checks: [LogCheck]
+    /// The next full sync waits for this many of its intervals. It is above 1 in a large cluster.
+    public var intervalFactor: UInt64 = 1
 
     public init(node: LogNode, services: [LogService], checks: [LogCheck]) {
         self.node = node
@@ -16,6 +18,13 @@ public struct CatalogNode: Sendable, Equatable {
 }
 
 extension CatalogNode {
+    /// Nil if the server has no such node.
+    public init?(_ answer: PeerNodeCatalog, intervalFactor: UInt64) {
+        guard answer.found else { return nil }
+        self.init(node: answer.node, services: answer.services, checks: answer.checks)
+        self.intervalFactor = intervalFactor
+    }
+
     /// Nil if the registry has no such node.
     public init?(_ name: String, in registry: Registry) {
         guard let found = registry.nodeServices(name).value else { return nil }

@@ -22,7 +22,7 @@ package indirect enum EntryShape: Sendable {
     case map([EntryField])
 
     /// The fields of the objects that the value consists of. Nil for other values.
-    var fields: [EntryField]? {
+    package var fields: [EntryField]? {
         switch self {
         case .object(let fields), .list(let fields), .map(let fields): fields
         case .text, .flag, .integer, .decimal, .duration, .signedDuration, .texts, .integers, .textMap, .anything,
@@ -40,9 +40,9 @@ package struct EntryField: Sendable {
     /// True when Consul shows the field even if it is empty.
     var isAlwaysShown: Bool
     /// True when an empty object has another effect than a missing one.
-    var isKeptEmpty = false
+    package var isKeptEmpty = false
     /// True when `false` or 0 has another effect than a missing value.
-    var isKeptZero = false
+    package var isKeptZero = false
     /// True for a duration that Consul's Go client reads as text.
     var isShownAsText = false
     var rules: [FieldRule] = []

@@ -30,6 +30,12 @@ public struct VirtualAddress: Sendable, Equatable {
         self.bytes = [24, 16, 8, 0].map { UInt8(truncatingIfNeeded: number >> $0) }
     }
 
+    /// Nil for an offset from 240.0.0.0 that leaves the range.
+    public init?(offset: UInt32) {
+        guard (1..<(1 << 28) - 1).contains(offset) else { return nil }
+        self.bytes = [24, 16, 8, 0].map { UInt8(truncatingIfNeeded: (0xF000_0000 + offset) >> $0) }
+    }
+
     /// Nil when the document does not contain a valid address.
     init?(_ document: Document) {
         guard let content = try? HCLDocument.parse(document.body, syntax: .json, file: document.name) else {

@@ -89,7 +89,7 @@ enum AutopilotHandlers {
         let view = try await api.view(options.consistency)
         let counts = view.registry.catalogCounts
         let meshed = view.registry.meshCounts
-        let mark = ReadHeaders(view, index: view.registry.appliedIndex.rawValue)
+        let mark = ReadHeaders(view, index: view.registry.shownIndex)
         return .json(request, mark: mark) { writer in
             writer.object { writer in
                 writer.key("Usage")

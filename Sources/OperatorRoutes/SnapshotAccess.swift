@@ -3,6 +3,7 @@ import ClusterAPI
 import HTTPAPI
 import NIOCore
 import Registry
+import RestorePreview
 
 /// A backup for a client: its index and its bytes.
 public struct SavedSnapshot: Sendable {
@@ -15,6 +16,19 @@ public struct SavedSnapshot: Sendable {
     }
 }
 
+/// The state that a restore of a backup would bring.
+package struct ReadBackup: Sendable {
+    package var state: Registry
+    /// When it was saved, in nanoseconds since 1970.
+    package var made: UInt64?
+    /// Only for a backup of Consul.
+    package var imported: ImportReport?
+
+    package init(state: Registry, made: UInt64?, imported: ImportReport? = nil) {
+        (self.state, self.made, self.imported) = (state, made, imported)
+    }
+}
+
 /// Creates and restores backups of the complete state. On a client agent, all functions throw `ClusterError.notAServer`.
 package protocol SnapshotAccess: Sendable {
     var scheduled: BackupStatus { get }
@@ -22,8 +36,8 @@ package protocol SnapshotAccess: Sendable {
     func save(stale: Bool) async throws(ClusterError) -> SavedSnapshot
     /// Returns when this server uses the restored state. A damaged archive is refused with status 400.
     func restore(_ archive: BodyStream) async throws(ClusterError)
-    /// The state in an archive, and when it was saved, in nanoseconds since 1970. Nothing changes.
-    func read(_ archive: BodyStream) async throws(ClusterError) -> (state: Registry, made: UInt64?)
+    /// Nothing changes.
+    func read(_ archive: BodyStream) async throws(ClusterError) -> ReadBackup
 }
 
 package struct NoSnapshots: SnapshotAccess {
@@ -32,7 +46,7 @@ package struct NoSnapshots: SnapshotAccess {
     package var scheduled: BackupStatus { BackupStatus() }
     package func save(stale: Bool) async throws(ClusterError) -> SavedSnapshot { throw .notAServer }
     package func restore(_ archive: BodyStream) async throws(ClusterError) { throw .notAServer }
-    package func read(_ archive: BodyStream) async throws(ClusterError) -> (state: Registry, made: UInt64?) {
+    package func read(_ archive: BodyStream) async throws(ClusterError) -> ReadBackup {
         throw .notAServer
     }
 }

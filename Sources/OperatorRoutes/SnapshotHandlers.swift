@@ -49,7 +49,7 @@ struct SnapshotHandlers {
     /// Says what a restore of the body would change.
     func preview(_ api: HTTPAPI, _ request: APIRequest) async throws(APIError) -> APIResponse {
         let server = try api.server
-        let backup: (state: Registry, made: UInt64?)
+        let backup: ReadBackup
         let present: Registry
         do throws(ClusterError) {
             backup = try await self.snapshot.read(request.stream ?? BodyStream(whole: request.body))
@@ -68,7 +68,13 @@ struct SnapshotHandlers {
                 made: backup.made, for: caller, in: server.identity.datacenter,
                 activeRoot: { (try? authority?.roots(in: $0))?.value?.activeID })
         }
-        guard let preview else { throw APIError(ClusterError.shuttingDown) }
+        guard var preview else { throw APIError(ClusterError.shuttingDown) }
+        if var report = backup.imported {
+            if !api.callers.isEnabled, report.taken.contains(where: { $0.kind == "tokens" && $0.count > 1 }) {
+                report.remarks.add("The backup has tokens, but access control is off here: everybody may do everything")
+            }
+            (preview.index, preview.imported) = (report.index, report)
+        }
         return Self.answer(preview, request)
     }
 

@@ -11,7 +11,7 @@ import Units
 
 extension PreparedQuery {
     /// Like Consul, this refuses unknown fields.
-    init(_ json: JSONValue) throws(JSONError) {
+    package init(_ json: JSONValue) throws(JSONError) {
         self.init()
         let fields = try JSONFields(json, type: "structs.PreparedQuery")
         try fields.refuseOthers(than: [

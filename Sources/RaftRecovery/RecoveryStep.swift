@@ -73,9 +73,15 @@ package struct RecoveryStep: Sendable {
 
         let term = max(restored.hardState.term, log.lastTerm).next
         var registry = try Self.replay(found)
+        // Such a document counts only if it is newer than the history. Without it, there would be a second owner of the data.
+        let owners = registry.documents("migration").value.filter { $0.modifyIndex > registry.restoreIndex }
         registry.beginHistory(
             named: generation.time, ofCluster: identity.clusterID, at: index, term: term,
             level: MeshAuthorityState.vaultLevel)
+        for var document in owners {
+            document.modifyIndex = registry.shownIndex
+            registry.load(document)
+        }
         try self.files.write(generation, to: .next)
         _ = try snapshots.write(
             registry, index: index, term: term, configuration: Configuration(voters: [me]), configurationIndex: index,

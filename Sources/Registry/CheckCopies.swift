@@ -11,7 +11,7 @@ extension Registry {
             copies.add(command.kind)
             return copies.isTooMany ? CheckCopies.refusal : nil
         case .kvPut, .kvDelete, .sessionDestroy, .deregister, .stateHash, .restoreBegin, .restoreChunk, .restoreCommit,
-            .setFeatureLevel, .revokeNode, .documentPut, .documentDelete, nil:
+            .setFeatureLevel, .revokeNode, .documentPut, .documentDelete, .copy, nil:
             return nil
         }
     }

@@ -7,11 +7,13 @@ struct CompositeKey {
 
     /// Appends the part with ASCII capitals changed to lower case. Other characters stay as they are.
     mutating func folded(_ part: String) {
+        self.reserve(for: part)
         for byte in part.utf8 { self.append(foldedASCII(byte)) }
         self.close()
     }
 
     mutating func exact(_ part: String) {
+        self.reserve(for: part)
         for byte in part.utf8 { self.append(byte) }
         self.close()
     }
@@ -23,6 +25,11 @@ struct CompositeKey {
 
     var key: ByteKey { ByteKey(self.bytes) }
     var count: Int { self.bytes.count }
+
+    /// An array that grows byte by byte is allocated five times for 16 bytes.
+    private mutating func reserve(for part: String) {
+        self.bytes.reserveCapacity(max(16, self.bytes.count + part.utf8.count + 2))
+    }
 
     private mutating func append(_ byte: UInt8) {
         self.bytes.append(byte)
@@ -131,9 +138,10 @@ func servicesOnNodeWatchKey(_ node: String) -> ByteKey {
     ByteKey([0] + node.utf8.map(foldedASCII))
 }
 
-/// Covers the watch keys of all nodes' services. It is touched when an instance comes, goes or is registered anew, but not when
-/// only its health changes.
-let anyServiceOnNodeWatchKey = WatchKey(table: .services, key: ByteKey([0]), isPrefix: true)
+/// It is touched when a proxy of the service comes, goes or is registered anew, but not when only its health changes.
+func proxiesWatchKey(_ service: ByteKey) -> ByteKey { ByteKey([1] + service.bytes) }
+
+let meshNamesWatchKey: ByteKey = ByteKey([2])
 
 /// The value type of index tables that need only keys.
 struct Nothing: Sendable {}

@@ -184,7 +184,9 @@ extension Registry {
         service.modifyIndex = existing?.modifyIndex ?? context.index
         if service == existing { return }
         service.modifyIndex = context.index
+        let meshNames: UInt128 = self.meshNameIndex.rows.hash
         self.loadService(service)
+        self.touchMesh(of: service, names: meshNames, &context)
         context.changes.append(.service(before: existing, after: service))
         self.tableIndexes.services = context.index
         context.touch(.services, servicesOnNodeWatchKey(service.node))
@@ -215,12 +217,14 @@ extension Registry {
             !self.checksByService.contains(key),
             "entry \(context.index) leaves checks of the service of entry \(service.createIndex)")
         // The end of a check can end a lease, and that may have removed this service already.
-        self.services.remove(key)
+        let wasThere: Bool = self.services.remove(key) != nil
         context.changes.append(.service(before: service, after: nil))
         self.endLease(ofService: id, on: node, &context)
         self.servicesByName.remove(key, from: foldedKey(service.name))
         self.servicesByAddress.move(key, fromAddress: service.address, to: nil)
-        self.noteProxy(key, service, isThere: false)
+        let meshNames: UInt128 = self.meshNameIndex.rows.hash
+        if wasThere { self.noteProxy(key, service, isThere: false) }
+        self.touchMesh(of: service, names: meshNames, &context)
         self.tableIndexes.services = context.index
         context.touch(.services, servicesOnNodeWatchKey(node))
         self.instanceLeft(service.name, &context)
@@ -336,6 +340,7 @@ extension Registry {
         let key = known ?? checkKey(check.node, check.id)
         let earlier = self.checks.get(key)
         self.checks.set(key, check.pooled())
+        self.agentCount += (check.id == Self.agentCheckID ? 1 : 0) - (earlier?.id == Self.agentCheckID ? 1 : 0)
         let isMoved = !(earlier.map { sameFolded($0.serviceID, check.serviceID) } ?? false)
         if earlier?.status == check.status, !isMoved { return }
         let stored = self.checks.storedKey(key)
@@ -354,6 +359,7 @@ extension Registry {
     /// Removes the row and its index entries.
     mutating func unloadCheck(_ key: ByteKey) -> HealthCheck? {
         guard let check = self.checks.remove(key) else { return nil }
+        if check.id == Self.agentCheckID { self.agentCount -= 1 }
         self.checksByStatus.removeExisting(key, from: check.status.key)
         self.checksByService.removeExisting(key, from: onNodeKey(check.node, check.serviceID))
         return check

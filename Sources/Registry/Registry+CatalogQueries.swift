@@ -196,6 +196,21 @@ extension Registry {
 // MARK: - The cluster's own
 
 extension Registry {
+    /// Agents spread over this time what they would all do at once, such as connecting after the loss of a server. It is a
+    /// millisecond for each agent beyond the first 50.
+    public var spreadTime: Nanoseconds { .milliseconds(UInt64(min(max(self.agentCount - 50, 0), 30_000))) }
+
+    /// The time that agents get to reach another server when theirs is lost. Their leases go on meanwhile.
+    public var leaseGrace: Nanoseconds { Nanoseconds(3 * self.spreadTime.rawValue) }
+
+    /// The names of the client agents that count as alive.
+    public var passingClientAgents: [String] {
+        let servers: [String] = self.instances(ofService: "consul").value.map(\.node.name)
+        return self.allNodes().value.map(\.name).filter {
+            self.check(Self.agentCheckID, onNode: $0)?.status == .passing && !servers.contains($0)
+        }
+    }
+
     /// True for a server or agent whose certificates the cluster refuses.
     public func isRevoked(_ node: NodeID) -> Bool { self.revoked.contains(node.rawValue) }
 

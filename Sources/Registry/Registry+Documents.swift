@@ -124,7 +124,7 @@ extension Registry {
         let key = documentKey(kind, name)
         let found = self.documents.get(key) ?? self.documentAliases.get(key).flatMap { self.documents.indexed($0) }
         return Answer(
-            value: found, index: found?.modifyIndex ?? self.documentIndex(kind),
+            value: found, index: self.index(of: found, kind),
             // Watch all documents of the kind: another document that takes over the alias touches only its own key.
             watch: [WatchKey(table: .documents, key: documentPrefix(kind), isPrefix: true)])
     }
@@ -134,8 +134,13 @@ extension Registry {
         let key = documentKey(kind, name)
         let found = self.documents.get(key)
         return Answer(
-            value: found, index: found?.modifyIndex ?? self.documentIndex(kind),
+            value: found, index: self.index(of: found, kind),
             watch: [WatchKey(table: .documents, key: key)])
+    }
+
+    /// Consul answers with the index of its table. Its clients must not see a lower one after they have moved.
+    private func index(of document: Document?, _ kind: String) -> UInt64 {
+        document.map { max($0.modifyIndex, self.indexOffset) } ?? self.documentIndex(kind)
     }
 
     /// In order of the names.

@@ -54,12 +54,12 @@ extension Registry {
         self.applyEmpty(at: index, term: term)
         self.featureLevel = max(self.featureLevel, level)
         self.staging = nil
-        self.noteAllChanged(at: index.previous.rawValue)
+        self.noteAllChanged(at: self.shownIndex - 1)
         self.loadDocument(
             Document(
-                kind: Self.historyKind, name: cluster, body: self.historyBody(id), createIndex: index.rawValue,
-                modifyIndex: index.rawValue))
-        self.documentIndexes.set(ByteKey(Self.historyKind), index.rawValue)
+                kind: Self.historyKind, name: cluster, body: self.historyBody(id), createIndex: self.shownIndex,
+                modifyIndex: self.shownIndex))
+        self.documentIndexes.set(ByteKey(Self.historyKind), self.shownIndex)
     }
 
     /// The document that gives this state's history an id. Its modify index is that of the document which it replaces.

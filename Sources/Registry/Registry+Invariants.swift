@@ -83,7 +83,9 @@ extension Registry {
     /// these rows. Takes time in proportion to the number of stored results.
     public var flaw: String? {
         let applied = self.appliedIndex.rawValue
-        let highest = max(self.tableIndexes.highest, self.marks.last?.key ?? 0)
+        guard self.indexOffset <= Self.largestIndexFloor else { return "the indexes are \(self.indexOffset) too high" }
+        let ofTables = self.tableIndexes.highest - min(self.tableIndexes.highest, self.indexOffset)
+        let highest = max(ofTables, self.marks.last?.key ?? 0)
         if highest > applied { return "the state after entry \(applied) names the later entry \(highest)" }
         if let staging = self.staging, staging.received > staging.totalBytes {
             return "a restore has \(staging.received) of \(staging.totalBytes) bytes"
@@ -102,7 +104,7 @@ extension Registry {
                 largeBytes += result.row.largeBytes
                 return true
             }
-            if kept != window.kept || window.seenIndex > self.appliedIndex.rawValue {
+            if kept != window.kept || window.seenIndex > self.shownIndex {
                 return "after entry \(self.appliedIndex), a requester has \(kept) results and \(window)"
             }
             count += Int(kept)

@@ -65,30 +65,8 @@ extension Registry {
     /// For each service of the mesh, the catalog names of its proxies and native instances. All names are in ASCII lower case.
     public func meshNames() -> Answer<[String: Set<String>]> {
         var names: [String: Set<String>] = [:]
-        for row in self.meshNameRows() {
-            names[String(decoding: row.service.bytes, as: UTF8.self), default: []]
-                .insert(String(decoding: row.name.bytes, as: UTF8.self))
-        }
+        self.meshNameIndex.rows.forEach { _, row in names[row.node, default: []].insert(row.name) }
         return Answer(value: names, index: self.tableIndexes.services, watch: ViewTopic.meshNames.watch)
-    }
-
-    /// For each service of the mesh, the first instance of each of its catalog names.
-    func meshNameRows() -> [(service: ByteKey, name: ByteKey, key: ByteKey)] {
-        var rows: [(service: ByteKey, name: ByteKey, key: ByteKey)] = []
-        self.proxies.forEachGroup { service in
-            var names: Set<ByteKey> = []
-            self.proxies.forEach(in: service) { key in
-                guard let name = self.services.get(key).map({ foldedKey($0.name) }) else { return }
-                if names.insert(name).inserted { rows.append((service, name, key)) }
-            }
-        }
-        var native: Set<ByteKey> = []
-        self.services.forEach { key, service in
-            guard service.isMeshNative else { return }
-            let name = foldedKey(service.name)
-            if native.insert(name).inserted { rows.append((name, name, key)) }
-        }
-        return rows
     }
 
     func meshKeys(of name: String) -> [ByteKey] {
@@ -115,7 +93,17 @@ extension Registry {
 
     /// Call it for each service row that is added or removed.
     mutating func noteProxy(_ key: ByteKey, _ service: ServiceInstance, isThere: Bool) {
-        guard let destination = service.proxiedService.map({ foldedKey($0) }) else { return }
+        if service.isMeshNative { self.meshNameIndex.count(service.name, before: nil, by: isThere ? 1 : -1) }
+        guard let name = service.proxiedService else { return }
+        self.meshNameIndex.count(service.name, before: name, by: isThere ? 1 : -1)
+        let destination = foldedKey(name)
         if isThere { self.proxies.insert(key, into: destination) } else { self.proxies.remove(key, from: destination) }
+    }
+
+    /// Call it after an instance was written or removed.
+    /// - Parameter names: the hash of `meshNameIndex` before that.
+    func touchMesh(of service: ServiceInstance, names: UInt128, _ context: inout ApplyContext) {
+        if names != self.meshNameIndex.rows.hash { context.touch(.services, meshNamesWatchKey) }
+        if let name = service.proxiedService { context.touch(.services, proxiesWatchKey(foldedKey(name))) }
     }
 }

@@ -147,9 +147,11 @@ extension Registry {
         self.servicesByAddress = restored.servicesByAddress
         self.servicesByName = restored.servicesByName
         self.proxies = restored.proxies
+        self.meshNameIndex = restored.meshNameIndex
         self.checks = restored.checks
         self.checksByStatus = restored.checksByStatus
         self.checksByService = restored.checksByService
+        self.agentCount = restored.agentCount
         self.documents = restored.documents
         self.mentions = restored.mentions
         self.documentAliases = restored.documentAliases

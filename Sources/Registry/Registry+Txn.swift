@@ -73,7 +73,7 @@ extension Registry {
     /// Uses the same code as the log. The copy costs nothing.
     private func answerOnCopy(_ txn: LogTxn, into results: TxnResults) -> LogTxnResult {
         var copy = self
-        var context = ApplyContext(index: self.appliedIndex.rawValue + 1, now: 0)
+        var context = ApplyContext(index: self.shownIndex + 1, now: 0)
         do {
             let results = try copy.runTxn(txn, into: results, &context)
             return results.isTooLarge ? .tooLarge : results.answer

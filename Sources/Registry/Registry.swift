@@ -14,6 +14,8 @@ public struct Registry: Sendable {
     public internal(set) var newestWallTime: UInt64 = 0
     /// The feature level that all servers of the cluster support; 0 until it is first set. It never falls.
     public internal(set) var featureLevel: UInt32 = 0
+    /// How far the indexes of rows and answers are above the positions in the log. It never falls.
+    public internal(set) var indexOffset: UInt64 = 0
 
     // Keys. `heldKeys` maps a session to its keys. `tombstoneQueue` orders the tombstones by age.
     var kv = HashedTable<ByteKey, KVEntry>(seed: 1)
@@ -37,11 +39,14 @@ public struct Registry: Sendable {
     var servicesByAddress = GroupIndex()
     /// The sidecar proxies of each service.
     var proxies = GroupIndex()
+    var meshNameIndex: MeshNameIndex = MeshNameIndex()
     /// Its keys are made by `checkKey`.
     var checks = HashedTable<ByteKey, HealthCheck>(seed: 7)
     var checksByStatus = GroupIndex()
     /// The groups are the keys of the services. The checks of a node itself have the service id "".
     var checksByService = GroupIndex()
+    /// The number of nodes that have the check of an agent.
+    var agentCount: Int = 0
 
     var tableIndexes = TableIndexes()
     /// For each service that has instances: the index of its last change.
@@ -110,7 +115,8 @@ extension Registry {
         guard let kind = envelope.command.kind else { throw .unknownCommand("a command", index) }
         self.advance(to: index, term)
         self.newestWallTime = max(self.newestWallTime, envelope.wallTimeNs)
-        var context = ApplyContext(index: index.rawValue, now: envelope.wallTimeNs)
+        self.raiseIndexes(for: kind)
+        var context = ApplyContext(index: self.shownIndex, now: envelope.wallTimeNs)
         let before = self.watchedHashes
         let asked = RequestIdentity(envelope)
         var result: LogResult
@@ -124,7 +130,7 @@ extension Registry {
             } else {
                 result = try self.run(kind, &context)
             }
-            result.index = index.rawValue
+            result.index = context.index
             try self.settle(asked, fresh: result, context)
         case .known(let earlier):
             result = earlier
@@ -132,7 +138,7 @@ extension Registry {
             try self.settle(asked, fresh: nil, context)
         case .forgotten:
             result = .failure(.failureResultForgotten, "the result of this request is no longer kept")
-            result.index = index.rawValue
+            result.index = context.index
             wasDuplicate = true
             try self.settle(asked, fresh: nil, context)
         }
@@ -154,7 +160,7 @@ extension Registry {
     /// Runs commands outside of any log, on a copy that only answers a question. Refused ones change nothing.
     /// - Returns: false if a command is unknown.
     public mutating func tryOut(_ commands: [LogCommand]) -> Bool {
-        var context: ApplyContext = ApplyContext(index: self.appliedIndex.next.rawValue, now: self.newestWallTime)
+        var context: ApplyContext = ApplyContext(index: self.shownIndex + 1, now: self.newestWallTime)
         for command in commands {
             guard let kind = command.kind, (try? self.run(kind, &context)) != nil else { return false }
         }
@@ -231,10 +237,11 @@ extension Registry {
         case .documentPut(let put): return .ok(try self.applyDocumentPut(put, &context))
         case .documentDelete(let delete): return .ok(self.applyDocumentDelete(delete, &context))
         case .batch(let batch): return try self.applyBatch(batch, &context)
+        case .copy(let copy): return try self.applyCopy(copy, &context)
         }
     }
 
-    private mutating func applyBatch(
+    mutating func applyBatch(
         _ batch: LogBatch, _ context: inout ApplyContext
     ) throws(CommandFailure) -> LogResult {
         var results = LogBatchResult()

@@ -12,6 +12,9 @@ public struct RegistryPart: Sendable {
             self.rows.append((key, hashed))
             self.hash &+= hashed.hash
         }
+
+        /// An array that has grown is up to half empty, and a server keeps tens of thousands of these.
+        mutating func trim() { self.rows = self.rows.map { $0 } }
     }
 
     var nodes = Rows<Node>()
@@ -86,20 +89,19 @@ extension Registry {
         case .documents(let kinds): self.addDocuments(kinds, to: &part)
         case .meshNames:
             // The index stays 1, because an instance without a new name must not wake anyone.
-            for key in Set(self.meshNameRows().map(\.key)).sorted() {
-                if let service = self.services.rows.get(key) { part.services.append(key, service) }
-            }
+            for (key, hashed) in self.meshNameIndex.rows.rows { part.services.append(key, hashed) }
         case .meshService(let name): self.addMeshService(name, to: &part)
         }
         part.index = max(part.index, 1)
         return part
     }
 
-    /// While this value is unchanged, the topic's part is unchanged, too, except for its applied index.
+    /// While this value is unchanged, the topic's part is unchanged, too, except for indexes that its queries don't show.
     public func mark(of topic: ViewTopic) -> [UInt128] {
         let indexes = self.tableIndexes
         switch topic {
-        case .service, .node, .nodes, .services, .checks:
+        case .service(let name): return [UInt128(self.serviceIndex(name)), UInt128(indexes.restore)]
+        case .node, .nodes, .services, .checks:
             return [
                 self.nodes.hash, self.services.hash, self.checks.hash, self.serviceIndexes.hash,
                 UInt128(indexes.nodes), UInt128(indexes.services), UInt128(indexes.checks),
@@ -109,7 +111,7 @@ extension Registry {
             return [self.kv.hash, self.tombstones.hash, UInt128(indexes.kv), UInt128(indexes.restore)]
         case .documents:
             return [self.documents.hash, self.documentIndexes.hash, UInt128(indexes.restore)]
-        case .meshNames: return [self.services.hash, UInt128(indexes.restore)]
+        case .meshNames: return [self.meshNameIndex.rows.hash]
         case .meshService: return self.mark(of: .services) + self.mark(of: .documents(ViewTopic.gatewayKind))
         }
     }
@@ -126,10 +128,16 @@ extension Registry {
 
     private func addMeshService(_ name: ByteKey, to part: inout RegistryPart) {
         var keys: Set<ByteKey> = Set(self.meshKeys(of: String(decoding: name.bytes, as: UTF8.self)))
+        var watched: Set<ByteKey> = [name, proxiesWatchKey(name)]
         for gateway in self.documents(ViewTopic.gatewayKind).value {
+            watched.insert(foldedKey(gateway.name))
             self.servicesByName.forEach(in: foldedKey(gateway.name)) { keys.insert($0) }
         }
         self.addInstances(to: &part) { add in for key in keys.sorted() { add(key) } }
+        for (_, service) in part.services.rows { watched.insert(foldedKey(service.row.name)) }
+        part.watch =
+            watched.sorted().map { WatchKey(table: .services, key: $0) }
+            + ViewTopic.documents(ViewTopic.gatewayKind).watch
         part.index = self.meshChanges.index
         self.addDocuments([ViewTopic.gatewayKind], to: &part)
     }
@@ -152,6 +160,9 @@ extension Registry {
             part.services.append(key, service)
         }
         if !ids.isEmpty { self.addNode(node, withChecksOf: ids, to: &part) }
+        part.nodes.trim()
+        part.services.trim()
+        part.checks.trim()
     }
 
     /// Adds the node, its own checks, and the checks of the given services.

@@ -25,8 +25,8 @@ public enum Row: Sendable, Equatable {
     case restoreChunk(offset: UInt64, bytes: [UInt8])
     /// The state's hash after an earlier index; 16 bytes.
     case hashMark(index: UInt64, hash: [UInt8])
-    /// The keys "applied-index", "applied-term", "newest-wall-time", "feature-level" and "sweep-client" have values of
-    /// 8 bytes, big-endian. There are also "sweep-lock-delay" and the rows of documents (see `forEachDocumentRow`).
+    /// The keys "applied-index", "applied-term", "newest-wall-time", "feature-level", "index-offset" and "sweep-client"
+    /// have values of 8 bytes, big-endian. There are also "sweep-lock-delay" and the rows of documents (see `forEachDocumentRow`).
     case meta(key: String, value: [UInt8])
 }
 
@@ -57,6 +57,8 @@ extension Registry {
         try body(.meta(key: "applied-term", value: Self.bigEndian(self.appliedTerm.rawValue)))
         try body(.meta(key: "newest-wall-time", value: Self.bigEndian(self.newestWallTime)))
         try body(.meta(key: "feature-level", value: Self.bigEndian(UInt64(self.featureLevel))))
+        // Older versions refuse this row.
+        if self.indexOffset > 0 { try body(.meta(key: "index-offset", value: Self.bigEndian(self.indexOffset))) }
         try body(.meta(key: "sweep-client", value: Self.bigEndian(self.sweepClient)))
         try body(.meta(key: "sweep-lock-delay", value: self.sweepLockDelay.bytes))
         for (name, index) in self.tableIndexes.named { try body(.tableIndex(name: name, index: index)) }
@@ -148,6 +150,7 @@ extension Registry {
         case "applied-term": self.appliedTerm = Term(number)
         case "newest-wall-time": self.newestWallTime = number
         case "feature-level": self.featureLevel = UInt32(truncatingIfNeeded: number)
+        case "index-offset": self.indexOffset = number
         case "sweep-client": self.sweepClient = number
         default: throw .badRow("an unknown value \(quoted(key))")
         }

@@ -16,7 +16,7 @@ public enum ViewTopic: Sendable, Hashable {
     case keys(ByteKey)
     /// All documents of these kinds, at a single index.
     case documents(kinds: [String])
-    /// One instance for each catalog name of each service in the mesh, without its node. `Registry.meshNames` needs only these.
+    /// A made-up instance for each catalog name of each service in the mesh. `Registry.meshNames` needs only these.
     case meshNames
     /// The proxies and native instances of a service, and all terminating gateways with their entries. Their nodes and checks
     /// are included. The name is in ASCII lower case.
@@ -48,7 +48,7 @@ extension ViewTopic {
         case .documents(let kinds):
             Set(kinds).map { WatchKey(table: .documents, key: documentPrefix($0), isPrefix: true) }
                 .sorted { $0.key < $1.key }
-        case .meshNames: [anyServiceOnNodeWatchKey]
+        case .meshNames: [WatchKey(table: .services, key: meshNamesWatchKey)]
         case .meshService: [.all(.services)] + ViewTopic.documents(Self.gatewayKind).watch
         }
     }

@@ -2,6 +2,8 @@ import PersistentMap
 import Units
 
 /// Names with a deadline each, earliest deadline first. Setting a name again moves its deadline.
+///
+/// A leader extends the lease of each node once a second. So a later deadline leaves the name in its slot until that is due.
 struct DeadlineQueue: Sendable {
     private struct Slot: Comparable, Hashable, Sendable {
         var deadline: Instant
@@ -12,34 +14,38 @@ struct DeadlineQueue: Sendable {
     }
 
     private var slots = PersistentMap<Slot, Bool>()
-    private var deadlines = PersistentMap<ByteKey, Instant>()
+    /// The slot is never later than the deadline.
+    private var times: [ByteKey: (slot: Instant, deadline: Instant)] = [:]
 
-    var isEmpty: Bool { self.slots.isEmpty }
-    var earliest: Instant? { self.slots.first?.key.deadline }
+    func deadline(of name: String) -> Instant? { self.times[ByteKey(name)]?.deadline }
 
-    func deadline(of name: String) -> Instant? { self.deadlines[ByteKey(name)] }
+    mutating func set(_ name: String, deadline: Instant) { self.set(ByteKey(name), deadline: deadline) }
 
-    mutating func set(_ name: String, deadline: Instant) {
-        let key = ByteKey(name)
-        if let old = self.deadlines[key] { self.slots[Slot(deadline: old, name: key)] = nil }
-        self.deadlines[key] = deadline
-        self.slots[Slot(deadline: deadline, name: key)] = true
+    mutating func set(_ key: ByteKey, deadline: Instant) {
+        if let place = self.times.index(forKey: key), self.times.values[place].slot <= deadline {
+            self.times.values[place].deadline = deadline
+        } else {
+            self.place(key, at: deadline)
+        }
     }
 
-    mutating func remove(_ name: String) {
-        let key = ByteKey(name)
-        guard let old = self.deadlines[key] else { return }
-        self.deadlines[key] = nil
-        self.slots[Slot(deadline: old, name: key)] = nil
-    }
+    mutating func remove(_ name: String) { self.place(ByteKey(name), at: nil) }
 
     /// Removes and returns the earliest name whose deadline has passed.
     mutating func popExpired(at now: Instant) -> String? {
-        guard let slot = self.slots.first?.key, slot.deadline <= now else { return nil }
-        self.slots[slot] = nil
-        self.deadlines[slot.name] = nil
-        return String(decoding: slot.name.bytes, as: UTF8.self)
+        while let slot = self.slots.first?.key, slot.deadline <= now {
+            let deadline: Instant? = self.times[slot.name]?.deadline
+            self.place(slot.name, at: deadline == slot.deadline ? nil : deadline)
+            if deadline == slot.deadline { return String(decoding: slot.name.bytes, as: UTF8.self) }
+        }
+        return nil
     }
 
     mutating func removeAll() { self = DeadlineQueue() }
+
+    private mutating func place(_ key: ByteKey, at deadline: Instant?) {
+        if let old = self.times[key] { self.slots[Slot(deadline: old.slot, name: key)] = nil }
+        self.times[key] = deadline.map { ($0, $0) }
+        if let deadline { self.slots[Slot(deadline: deadline, name: key)] = true }
+    }
 }

@@ -12,8 +12,7 @@ extension Registry {
 
     /// True for a node that is alive although its check is not passing: the check is critical or missing.
     func isMisjudged(_ id: String, aliveNode node: String) -> Bool {
-        guard self.node(named: node).value != nil else { return false }
-        return self.check(id, onNode: node)?.status != .passing
+        self.check(id, onNode: node)?.status != .passing && self.node(named: node).value != nil
     }
 
     func hasSession(_ id: String) -> Bool { self.session(id).value != nil }

@@ -17,6 +17,8 @@ package struct LeaderDuties: Sendable {
     var confirmation = Confirmation.given
     /// Nodes that are alive although their check is critical or missing.
     var revived: [String] = []
+    /// The folded names of nodes whose check was found passing, until a check of the node changes. Each name is reported once a second.
+    var passing: Set<ByteKey> = []
     /// Learners that have caught up, each with the time when this was first seen; sorted by id.
     var caughtUp: [(id: NodeID, since: Instant)] = []
     /// The token of the leader's own membership change that is still under way.
@@ -67,6 +69,7 @@ extension Replica {
         guard var duties = self.duties else { return }
         duties.sessions.removeAll()
         duties.nodes.removeAll()
+        duties.passing = []
         self.registry.forEachSessionWithTTL { id, ttl in
             if duties.endingSessions.deadline(of: id) == nil {
                 duties.sessions.set(id, deadline: now + self.sessionLease(ttl))
@@ -86,7 +89,8 @@ extension Replica {
 
     /// Nodes are found regardless of ASCII case, so each name must have a single lease.
     static func folded(_ name: String) -> String {
-        String(decoding: name.utf8.map { (0x41...0x5A).contains($0) ? $0 + 0x20 : $0 }, as: UTF8.self)
+        guard name.utf8.contains(where: { (0x41...0x5A).contains($0) }) else { return name }
+        return String(decoding: name.utf8.map { (0x41...0x5A).contains($0) ? $0 + 0x20 : $0 }, as: UTF8.self)
     }
 
     /// Adjusts the timers to the applied changes.
@@ -121,7 +125,9 @@ extension Replica {
                 } else {
                     self.duties?.nodes.remove(name)
                 }
-            case .kv, .services, .checks:
+            case .checks where touch.isPrefix: self.duties?.passing = []
+            case .checks: self.duties?.passing.remove(touch.key)
+            case .kv, .services:
                 break
             }
         }
@@ -130,8 +136,14 @@ extension Replica {
     mutating func leasesHeld(_ names: [String], at now: Instant) {
         guard self.duties != nil else { return }
         for name in names {
-            self.duties?.nodes.set(Self.folded(name), deadline: now + self.settings.nodeLease)
-            self.noteAlive(name)
+            let key: ByteKey = ByteKey(Self.folded(name))
+            self.duties?.nodes.set(key, deadline: now + self.settings.nodeLease)
+            if self.duties?.passing.contains(key) == true { continue }
+            if self.registry.check(Self.serfHealth, onNode: name)?.status == .passing {
+                self.duties?.passing.insert(key)
+            } else {
+                self.noteAlive(name)
+            }
         }
     }
 

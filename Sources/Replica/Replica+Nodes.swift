@@ -47,7 +47,7 @@ extension Replica {
     mutating func grantFirstLease(after envelope: LogEnvelope, at now: Instant) {
         guard let register = envelope.command.firstRegistration, register.checks.last?.id == Self.serfHealth,
             let check = self.registry.check(Self.serfHealth, onNode: register.node.name),
-            check.createIndex == self.registry.appliedIndex.rawValue
+            check.createIndex == self.registry.shownIndex
         else { return }
         self.duties?.nodes.set(Self.folded(check.node), deadline: now + self.settings.nodeLease)
     }
@@ -175,7 +175,7 @@ extension LogCommand {
         case .register(let register): register
         case .batch(let batch): batch.commands.lazy.compactMap(\.firstRegistration).first
         case .deregister, .kvPut, .kvDelete, .txn, .sessionCreate, .sessionDestroy, .stateHash, .restoreBegin,
-            .restoreChunk, .restoreCommit, .setFeatureLevel, .revokeNode, .documentPut, .documentDelete, nil:
+            .restoreChunk, .restoreCommit, .setFeatureLevel, .revokeNode, .documentPut, .documentDelete, .copy, nil:
             nil
         }
     }

@@ -7,7 +7,7 @@ extension Replica {
     /// The state that operators see. Only a leader fills in the progress and contact times of the members.
     public func status(at now: Instant) -> PeerRaftStatus {
         var status = PeerRaftStatus()
-        status.configuration = PeerConfiguration(self.raft.configuration)
+        status.configuration = PeerConfiguration(self.shownConfiguration)
         status.configurationIndex = self.raft.configurationIndex.rawValue
         status.leader = self.raft.leader?.rawValue ?? 0
         status.term = self.raft.term.rawValue
@@ -30,6 +30,18 @@ extension Replica {
             status.progress.append(progress)
         }
         return status
+    }
+
+    /// A leader shows a new voter as a learner until its promotion is committed. Before that, an election still needs a majority of
+    /// the former voters. An operator who saw three voters and stopped one of the first two would be left without a leader.
+    private var shownConfiguration: Configuration {
+        let newest: Configuration = self.raft.configuration
+        guard self.isLeader, self.registry.appliedTerm == self.raft.term else { return newest }
+        let committed: Configuration = self.raft.configuration(at: self.raft.commitIndex).0
+        let settled: [NodeID] = (committed.outgoing ?? committed.voters).map(\.id) + [self.id]
+        return Configuration(
+            voters: newest.voters.filter { settled.contains($0.id) }, outgoing: newest.outgoing,
+            learners: newest.learners + newest.voters.filter { !settled.contains($0.id) })
     }
 }
 

@@ -10,6 +10,8 @@ package struct RestorePreview: Sendable, Equatable, Codable {
     package var unreadable: [Unreadable]
     package var ownToken: OwnToken
     package var meshCA: MeshCA
+    /// Only for a backup of Consul.
+    package var imported: ImportReport?
 
     package struct Difference: Sendable, Equatable, Codable {
         /// In the plural, such as `keys`.
@@ -47,7 +49,9 @@ package struct RestorePreview: Sendable, Equatable, Codable {
         private static let shownMax = 20
         private static let lengthMax = 256
 
-        mutating func add(_ name: @autoclosure () -> String) {
+        package init() {}
+
+        package mutating func add(_ name: @autoclosure () -> String) {
             self.count += 1
             if self.first.count == Self.shownMax { return }
             let name = name().unicodeScalars
@@ -88,5 +92,6 @@ package struct RestorePreview: Sendable, Equatable, Codable {
         case unreadable = "Unreadable"
         case ownToken = "OwnToken"
         case meshCA = "MeshCA"
+        case imported = "Import"
     }
 }

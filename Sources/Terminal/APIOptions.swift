@@ -1,5 +1,6 @@
 import APIClient
 import ArgumentParser
+import FoundationEssentials
 import Glibc
 
 package enum OutputFormat: String, ExpressibleByArgument, Sendable {
@@ -96,6 +97,20 @@ package struct APIOptions: ParsableArguments, Sendable {
         client.adviceWithoutTrust = "\nName the certificate of its CA with -ca-file or CONSUL_CACERT."
         client.observe = { LeaderWarning.show(for: $0) }
         return client
+    }
+
+    /// For a command that changes its working directory.
+    package mutating func makePathsAbsolute() {
+        let (environment, here) = (CommandEnvironment.process, FileManager.default.currentDirectoryPath)
+        let paths: [(WritableKeyPath<APIOptions, String?>, String)] = [
+            (\.caFile, "CACERT"), (\.caPath, "CAPATH"), (\.clientCertificate, "CLIENT_CERT"),
+            (\.clientKey, "CLIENT_KEY"),
+        ]
+        for (path, variable) in paths {
+            self[keyPath: path] = environment.value(self[keyPath: path], or: variable).map {
+                $0.hasPrefix("/") ? $0 : "\(here)/\($0)"
+            }
+        }
     }
 
     package func tls() throws -> TLSFiles {

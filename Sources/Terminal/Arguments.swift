@@ -4,12 +4,12 @@ package enum Arguments {
     /// Boolean flags. The next argument is never their value, but they may be written as `-flag=true` or `-flag=false`.
     /// A test compares this list with the commands.
     package static let switches: Set<String> = [
-        "acquire", "all-datacenters", "allow", "allow-data-loss", "anonymous", "aws-s3-force-path-style", "base64",
-        "billable", "bootstrap", "cas",
-        "child-exit-code", "confirm", "connect", "deny", "destination", "detailed", "disable", "dry-run", "enable",
-        "enable-config-gen-logging", "expanded",
+        "acquire", "all-datacenters", "allow", "allow-data-loss", "anonymous", "aws-s3-force-path-style", "back",
+        "base64", "billable", "bootstrap", "cas",
+        "child-exit-code", "confirm", "connect", "consul-is-lost", "deny", "destination", "detailed", "disable",
+        "dry-run", "enable", "enable-config-gen-logging", "expanded",
         "explain", "expose-servers", "follow", "force", "force-without-cross-signing", "help",
-        "ignore-envoy-compatibility", "keys",
+        "ignore-envoy-compatibility", "keys", "leave-out",
         "kvdetails", "list", "list-primary", "local", "local-only", "log-json", "merge-node-identities",
         "merge-policies", "merge-roles", "merge-service-identities", "mesh-gateway", "no-central-config", "no-color",
         "new-cluster", "no-merge",

@@ -37,6 +37,31 @@ package final class OpenFile: Sendable {
         }
     }
 
+    /// For a regular file. It does not move the position of `read`.
+    package func read(upTo most: Int, at offset: Int) throws(FileFailure) -> [UInt8] {
+        var piece = [UInt8](repeating: 0, count: most)
+        let count = piece.withUnsafeMutableBytes { pread(self.descriptor, $0.baseAddress, $0.count, off_t(offset)) }
+        guard count >= 0 else { throw FileFailure("read", self.path, errno) }
+        piece.removeLast(most - count)
+        return piece
+    }
+
+    /// Nil for a pipe and the like.
+    package var size: Int? {
+        var status = stat()
+        return fstat(self.descriptor, &status) == 0 && status.st_mode & S_IFMT == S_IFREG ? Int(status.st_size) : nil
+    }
+
+    /// A new file without a name. It is gone when this process ends.
+    package static func temporary() throws(FileFailure) -> OpenFile {
+        var path = Array(((getenv("TMPDIR").map { String(cString: $0) } ?? "/tmp") + "/serai-XXXXXX").utf8CString)
+        let descriptor = mkstemp(&path)
+        let name = String(decoding: path.dropLast().map { UInt8(bitPattern: $0) }, as: UTF8.self)
+        guard descriptor >= 0 else { throw FileFailure("create", name, errno) }
+        unlink(name)
+        return OpenFile(descriptor, path: name)
+    }
+
     func readToEnd() throws(FileFailure) -> [UInt8] {
         var bytes: [UInt8] = []
         while true {

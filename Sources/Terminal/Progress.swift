@@ -8,6 +8,11 @@ package enum Progress {
     package static func note(_ text: String) {
         if self.isWatched { Output.error(text) }
     }
+
+    /// Overwrites the line of the last call. "" removes it.
+    package static func show(_ text: String) {
+        if self.isWatched { Output.errorBytes("\r\u{1B}[K" + text) }
+    }
 }
 
 /// Shows the transferred bytes on one line, which is overwritten.
@@ -16,13 +21,16 @@ package struct TransferProgress {
     private var bytes = 0
     private var last = ContinuousClock.now
 
-    package init(_ what: String) { self.what = what }
+    private let total: Int?
+
+    package init(_ what: String, of total: Int? = nil) { (self.what, self.total) = (what, total) }
 
     package mutating func add(_ count: Int) {
         self.bytes += count
         guard Progress.isWatched, self.last.duration(to: .now) > .milliseconds(200) else { return }
         self.last = .now
-        Output.errorBytes("\r\(self.what): \(self.bytes / 1024) KiB")
+        let share = self.total.map { " (\(100 * self.bytes / max($0, 1)) %)" } ?? ""
+        Output.errorBytes("\r\(self.what): \(self.bytes / 1024) KiB\(share)")
     }
 
     package func finish() {

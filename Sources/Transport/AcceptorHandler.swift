@@ -42,6 +42,7 @@ final class AcceptorHandler: ChannelInboundHandler {
     private var replies: Replies?
     private var context: ChannelHandlerContext?
     private var deadline: Scheduled<Void>?
+    private var acceptedUntil: NIODeadline = .distantPast
     private var isDraining = false
     private var isSecured = false
     private var hasAskedToReconnect = false
@@ -154,7 +155,8 @@ final class AcceptorHandler: ChannelInboundHandler {
         guard let context = self.context else { return }
         self.deadline?.cancel()
         self.deadline = context.eventLoop.assumeIsolated().scheduleTask(in: delay.timeAmount) {
-            self.turnAway(reason, context)
+            let isNew = self.surroundings.logThrottle.isNew(reason, of: context.remoteAddress?.ipAddress ?? "")
+            self.turnAway(reason, context, isRepeated: !isNew)
         }
     }
 
@@ -245,17 +247,31 @@ final class AcceptorHandler: ChannelInboundHandler {
 
     /// Checks at intervals whether the peer is alive and still accepted.
     private func watch(_ context: ChannelHandlerContext) {
-        self.deadline = context.eventLoop.assumeIsolated().scheduleTask(in: self.liveness.checkInterval) {
-            guard case .ready(let peer) = self.phase else { return }
+        // Thousands of timers would keep a server busy. `isAccepted` also runs before requests and answers.
+        let isOneOfMany: Bool = self.verified.identity?.role == .agent && self.surroundings.registry.count > 256
+        let due: NIODeadline = self.liveness.nextCheck(after: isOneOfMany ? 4 : 1)
+        self.deadline = context.eventLoop.assumeIsolated().scheduleTask(deadline: due) {
+            self.acceptedUntil = .distantPast
             if self.liveness.isDead {
                 self.turnAway("no data arrived for \(self.surroundings.settings.idleTimeout)", context)
-            } else if let reason = self.surroundings.security.complaint(about: self.verified, peer) {
-                self.turnAway(reason, context)
-            } else if self.keepsGeneration(peer.identity, context) {
-                if self.surroundings.security.hasChangedAuthority(since: self.verified) { self.askToReconnect(context) }
+            } else if self.isAccepted(context) {
                 self.watch(context)
             }
         }
+    }
+
+    /// Closes the connection if the peer is no longer accepted. It looks at most once in an interval.
+    private func isAccepted(_ context: ChannelHandlerContext) -> Bool {
+        guard case .ready(let peer) = self.phase, NIODeadline.now() >= self.acceptedUntil else { return !self.isClosed }
+        self.acceptedUntil = self.liveness.nextCheck()
+        if let reason = self.surroundings.security.complaint(about: self.verified, peer) {
+            self.turnAway(reason, context)
+        } else if self.keepsGeneration(peer.identity, context),
+            self.surroundings.security.hasChangedAuthority(since: self.verified)
+        {
+            self.askToReconnect(context)
+        }
+        return !self.isClosed
     }
 
     /// Only the connecting side can replace a connection without a gap. Older versions ignore the frame.
@@ -344,16 +360,23 @@ final class AcceptorHandler: ChannelInboundHandler {
             return
         }
         let handler = self.surroundings.handler
-        guard self.admit(call, context) else { return }
+        guard self.isAccepted(context), self.admit(call, context) else { return }
         let reply: @Sendable (PeerResponse) -> Void = { replies.finish(call, $0) }
         let isTaken =
             switch request.kind {
             case .propose(let proposal) where request.token.isEmpty:
                 handler.propose(proposal.envelope, from: peer, reply: reply)
             case .http(let http): handler.answer(http, from: peer, on: context.eventLoop, reply: reply)
+            case .leaseKeep(let keep): handler.answer(keep, from: peer).map { self.send($0, to: call) } != nil
+            case .view(let view): handler.answer(view, reply: reply).map { replies.note(for: call, cancel: $0) } != nil
             default: false
             }
         if !isTaken { self.run(call, replies) { await handler.handle(request, from: peer) } }
+    }
+
+    private func send(_ response: PeerResponse, to call: UInt64) {
+        self.replies?.finishOnLoop(call, response)
+        self.drainReplies()
     }
 
     private func admit(_ call: UInt64, _ context: ChannelHandlerContext) -> Bool {
@@ -379,7 +402,7 @@ final class AcceptorHandler: ChannelInboundHandler {
 
     private func run(_ call: UInt64, _ replies: Replies, _ answer: @escaping @Sendable () async -> PeerResponse) {
         let task = Task { replies.finish(call, await answer()) }
-        replies.note(task, for: call)
+        replies.note(for: call) { task.cancel() }
     }
 
     // MARK: Writing
@@ -389,7 +412,9 @@ final class AcceptorHandler: ChannelInboundHandler {
     /// Writes the available answers as long as the socket accepts data. The others stay queued and still count towards
     /// the limit of running calls.
     func drainReplies() {
-        guard !self.isDraining, let context = self.context, let replies = self.replies else { return }
+        guard !self.isDraining, let context = self.context, self.isAccepted(context), let replies = self.replies else {
+            return
+        }
         self.isDraining = true
         defer { self.isDraining = false }
         while context.channel.isWritable {

@@ -213,7 +213,7 @@ final class InitiatorHandler: ChannelInboundHandler {
     // MARK: Keeping alive
 
     private func watch(_ context: ChannelHandlerContext) {
-        self.deadline = context.eventLoop.assumeIsolated().scheduleTask(in: self.liveness.checkInterval) {
+        self.deadline = context.eventLoop.assumeIsolated().scheduleTask(deadline: self.liveness.nextCheck()) {
             guard case .ready(let peer) = self.phase else { return }
             if self.liveness.isDead {
                 self.fail("no data arrived for \(self.settings.idleTimeout)", context)

@@ -31,11 +31,14 @@ final class Liveness {
         return true
     }
 
-    /// The interval between checks. A dead connection is closed at most half a keep-alive interval late.
-    var checkInterval: TimeAmount {
+    /// The time of the next check, after so many halves of a keep-alive interval at the latest. There are only few such
+    /// times, so a server with thousands of connections wakes for many at once.
+    func nextCheck(after intervals: UInt64 = 1) -> NIODeadline {
         let idle = Int64(clamping: self.settings.idleTimeout.rawValue)
         let keepAlive = Int64(clamping: self.settings.keepAliveInterval.rawValue)
-        return .nanoseconds(max(1_000_000, min(idle, keepAlive) / 2))
+        let interval: UInt64 = UInt64(max(1_000_000, min(idle, keepAlive) / 2))
+        let latest: UInt64 = NIODeadline.now().uptimeNanoseconds + intervals * interval
+        return .uptimeNanoseconds(latest - latest % (interval / 16))
     }
 
     /// Writes and flushes. Call it on the channel's event loop.

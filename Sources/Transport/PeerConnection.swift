@@ -35,8 +35,8 @@ public final class PeerConnection: Sendable {
         var calls = CallTable()
         var raft: RaftQueue
         var drainIsScheduled = false
-        /// When the call timer fires; nil when it is not set.
-        var timer: NIODeadline?
+        /// When the call timers fire, the earliest last.
+        var timers: [NIODeadline] = []
         /// The number of consecutive attempts without a greeting.
         var failures = 0
         /// The peer whose connection was lost, until the next attempt has ended.
@@ -164,9 +164,7 @@ public final class PeerConnection: Sendable {
             do throws(TransportError) {
                 let number = try state.calls.add(
                     request, deadline: deadline, settings: settings, completion: completion)
-                let mustSetTimer = state.timer.map { deadline < $0 } ?? true
-                if mustSetTimer { state.timer = deadline }
-                return .success((number, Self.claimDrain(&state), mustSetTimer))
+                return .success((number, Self.claimDrain(&state), Self.claimTimer(deadline, &state)))
             } catch {
                 return .failure(error)
             }
@@ -186,19 +184,23 @@ public final class PeerConnection: Sendable {
 
     // MARK: The call timer
 
-    /// There is one timer for all calls, set to the earliest deadline. An answered call does not change the timer. The
-    /// timer then fires without effect and is set again.
+    /// Returns true when no timer fires by this deadline. The caller must then set one.
+    private static func claimTimer(_ deadline: NIODeadline, _ state: inout State) -> Bool {
+        if let earliest = state.timers.last, earliest <= deadline { return false }
+        state.timers.append(deadline)
+        return true
+    }
+
+    /// A timer serves all calls. An answered call does not change it. The timer then fires without effect.
     private func setTimer(_ deadline: NIODeadline) {
         self.eventLoop.scheduleTask(deadline: deadline) { self.timerFired(deadline) }
     }
 
     private func timerFired(_ deadline: NIODeadline) {
         let (expired, next, mustSchedule) = self.state.withLockedValue { state in
-            // This timer is outdated: a new one was set for an earlier deadline and has replaced it.
-            guard state.timer == deadline else { return ([CallTable.Call](), NIODeadline?.none, false) }
+            state.timers.removeAll { $0 == deadline }
             let (expired, next) = state.calls.expire(at: .now())
-            state.timer = next
-            return (expired, next, Self.claimDrain(&state))
+            return (expired, next.flatMap { Self.claimTimer($0, &state) ? $0 : nil }, Self.claimDrain(&state))
         }
         if let next { self.setTimer(next) }
         if mustSchedule { self.scheduleDrain() }

@@ -54,6 +54,13 @@ public protocol PeerHandler: Sendable {
         reply: @escaping @Sendable (PeerResponse) -> Void
     ) -> Bool
 
+    /// Renews a lease without a task, because this is most of the work of an idle server. Nil if `handle` should be called.
+    func answer(_ keep: PeerLeaseKeep, from peer: NodeIdentity) -> PeerResponse?
+
+    /// Holds the request for a view without a task. `reply` must be called once, also after a cancellation.
+    /// - Returns: a function that is called when the requester gives up or disconnects. Nil if `handle` should be called.
+    func answer(_ view: PeerViewRequest, reply: @escaping @Sendable (PeerResponse) -> Void) -> (@Sendable () -> Void)?
+
     /// Handles any other request. The task is cancelled when the requester gives up or disconnects.
     func handle(_ request: PeerRequest, from peer: NodeIdentity) async -> PeerResponse
 
@@ -76,6 +83,10 @@ extension PeerHandler {
         _ request: PeerHTTPRequest, from peer: NodeIdentity, on loop: any EventLoop,
         reply: @escaping @Sendable (PeerResponse) -> Void
     ) -> Bool { false }
+    public func answer(_ keep: PeerLeaseKeep, from peer: NodeIdentity) -> PeerResponse? { nil }
+    public func answer(_ view: PeerViewRequest, reply: @escaping @Sendable (PeerResponse) -> Void) -> (
+        @Sendable () -> Void
+    )? { nil }
     public func peerUp(_ peer: RemotePeer) {}
     public func peerDown(_ peer: RemotePeer) {}
 }

@@ -52,7 +52,9 @@ public final class PeerListener: Sendable {
     ) -> EventLoopFuture<Void> {
         channel.eventLoop.makeCompletedFuture {
             guard let number = surroundings.registry.add(channel) else {
-                surroundings.logger.warning("connection refused: too many connections")
+                let text: String = "connection refused: too many connections"
+                surroundings.logger.log(
+                    level: surroundings.logThrottle.isNew(text, of: "") ? .warning : .debug, "\(text)")
                 throw TransportError.overloaded("too many connections")
             }
             channel.closeFuture.whenComplete { _ in surroundings.registry.remove(number) }
@@ -120,6 +122,7 @@ final class AcceptedConnections: Sendable {
         }
     }
 
+    var count: Int { self.state.withLockedValue { $0.open.count } }
     var peers: [AcceptedPeer] { self.state.withLockedValue { $0.open.values.compactMap(\.peer) } }
 
     func identified(_ number: UInt64, as peer: AcceptedPeer) {

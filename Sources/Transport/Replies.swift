@@ -9,7 +9,7 @@ final class Replies: Sendable {
     private enum Running: Sendable {
         /// A proposal, or a call whose task has not been stored yet.
         case started
-        case task(Task<Void, Never>)
+        case cancellable(@Sendable () -> Void)
     }
 
     private struct State: Sendable {
@@ -46,13 +46,13 @@ final class Replies: Sendable {
         }
     }
 
-    /// Stores the task that answers a call, so that it can be cancelled. The task may have answered already.
-    func note(_ task: Task<Void, Never>, for call: UInt64) {
+    /// Stores the function that cancels a call. The call may be answered already.
+    func note(for call: UInt64, cancel: @escaping @Sendable () -> Void) {
         let isClosed = self.state.withLockedValue { state in
-            if state.running[call] != nil { state.running[call] = .task(task) }
+            if state.running[call] != nil { state.running[call] = .cancellable(cancel) }
             return state.isClosed
         }
-        if isClosed { task.cancel() }
+        if isClosed { cancel() }
     }
 
     /// Only the first answer to a call counts; others are ignored.
@@ -62,6 +62,13 @@ final class Replies: Sendable {
             return Self.enqueue(call, response, &state)
         }
         if mustSchedule { self.scheduleDrain() }
+    }
+
+    /// The same on the event loop, for a caller that writes the answers itself.
+    func finishOnLoop(_ call: UInt64, _ response: PeerResponse) {
+        self.state.withLockedValue { state in
+            if state.running.removeValue(forKey: call) != nil { state.ready.append((call, response)) }
+        }
     }
 
     /// Answers a call that was not admitted.
@@ -76,7 +83,7 @@ final class Replies: Sendable {
             if case .started = state.running[call] { return state.running.removeValue(forKey: call) }
             return state.running[call]
         }
-        if case .task(let task) = running { task.cancel() }
+        if case .cancellable(let cancel) = running { cancel() }
     }
 
     func close() {
@@ -86,7 +93,7 @@ final class Replies: Sendable {
             defer { state.running.removeAll() }
             return state.running
         }
-        for case .task(let task) in running.values { task.cancel() }
+        for case .cancellable(let cancel) in running.values { cancel() }
     }
 
     /// The next answer to write. After nil, a new answer schedules a drain.

@@ -8,16 +8,16 @@ extension NodeID {
     /// The node's UUID with 36 characters. Its first eight bytes are the id, and the rest is computed from the id.
     public var uuid: String {
         let mixed = SplitMix64.scrambled(self.rawValue)
-        let tail = NodeID((mixed & 0x3FFF_FFFF_FFFF_FFFF) | 0x8000_0000_0000_0000).description
-        let head = self.description
-        let digits = Array((head + tail).utf8)
-        var text = ""
-        text.reserveCapacity(36)
-        for (position, digit) in digits.enumerated() {
-            if position == 8 || position == 12 || position == 16 || position == 20 { text.append("-") }
-            text.unicodeScalars.append(Unicode.Scalar(digit))
+        var rest: UInt128 = UInt128(self.rawValue) << 64 | UInt128(mixed & 0x3FFF_FFFF_FFFF_FFFF | 1 << 63)
+        return String(unsafeUninitializedCapacity: 36) { text in
+            for position in 0..<36 {
+                let isHyphen: Bool = position == 8 || position == 13 || position == 18 || position == 23
+                let digit: UInt8 = UInt8(rest >> 124)
+                text[position] = isHyphen ? UInt8(ascii: "-") : digit + (digit < 10 ? 0x30 : 0x57)
+                if !isHyphen { rest <<= 4 }
+            }
+            return 36
         }
-        return text
     }
 
     /// The id in a node's UUID; nil when `uuid` has not produced the text.

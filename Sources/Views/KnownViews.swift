@@ -73,6 +73,7 @@ package struct KnownViews: Sendable {
     private var isServerBehind: Bool = false
     private var renewal: LeaseRenewal?
     private var lastNumber: UInt64 = 0
+    private var sweptAt: Instant = .start
 
     package init(_ settings: ViewSettings) { self.settings = settings }
 
@@ -129,7 +130,9 @@ package struct KnownViews: Sendable {
         guard view.isFollowed, let question = view.question, let renewal = self.renewal, question.sent <= renewal.sent
         else { return view.shown?.age }
         return view.shown?.age.joined(
-            with: ViewAge(confirmed: renewal.sent, serverContact: renewal.serverContact, knewLeader: true))
+            with: ViewAge(
+                confirmed: renewal.sent, serverContact: renewal.serverContact, knewLeader: true,
+                extraTime: renewal.extraTime))
     }
 
     // MARK: - Following
@@ -139,6 +142,7 @@ package struct KnownViews: Sendable {
         case .renewed(let renewal):
             self.renewal = renewal
             self.note(renewal.position, at: now)
+            self.removeUnused(at: now)
         case .using:
             (self.hasServer, self.isAway, self.isServerBehind) = (true, false, false)
             // This server may know or permit a topic that the last one has refused.
@@ -245,10 +249,13 @@ package struct KnownViews: Sendable {
         request.view.index = view.digest.isEmpty ? 0 : view.index
         let own: LogIndex = view.isRestored ? .zero : view.rows.registry.appliedIndex
         request.view.applied = (self.isServerBehind ? own : self.position.applied).rawValue
-        request.view.waitMs = view.isFollowed ? UInt32(clamping: self.settings.wait.rawValue / 1_000_000) : 0
+        var wait: Nanoseconds = self.settings.wait
+        // Alias checks follow nodes. They fail if nothing confirms the view, and a server without a leader renews no lease.
+        if case .node = topic { wait = min(wait, .seconds(30)) }
+        request.view.waitMs = view.isFollowed ? UInt32(clamping: wait.rawValue / 1_000_000) : 0
         let question: ViewQuestion = ViewQuestion(
             number: self.nextNumber(), topic: topic, request: request, pause: pause,
-            timeout: self.settings.wait + .seconds(10), rows: view.rows)
+            timeout: wait + .seconds(10), rows: view.rows)
         self.views[topic]?.question = (question.number, now + pause)
         self.directives.append(.ask(question))
     }
@@ -291,6 +298,18 @@ package struct KnownViews: Sendable {
             .map { ($0.key, ($0.value.lastUse, $0.value.number)) }
         for (topic, _) in byUse.sorted(by: { $0.rank < $1.rank }).dropLast() where !fits() {
             bytes -= self.views[topic]?.rows.bytes ?? 0
+            self.remove(topic)
+        }
+    }
+
+    /// A view that does not change gets no answer for minutes, so `answered` would find it late.
+    private mutating func removeUnused(at now: Instant) {
+        guard now.since(self.sweptAt) >= .seconds(30) else { return }
+        self.sweptAt = now
+        for topic in self.topics {
+            guard let view = self.views[topic], view.isFollowed, now.since(view.lastUse) > self.settings.idleTime
+            else { continue }
+            self.wantSave(within: Self.catalogSaveTime, at: now)
             self.remove(topic)
         }
     }

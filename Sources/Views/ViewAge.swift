@@ -9,12 +9,14 @@ struct ViewAge: Sendable {
     /// How old the rows may have been at `confirmed`.
     private var contact: Nanoseconds
     private var knewLeader: Bool
+    /// See `LeaseRenewal`.
+    private var extraTime: Nanoseconds
 
     /// A leader that was not heard of for this long does not count as known.
     private static let leaderMemory: Nanoseconds = .seconds(5)
 
-    init(confirmed: Instant, serverContact: Nanoseconds, knewLeader: Bool) {
-        self.confirmed = confirmed
+    init(confirmed: Instant, serverContact: Nanoseconds, knewLeader: Bool, extraTime: Nanoseconds = .zero) {
+        (self.confirmed, self.extraTime) = (confirmed, extraTime)
         // The number comes from another machine, and sums of it must not overflow.
         self.contact = min(serverContact, Nanoseconds(1 << 61))
         self.knewLeader = knewLeader
@@ -27,7 +29,9 @@ struct ViewAge: Sendable {
 
     func lastContact(at now: Instant) -> Nanoseconds { now.since(self.confirmed) + self.contact }
     func unconfirmed(at now: Instant) -> Nanoseconds { now.since(self.confirmed) + self.earlier }
-    func knowsLeader(at now: Instant) -> Bool { self.knewLeader && self.lastContact(at: now) < Self.leaderMemory }
+    func knowsLeader(at now: Instant) -> Bool {
+        self.knewLeader && self.lastContact(at: now) < Self.leaderMemory + self.extraTime
+    }
 
     /// What follows from two confirmations of the same rows, or of older and newer rows.
     func joined(with other: ViewAge) -> ViewAge {

@@ -8,7 +8,7 @@ public struct ViewSettings: Sendable, Equatable {
     /// A view is removed if nobody has used it for this long.
     public var idleTime = Nanoseconds.seconds(600)
     /// How long a server may hold a request while nothing changes.
-    public var wait = Nanoseconds.seconds(30)
+    public var wait = Nanoseconds.seconds(600)
     /// How long to wait for the first rows.
     public var firstTime = Nanoseconds.seconds(2)
     /// How long the agent remembers that a topic can't be followed.

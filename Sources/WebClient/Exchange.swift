@@ -20,6 +20,7 @@ final class Exchange: ChannelInboundHandler, NIOAsyncSequenceProducerDelegate, @
         var end: NIODeadline?
         var headEnd: NIODeadline?
         var proxy: Proxy?
+        var upload: Upload?
     }
 
     struct Proxy: Sendable {
@@ -45,6 +46,8 @@ final class Exchange: ChannelInboundHandler, NIOAsyncSequenceProducerDelegate, @
     private var reader: ReplyReader
     /// The part of the request's body that has not been sent yet.
     private var unsent: ByteBuffer
+    /// How many bytes of the upload were read.
+    private var uploaded: Int = 0
     /// While connecting: one channel for each address that is tried. Afterwards: the established connection.
     private var channels: [any Channel] = []
     private var timers: [Scheduled<Void>] = []
@@ -173,6 +176,16 @@ final class Exchange: ChannelInboundHandler, NIOAsyncSequenceProducerDelegate, @
             piece.readableBytes > 0
         {
             channel.writeAndFlush(piece, promise: nil)
+        }
+        while channel.isWritable, channel.isActive, let upload = self.plan.upload, self.uploaded < upload.size {
+            do {
+                let piece: ArraySlice<UInt8> = try upload.read(self.uploaded).prefix(upload.size - self.uploaded)
+                if piece.isEmpty { throw WebError.unsendable("the body ends after \(self.uploaded) bytes") }
+                self.uploaded += piece.count
+                channel.writeAndFlush(ByteBuffer(bytes: piece), promise: nil)
+            } catch {
+                return self.end(error)
+            }
         }
     }
 

@@ -77,6 +77,7 @@ public struct WebClient: Sendable {
             reader: ReplyReader(answering: request.method, limits: self.settings.limits),
             tls: try self.handshake(url, as: self.settings.serverName, isBehindProxy: proxy != nil),
             connectTimeout: min(self.settings.connectTimeout, Self.longest), end: end, headEnd: headEnd)
+        plan.upload = request.upload
         if let proxy {
             plan.proxy = Exchange.Proxy(url: proxy, tls: try self.handshake(proxy, as: nil, isBehindProxy: false))
             if url.scheme == .https {

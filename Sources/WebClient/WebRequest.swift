@@ -8,6 +8,8 @@ public struct WebRequest: Sendable {
     /// sets the fields that determine the message's length itself and ignores the values given here.
     public var headers = HeaderFields()
     public var body = ByteBuffer()
+    /// Sent instead of `body`, if that would be too large for memory.
+    public var upload: Upload?
     /// The time limit for the whole exchange, including redirects and the complete body; nil for no limit.
     public var timeout: TimeAmount?
     /// The time limit for everything up to the response's header.
@@ -35,7 +37,7 @@ public struct WebRequest: Sendable {
             if let value, !self.headers.contains(name: name) { try Self.write(&text, name, value) }
         }
         if self.body.readableBytes > 0 || ["POST", "PUT", "PATCH"].contains(self.method) {
-            text += "Content-Length: \(self.body.readableBytes)\r\n"
+            text += "Content-Length: \(self.upload?.size ?? self.body.readableBytes)\r\n"
         }
         return ByteBuffer(string: text + "Connection: close\r\n\r\n")
     }
@@ -65,6 +67,17 @@ extension WebURL {
             let pair = PercentEncoding.decoded(user) + (user.utf8.contains(UInt8(ascii: ":")) ? "" : ":")
             return "Basic " + Base64.encode(pair.utf8)
         }
+    }
+}
+
+/// A body that is read while it is sent.
+public struct Upload: Sendable {
+    public var size: Int
+    /// Returns the bytes from an offset on, at least one. It runs on an event loop, so only commands should read files here.
+    public var read: @Sendable (_ offset: Int) throws -> [UInt8]
+
+    public init(size: Int, read: @escaping @Sendable (_ offset: Int) throws -> [UInt8]) {
+        (self.size, self.read) = (size, read)
     }
 }
 

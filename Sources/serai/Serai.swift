@@ -2,6 +2,7 @@ import APIClient
 import ArgumentParser
 import Glibc
 import MeshCommands
+import MigrationCommands
 import Replica
 import Terminal
 import Units
@@ -29,7 +30,8 @@ package struct Serai: AsyncParsableCommand {
         ForceLeaveCommand.self,
         InfoCommand.self, JoinCommand.self, JournalCommand.self, KeygenCommand.self, KeyringCommand.self,
         KVCommand.self, LeaveCommand.self, LockCommand.self, LoginCommand.self, LogoutCommand.self, MaintCommand.self,
-        MembersCommand.self, MonitorCommand.self, OperatorCommand.self, ReloadCommand.self, RTTCommand.self,
+        MembersCommand.self, MigrateCommand.self, MonitorCommand.self, OperatorCommand.self, ReloadCommand.self,
+        RTTCommand.self,
         ServicesCommand.self, SessionCommand.self, SnapshotCommand.self, ValidateCommand.self, VersionCommand.self,
         WatchCommand.self,
     ]

@@ -12,6 +12,7 @@ struct AgentCallersTests {
     /// A server that knows one token. It can be lost.
     private final class Link: FakeForwarder {
         let isLost = Mutex(false)
+        let failsOnce = Atomic(false)
         let asked = Mutex(0)
         let secret = Mutex("secret")
 
@@ -19,6 +20,7 @@ struct AgentCallersTests {
             _ request: PeerHTTPRequest, retry: ForwardRetry, timeout: Nanoseconds
         ) async throws(ClusterError) -> PeerHTTPResponse {
             if self.isLost.withLock({ $0 }) { throw .noServers }
+            if self.failsOnce.exchange(false, ordering: .relaxed) { throw .noServers }
             self.asked.withLock { $0 += 1 }
             var answer = PeerHTTPResponse()
             guard request.headers.first?.value == self.secret.withLock({ $0 }) else {
@@ -73,6 +75,15 @@ struct AgentCallersTests {
             await #expect(throws: CallerFailure.refused(.unknownToken)) { try await callers.find("other") }
         }
         #expect(self.link.asked.withLock { $0 } == 3)
+    }
+
+    @Test("In a large cluster, the down policy waits for the search for another server")
+    func awaitsSearch() async {
+        let callers = self.callers { $0.downPolicy = .allow }
+        callers.take(.renewed(LeaseRenewal(sent: .start, serverContact: .zero, position: nil, extraTime: .seconds(2))))
+        callers.take(.lost)
+        self.link.failsOnce.store(true, ordering: .relaxed)
+        await #expect(throws: CallerFailure.refused(.unknownToken)) { try await callers.find("revoked") }
     }
 
     @Test("A token in use is asked for in the background before its time ends", .timeLimit(.minutes(1)))
@@ -197,6 +208,7 @@ extension KnownCallers {
         var answer = PeerHTTPResponse()
         answer.status = 200
         answer.headers = [PeerHeader("X-Consul-Index", "\(index)")]
-        _ = self.heard(self.nextChange(wait: .seconds(60)), answer, isNewMode: false)
+        let inquiry = self.nextChange(wait: .seconds(60))
+        _ = self.heard(inquiry, answer, isNewMode: false)
     }
 }

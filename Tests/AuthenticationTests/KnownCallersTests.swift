@@ -65,6 +65,16 @@ private final class Agent {
         self.callers.refreshed(self.refreshes.removeFirst(), answer, at: self.moment)
     }
 
+    func nextChange(wait: Nanoseconds = .seconds(60)) -> KnownCallers.Inquiry { self.callers.nextChange(wait: wait) }
+
+    /// Renews the lease every 2 s.
+    func live(_ seconds: UInt64) {
+        for _ in 0..<seconds / 2 {
+            self.pass(2)
+            self.take(.renewed(LeaseRenewal(sent: self.moment.now, serverContact: .zero, position: nil)))
+        }
+    }
+
     func nextCheck() -> KnownCallers.Inquiry? { self.callers.nextCheck() }
 
     /// The server says that the rights with this accessor are outdated.
@@ -113,6 +123,34 @@ private let silence: Result<Caller, ClusterError> = .failure(.noServers)
         }
         try self.agent.refresh(rights("new"))
         #expect(self.agent.use() == "new" && self.agent.restarted().use() == "new")
+    }
+
+    @Test func theWaitNamesTheKnownTokensAndBeginsAgainForANewOne() throws {
+        try self.agent.learn()
+        let request = self.agent.nextChange().request
+        #expect(request.target.hasSuffix("&only") && Array(request.body) == Array("old".utf8))
+        #expect(!self.agent.callers.needsNewWait)
+        try self.agent.learn("other", rights("new"))
+        #expect(self.agent.callers.needsNewWait)
+    }
+
+    @Test func renewalsConfirmTheTokensOfAnOpenWaitForHalfAnHour() throws {
+        try self.agent.learn()
+        _ = self.agent.nextChange()
+        try self.agent.learn("other", rights("new"))
+        self.agent.live(1800)
+        #expect(self.agent.use() == "old" && self.agent.use("other") == "waits" && self.agent.refreshes.isEmpty)
+        self.agent.live(32)
+        #expect(self.agent.use() == "waits")
+    }
+
+    @Test(arguments: [true, false]) func renewalsConfirmNothingWithoutAnOpenWait(isLost: Bool) throws {
+        try self.agent.learn()
+        let inquiry = self.agent.nextChange()
+        self.agent.live(10)
+        if isLost { self.agent.take(.using("b")) } else { self.agent.heard(inquiry, index: 0) }
+        self.agent.live(32)
+        #expect(self.agent.use() == "waits")
     }
 
     @Test func aRefusalInTheBackgroundEndsTheTokenAtOnce() throws {
@@ -263,7 +301,7 @@ private let silence: Result<Caller, ClusterError> = .failure(.noServers)
         self.agent.take(.newHistory)
         self.agent.answer(late, rights("old"))
         #expect(try self.agent.ask("u").since == 0)
-        #expect(self.agent.callers.nextChange(wait: .seconds(1)).request.target.contains("index=0&"))
+        #expect(self.agent.nextChange(wait: .seconds(1)).request.target.contains("index=0&"))
         self.agent.take(.away)
         for agent in [self.agent, self.agent.restarted()] {
             #expect(agent.use() == "waits" && agent.use("t") == "waits")
@@ -278,7 +316,7 @@ private let silence: Result<Caller, ClusterError> = .failure(.noServers)
     }
 
     @Test func aLateReportOfAChangeInTheOldHistoryIsIgnored() throws {
-        let inquiry = self.agent.callers.nextChange(wait: .seconds(60))
+        let inquiry = self.agent.nextChange(wait: .seconds(60))
         self.agent.take(.newHistory)
         self.agent.heard(inquiry, index: 700)
         #expect(try self.agent.ask().since == 0)

@@ -196,7 +196,7 @@ private final class Agent {
         self.agent.renew()
         #expect(self.agent.age == .seconds(20))
         try self.agent.answer(.nodes)
-        #expect(self.agent.age == .zero && self.agent.questions[.nodes]?.request.view.waitMs == 30_000)
+        #expect(self.agent.age == .zero && self.agent.questions[.nodes]?.request.view.waitMs == 600_000)
     }
 
     @Test func aRenewalDoesNotConfirmAViewWhoseQuestionHasFailed() throws {
@@ -384,11 +384,18 @@ private final class Agent {
         #expect(self.agent.takeSaves() == [.zero])
     }
 
+    @Test func aRenewalDropsAViewThatNobodyHasUsedForTenMinutes() {
+        self.agent.pass(601)
+        self.agent.renew()
+        #expect(self.agent.look() == "pending")
+    }
+
     @Test func theAgesAreSavedEveryFiveMinutesAndWhenTheServerIsLost() {
         _ = self.agent.save()
         self.agent.pass(300)
         self.agent.renew()
         #expect(self.agent.takeSaves().isEmpty)
+        #expect(self.agent.found() != nil)
         self.agent.pass(301)
         self.agent.renew()
         #expect(self.agent.takeSaves() == [.seconds(1)])

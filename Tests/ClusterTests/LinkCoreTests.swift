@@ -51,6 +51,12 @@ private final class Link {
         self.answer(self.calls[address], .success(response))
     }
 
+    func accept(_ address: String, _ fill: (inout PeerAck) -> Void) {
+        var response: PeerResponse = PeerResponse()
+        fill(&response.ack)
+        self.answer(self.calls[address], .success(response))
+    }
+
     func refuse(_ address: String, _ code: UInt32 = 503, _ text: String = "no leader") {
         var response: PeerResponse = PeerResponse()
         (response.errorCode, response.error) = (code, text)
@@ -145,6 +151,45 @@ private func position(_ history: UInt64, _ applied: UInt64) -> HistoryPosition {
         #expect(pauses.prefix(45).allSatisfy { $0 == .milliseconds(100) })
         #expect(pauses.suffix(5).allSatisfy { $0 >= .milliseconds(500) && $0 <= .seconds(1) })
         #expect(link.take().count { $0 == "warn of all" } == 1)
+    }
+
+    @Test func inALargeClusterTheSearchBeginsLaterAndAsksOneServerAtATime() {
+        let link = Link(["a", "b", "c"])
+        link.accept("a") { $0.spreadMs = 10_000 }
+        link.cut("a")
+        #expect(link.take() == ["lost", "ask a", "using a", "close a", "lost"])
+        while link.calls["b"] == nil { link.pass(milliseconds: 10) }
+        link.pass(milliseconds: 2000)
+        #expect(link.take() == ["ask b"])
+        link.fail("b")
+        #expect(link.take().first == "ask c")
+    }
+
+    @Test func inALargeClusterAnAgentThatIsCutOffAsksOnceMoreBeforeItsLeaseEnds() {
+        let link = Link(["a"])
+        let renewed = link.now
+        link.accept("a") { $0.spreadMs = 10_000 }
+        #expect(
+            link.core.nextDeadline.map { $0 > renewed + .milliseconds(3900) && $0 <= renewed + .seconds(4) } == true)
+        link.cut("a")
+        var asked: [Nanoseconds] = []
+        for _ in 0..<1200 {
+            link.pass(milliseconds: 100)
+            guard link.take().contains("ask a") else { continue }
+            asked.append(link.now.since(renewed))
+            link.fail("a")
+        }
+        #expect(asked.contains { $0 >= .seconds(11) && $0 <= .milliseconds(12_500) }, "\(asked)")
+        #expect(asked.count { $0 > .seconds(40) } <= 7, "\(asked)")
+    }
+
+    @Test(arguments: [true, false]) func anAgentMovesOnlyIfTheOtherServerAgrees(agrees: Bool) {
+        let link = Link()
+        link.accept("a") { $0.moveTo = "b" }
+        #expect(link.take().suffix(2) == ["using a", "ask b"])
+        if agrees { link.accept("b") } else { link.fail("b") }
+        link.pass(milliseconds: 10_000)
+        #expect(link.core.server == (agrees ? "b" : "a") && link.take().last == (agrees ? "close a" : "close b"))
     }
 
     // MARK: - The server in use

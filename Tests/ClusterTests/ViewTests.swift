@@ -306,6 +306,27 @@ extension PeerResponse {
         }
     }
 
+    @Test func aSlowFollowerOfABusyTopicGetsOnlyTheDifference() async throws {
+        let source = Source()
+        for number in 0..<50 { source.put("a/\(number)", String(repeating: "x", count: 100)) }
+        let old = await source.cache.version(of: self.topic, in: source.registry)
+        for _ in 0..<100 { _ = await source.cache.difference(to: old, of: self.topic, from: []) }
+        var newest = old
+        for change in 0..<UInt64(500) {
+            let now = Instant.start + .milliseconds(10 * change)
+            source.put("a/0", "\(change)")
+            #expect(await source.cache.pause(of: self.topic, at: now) != nil)
+            let view = ReadView(registry: source.registry, lastContact: .zero, knownLeader: true)
+            let shared = await source.cache.stateOfRound(offering: view, at: now)
+            #expect(shared.lastContact == .milliseconds(10 * change % 250))
+            newest = await source.cache.version(of: self.topic, in: shared.registry)
+        }
+        #expect(try #require(await source.cache.difference(to: newest, of: self.topic, from: old.digest)).count < 300)
+        #expect(await source.cache.pause(of: self.topic, at: .start + .seconds(60)) == nil)
+        _ = await source.cache.version(of: self.topic, in: source.registry)
+        #expect(await source.cache.rows == 5 * 50)
+    }
+
     @Test func fromAVersionThatIsKnownOnlyTheDifferenceIsSent() async throws {
         let source = Source()
         for number in 0..<50 { source.put("a/\(number)", String(repeating: "x", count: 100)) }

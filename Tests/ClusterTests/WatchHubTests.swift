@@ -39,6 +39,22 @@ private final class Written: Sendable {
         return isGone
     }
 
+    @Test(.timeLimit(.minutes(1))) func waitsThatShareATimerEndNoEarlierThanTheirOwnTime() async {
+        let (hub, watch) = (self.hub, self.key("a"))
+        await withDiscardingTaskGroup { group in
+            for milliseconds in stride(from: UInt64(0), to: 2200, by: 100) {
+                let end = hub.watch([watch], after: LogIndex(1), timeout: .milliseconds(milliseconds)) {}
+                group.addTask {
+                    let began = NIODeadline.now()
+                    #expect(await hub.wait(for: [watch], after: LogIndex(1), timeout: .milliseconds(milliseconds)))
+                    #expect(NIODeadline.now() - began >= .milliseconds(Int64(milliseconds)))
+                }
+                group.addTask { end?() }
+            }
+        }
+        #expect(hub.count == 0)
+    }
+
     @Test func aTouchOfTheKeyWakes() async {
         let touch = self.touch("a/b")
         #expect(await self.wakes(self.key("a/b")) { $0.publish([touch], at: LogIndex(11), everything: false) })

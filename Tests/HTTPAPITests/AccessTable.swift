@@ -252,5 +252,12 @@ extension AccessRow {
         .init("PUT /v1/snapshot", "acl:write"),
         .init("POST /v1/snapshot/preview", "acl:write"),
         .init("GET /v1/operator/backups", "operator:read"),
+        .init("GET /v1/operator/migration", "operator:read", answer: nil),
+        .init("PUT /v1/operator/migration", "acl:write", answer: "400 "),
+        .init("PUT /v1/operator/migration/finish", "acl:write", answer: "400 "),
+        .open("GET /v1/internal/migration/phase"),
+        .open("PUT /v1/internal/migration/copy", answer: "403 "),
+        .open("PUT /v1/internal/migration/status", answer: "403 "),
+        .open("PUT /v1/internal/migration/writes", answer: "403 "),
     ]
 }

@@ -213,8 +213,8 @@ final class FakeSnapshot: SnapshotAccess {
 
     var scheduled: BackupStatus { BackupStatus() }
 
-    func read(_ archive: BodyStream) async throws(ClusterError) -> (state: Registry, made: UInt64?) {
-        (Registry(), nil)
+    func read(_ archive: BodyStream) async throws(ClusterError) -> ReadBackup {
+        ReadBackup(state: Registry(), made: nil)
     }
 
     func restore(_ archive: BodyStream) async throws(ClusterError) {

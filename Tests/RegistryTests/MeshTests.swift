@@ -49,6 +49,8 @@ struct MeshTests {
         let view = world.registry.part(.meshNames)
         try world.register(node: "n3", service: self.proxy("P1", before: #""web""#))
         #expect(world.registry.part(.meshNames).digest == view.digest)
+        let others = names.watch + world.registry.part(.meshService(named: "db")).watch
+        #expect(!world.touched.contains { touch in others.contains { $0.isTouched(by: touch) } })
         try world.register(node: "n3", checks: [Make.check("c")])
         #expect(!world.touched.contains { touch in names.watch.contains { $0.isTouched(by: touch) } })
         try world.deregister(node: "n2")

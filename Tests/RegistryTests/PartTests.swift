@@ -83,6 +83,7 @@ struct PartTests {
             for topic in Self.topics {
                 let old = before.part(topic)
                 if world.registry.part(topic).digest == old.digest { continue }
+                #expect(before.mark(of: topic) != world.registry.mark(of: topic), "\(topic)")
                 if case .keys(let prefix) = topic {
                     // Collecting tombstones changes only the index of a result.
                     let values = [before, world.registry].map { $0.kvEntries(prefix: prefix).value }

@@ -292,6 +292,24 @@ import Units
         #expect(voters.count == 3)
     }
 
+    @Test func theLeaderMayBeLostAsSoonAsItShowsThreeVoters() throws {
+        let cluster = ReplicaCluster(servers: 2)
+        cluster.electLeader()
+        let (leader, new) = (try #require(cluster.leader), NodeID(random: 99 << 32))
+        cluster.start(new, founded: nil)
+        cluster.step(leader, .join(token: cluster.token(), Member(id: new, name: "third", address: "127.0.0.9:8300")))
+        func shown() -> Int? { cluster.replicas[leader]?.status(at: cluster.instant).configuration.voters.count }
+        for _ in 0..<1000 where shown() != 3 {
+            cluster.now += 10
+            for id in cluster.ids { cluster.step(id, .tick) }
+            cluster.settleOnce()
+        }
+        #expect(shown() == 3)
+        cluster.cut = [leader]
+        cluster.electLeader()
+        #expect(cluster.leader != nil)
+    }
+
     @Test func aSecondServerWithALivingServersNameIsRefused() {
         let cluster = ReplicaCluster(servers: 3)
         cluster.electLeader()

@@ -48,13 +48,17 @@ import Transport
         frame.call = self.number()
         var header = PeerHeader()
         (header.name, header.value) = (self.text(), self.text())
-        switch self.below(8) {
+        switch self.below(10) {
         case 0: frame.request.propose.envelope = self.envelope()
         case 1: (frame.request.http.headers, frame.request.http.body) = ([header, PeerHeader()], self.data())
         case 2: frame.request.leaseReport.nodeIds = [self.number(), self.number()]
         case 3: (frame.response.result.ok, frame.response.result.index) = (self.below(2) == 0, self.number())
         case 4: (frame.response.http.headers, frame.response.http.body) = ([header], self.data())
         case 5: frame.response.status.coordinate.vector = [0.5, -1]
+        case 6: (frame.response.ack.history, frame.response.ack.servers) = (self.number(), [self.text(), self.text()])
+        case 7:
+            frame.request.leaseKeep.coordinate.vector = (0..<self.below(20)).map { _ in Double(self.number()) }
+            frame.request.leaseKeep.coordinate.height = -Double(self.number())
         default: frame.raft = RaftWire.encode(WireSamples.message(&self.random))
         }
         return frame

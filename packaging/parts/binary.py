@@ -1,8 +1,10 @@
 """The program in all packages. It is linked from the release build and contains all libraries except glibc."""
 
+import json
 import os
 import pathlib
 import shlex
+import shutil
 import subprocess
 import sys
 import tempfile
@@ -98,6 +100,22 @@ def without_unwinding(objects: pathlib.Path, folder: pathlib.Path) -> pathlib.Pa
     return listed
 
 
+def runtime_without_unwinding(folder: pathlib.Path) -> list[str]:
+    """The same for Swift's own libraries. Returns the copies. The linker takes a symbol from the first that has it."""
+    folder.mkdir()
+    found = json.loads(run("swiftc", "-print-target-info", "-static-stdlib", captured=True))
+    place = pathlib.Path(found["paths"]["runtimeLibraryPaths"][0])
+    for name in ("swift_StringProcessing", "swift_RegexParser", "FoundationEssentials", "_FoundationCollections"):
+        run("objcopy", "--remove-section=.eh_frame", place / f"lib{name}.a", folder / f"lib{name}.a")
+    # The other objects of these are C++.
+    for name, member in (("swiftCore", "Swift.o"), ("swift_Concurrency", "_Concurrency.o")):
+        archive = shutil.copy(place / f"lib{name}.a", folder)
+        run("ar", "x", f"--output={folder}", archive, member)
+        run("objcopy", "--remove-section=.eh_frame", folder / member)
+        run("ar", "rD", archive, folder / member)
+    return sorted(map(str, folder.glob("*.a")))
+
+
 def link(build: pathlib.Path, out: pathlib.Path) -> Binary:
     """Links the objects of the release build again, in seconds. A separate static build would take half an hour."""
     objects = build / "serai.product/Objects.LinkFileList"
@@ -116,12 +134,13 @@ def link(build: pathlib.Path, out: pathlib.Path) -> Binary:
         run("ld", "-r", "--whole-archive", folder / "libjemalloc_pic.a", "-o", allocator)
         libraries = ["--start-group", *(f"-l{name}" for name in FOUNDATION), "--end-group"]
         # Functions with the same instructions become one, which saves 1.6 MB. Data keeps its addresses.
-        options = [*libraries, "--gc-sections", "--icf=all", "--no-export-dynamic", "--build-id=sha1"]
+        options = [*libraries, "--gc-sections", "--icf=all", "-O2", "--no-export-dynamic", "--build-id=sha1"]
         options += [f"--wrap={name}" for name in SWITCHED]
         # SwiftPM gives the main function this name, because tests have their own.
         options.append("--defsym=main=serai_main")
         linker = [word for option in options for word in ("-Xlinker", option)]
         inputs = [f"@{without_unwinding(objects, folder)}", str(switch), str(allocator)]
+        inputs += runtime_without_unwinding(folder / "runtime")
         command = ["swiftc", "-static-stdlib", "-use-ld=lld", f"-L{folder}", *inputs, *linker]
         binary = out / "serai"
         run(*command, "-o", binary)

@@ -29,7 +29,7 @@ struct AuthMethodDraft {
         self.method.id = AuthMethod.id(of: self.method.name)
     }
 
-    private init(_ json: JSONValue) throws(JSONError) {
+    fileprivate init(_ json: JSONValue) throws(JSONError) {
         let fields = try JSONFields(json, type: "structs.ACLAuthMethod")
         try fields.refuseEnterpriseFields(tellingWhy: true)
         try fields.refuseOthers(than: [
@@ -73,12 +73,22 @@ struct AuthMethodDraft {
     }
 }
 
+extension AuthMethod {
+    /// A new method from the API's form.
+    package init(_ json: JSONValue) throws(AccessRecordError) {
+        let draft: AuthMethodDraft
+        do throws(JSONError) { draft = try AuthMethodDraft(json) } catch { throw AccessRecordError(error.text) }
+        self = try draft.complete(replacing: nil)
+        self.id = AuthMethod.id(of: self.name)
+    }
+}
+
 extension BindingRule {
     init(_ request: APIRequest) throws(APIError) {
         self = try request.decode("BindingRule decoding failed: ") { json throws(JSONError) in try BindingRule(json) }
     }
 
-    private init(_ json: JSONValue) throws(JSONError) {
+    package init(_ json: JSONValue) throws(JSONError) {
         self.init()
         let fields = try JSONFields(json, type: "structs.ACLBindingRule")
         try fields.refuseEnterpriseFields(tellingWhy: true)

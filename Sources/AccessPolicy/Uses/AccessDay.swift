@@ -44,6 +44,8 @@ public struct AccessDay: Sendable {
     private let mostKeys: Int
     /// The number of uses that did not fit, with the time of the last one.
     private var lost = Entry()
+    /// The hour in which a full record has last looked for room. Nothing more becomes old before the next one.
+    private var searchedHour: UInt64 = 0
 
     /// - Parameters:
     ///   - limit: how many different uses it keeps.
@@ -59,7 +61,8 @@ public struct AccessDay: Sendable {
     public mutating func add(_ use: AccessUse, count: UInt64, at time: UInt64) {
         let use = self.placed(use)
         if self.entries[use] == nil, self.entries.count >= self.limit {
-            self.forget(before: time)
+            if time / 3600 > self.searchedHour { self.forget(before: time) }
+            self.searchedHour = max(self.searchedHour, time / 3600)
             if self.entries.count >= self.limit { return self.lost.add(count, at: time) }
         }
         let isNew = self.entries[use] == nil

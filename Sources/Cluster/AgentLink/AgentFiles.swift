@@ -13,7 +13,7 @@ struct HeldLock: @unchecked Sendable {
 
 /// An agent's identity from its data directory. Reading it blocks.
 struct AgentFiles: Sendable {
-    var lock: HeldLock
+    var lock: HeldLock?
     var key: NodeKey
     var nodeID: NodeID
     var credentials: NodeCredentials?

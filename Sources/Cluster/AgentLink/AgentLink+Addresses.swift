@@ -17,7 +17,10 @@ extension AgentLink {
 
     func findCandidates() {
         guard let found = self.settings.search?.look(logger: self.logger).addresses else { return }
-        self.state.withLock { $0.core.candidates.find(found) }
+        self.state.withLock { state in
+            state.core.candidates.find(found)
+            state.heardServers = []
+        }
     }
 
     /// Stores the servers' addresses that the cluster reports.
@@ -25,6 +28,7 @@ extension AgentLink {
         let servers = servers.sorted()
         let isNews = self.state.withLock { state in
             state.core.candidates.learn(servers.shuffled())
+            state.heardServers = servers
             if servers.isEmpty || state.written == servers { return false }
             state.written = servers
             return true
@@ -33,7 +37,7 @@ extension AgentLink {
         let directory = self.settings.dataDirectory
         Task {
             do {
-                try await self.files.run { try AgentFiles.save(servers: servers, in: directory) }
+                try await self.files?.run { try AgentFiles.save(servers: servers, in: directory) }
             } catch {
                 self.logger.debug("the servers' addresses could not be saved", metadata: ["reason": "\(error)"])
             }
@@ -48,7 +52,7 @@ extension AgentLink {
         let stored = GenerationFiles(in: self.settings.dataDirectory)
         Task {
             do {
-                try await self.files.run { try stored.write(self.generations.newest ?? heard, to: .newest) }
+                try await self.files?.run { try stored.write(self.generations.newest ?? heard, to: .newest) }
             } catch {
                 self.logger.error("a restart will forget \(heard)", metadata: ["reason": "\(error)"])
             }

@@ -57,8 +57,21 @@ extension AgentLink: ClusterAccess, RequestForwarder {
         }
     }
 
+    /// Calls that wait for a server look again.
+    func wakeCalls() {
+        self.state.withLock { state in
+            state.changes = state.changes.next
+            self.serverChanges.publish([], at: state.changes, everything: true)
+        }
+    }
+
     /// Like `Attempts.pause`, but the error says whether a server or the servers' leader is missing.
     private func pause(_ attempts: inout Attempts) async throws(ClusterError) {
+        let (hasServer, changes): (Bool, LogIndex) = self.state.withLock { ($0.server != nil, $0.changes) }
+        if !hasServer, !self.isStopping {
+            _ = await self.serverChanges.wait(for: [], after: changes, timeout: attempts.end.since(SystemClock.now()))
+            if self.state.withLock({ $0.server != nil }), !Task.isCancelled, SystemClock.now() < attempts.end { return }
+        }
         if self.isStopping { throw .shuttingDown }
         do throws(ClusterError) {
             try await attempts.pause(at: SystemClock.now())
@@ -71,7 +84,7 @@ extension AgentLink: ClusterAccess, RequestForwarder {
         _ request: PeerHTTPRequest, retry: ForwardRetry, timeout: Nanoseconds
     ) async throws(ClusterError) -> PeerHTTPResponse {
         let numbered = self.numbered(request, retry)
-        defer { if let ticket = numbered.ticket { self.requests.end(ticket) } }
+        defer { self.end(numbered.ticket, mayRepeat: numbered.mayRepeat) }
         let attempts = Attempts(now: SystemClock.now(), timeout: timeout)
         return try Self.http(try await self.exchange(numbered.call, attempts, mayRepeat: numbered.mayRepeat))
     }
@@ -84,7 +97,7 @@ extension AgentLink: ClusterAccess, RequestForwarder {
         let numbered = self.numbered(request, retry)
         let attempts = Attempts(now: SystemClock.now(), timeout: timeout)
         let finish: @Sendable (Result<PeerHTTPResponse, ClusterError>) -> Void = { result in
-            if let ticket = numbered.ticket { self.requests.end(ticket) }
+            self.end(numbered.ticket, mayRepeat: numbered.mayRepeat)
             completion(result)
         }
         let goOn: @Sendable (Result<PeerResponse, TransportError>?) -> Void = { first in
@@ -114,7 +127,13 @@ extension AgentLink: ClusterAccess, RequestForwarder {
         if request.client != 0 { return (call, nil, true) }
         let ticket = retry == .numbered ? self.requests.begin() : nil
         if let ticket { self.requests.stamp(&call.http, ticket) }
+        if retry == .never { self.state.withLock { $0.singleAttempts += 1 } }
         return (call, ticket, retry != .never)
+    }
+
+    private func end(_ ticket: RequestTracker.Ticket?, mayRepeat: Bool) {
+        if let ticket { self.requests.end(ticket) }
+        if !mayRepeat { self.state.withLock { $0.singleAttempts -= 1 } }
     }
 
     private static func http(_ response: PeerResponse) throws(ClusterError) -> PeerHTTPResponse {
@@ -207,6 +226,10 @@ extension AgentLink: ClusterAccess, RequestForwarder {
     }
 
     public var coordinate: Coordinate? { self.coordinates.coordinate }
+    /// Full syncs and repeated reports come this many times as far apart as in a small cluster: 5 from about 8,000 agents on.
+    package var intervalFactor: UInt64 {
+        min(1 + self.state.withLock { $0.core.spreadTime }.rawValue / 2_000_000_000, 5)
+    }
     public var isInCatalog: Bool { self.state.withLock { $0.core.isInCatalog } }
 
     public func view(of topic: ViewTopic, timeout: Nanoseconds) async throws(ClusterError) -> TopicView {
@@ -239,11 +262,14 @@ extension AgentLink: ClusterAccess, RequestForwarder {
     /// Returns a node's entries in the catalog.
     public func nodeCatalog(_ name: String) async throws(ClusterError) -> PeerNodeCatalog {
         var call = PeerRequest()
-        call.nodeCatalog.node = name
+        let known: PeerNodeCatalog = self.state.withLock { $0.catalog }
+        (call.nodeCatalog.node, call.nodeCatalog.digest) = (name, known.digest)
         let response = try await self.exchange(call, timeout: .seconds(10), mayRepeat: true)
         guard case .nodeCatalog(let answer) = response.kind else {
             throw .refused(status: 500, text: "the server's answer can't be read")
         }
+        if !answer.digest.isEmpty, answer.digest == known.digest { return known }
+        self.state.withLock { $0.catalog = answer }
         return answer
     }
 

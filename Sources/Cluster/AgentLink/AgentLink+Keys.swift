@@ -42,7 +42,7 @@ extension AgentLink {
 
     private func joinAgain(_ present: NodeCredentials) async throws {
         var settings: AgentLinkSettings = self.settings
-        if let read = settings.readJoinToken { settings.joinToken = try await self.files.run(read) }
+        if let read = settings.readJoinToken { settings.joinToken = try await self.files?.run(read) ?? nil }
         guard settings.joinToken != nil || settings.introduction != nil else {
             throw TransportError.joinRefused(
                 settings.joinTokenFile.map { "join_token_file \($0) does not exist" }
@@ -57,7 +57,7 @@ extension AgentLink {
         guard present.isSucceeded(by: joined.credentials) else {
             throw TransportError.joinRefused("the join token was made with a key that was replaced")
         }
-        try await self.files.run { [directory = settings.dataDirectory] in try joined.credentials.save(in: directory) }
+        try await self.files?.run { [directory = settings.dataDirectory] in try joined.credentials.save(in: directory) }
         try self.use(joined.credentials)
         self.learn(joined.serverAddresses)
         self.logger.notice("joined the cluster with its new key", metadata: ["key": "\(joined.credentials.keyNumber)"])

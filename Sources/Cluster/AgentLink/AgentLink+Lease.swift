@@ -36,11 +36,17 @@ extension AgentLink {
                 observer(self.state.withLock { $0.core.standing })
                 observers.append(observer)
             }
+            if let wait = self.settings.beforeSearch,
+                self.state.withLock({ $0.core.beginsRound(at: SystemClock.now()) })
+            {
+                await wait()
+            }
             let now: Instant = SystemClock.now()
             if self.state.withLock({ $0.core.needsCandidates(at: now) }) { self.findCandidates() }
             let shownIndex: LogIndex = self.views.shownIndex
             let (directives, deadline, warning): ([LinkCore.Directive], Instant?, String?) = self.state.withLock {
                 $0.core.note(shown: shownIndex)
+                $0.core.wallClockOffset = SystemClock.wallTime() &- SystemClock.now().rawValue
                 return (
                     Self.step(&$0.core, input, at: now), $0.core.nextDeadline,
                     $0.renewalTimes.warning(wire.security.credentials, now: .now())
@@ -83,6 +89,8 @@ extension AgentLink {
                 self.logger.info("using a server", metadata: ["address": "\(address)"])
             }
             for observer in observers { observer(event) }
+            if case .renewed = event { break }
+            self.wakeCalls()
         case .maintain(let server, let learnsServers):
             self.maintenanceRequests.continuation.yield((server, learnsServers))
         case .trace(let trace): self.log(trace)
@@ -96,7 +104,13 @@ extension AgentLink {
         request.leaseKeep.isFirst = isFirst
         if let coordinate = self.coordinates.coordinate { request.leaseKeep.coordinate = coordinate.message }
         do throws(TransportError) {
-            let response: PeerResponse = try await wire.pool.call(request, to: address, timeout: LinkCore.leaseTimeout)
+            let time: Nanoseconds = self.state.withLock { $0.core.answerTime }
+            var response: PeerResponse = try await wire.pool.call(request, to: address, timeout: time)
+            if !response.ack.moveTo.isEmpty, self.state.withLock({ $0.singleAttempts > 0 }) { response.ack.moveTo = "" }
+            let servers: [String] = Array(response.ack.servers.prefix(32))
+            if response.error.isEmpty, !servers.isEmpty, self.state.withLock({ $0.heardServers != servers }) {
+                self.learn(servers)
+            }
             if self.settings.hasCoordinates, response.error.isEmpty {
                 self.coordinates.begin(at: response.ack.hasCoordinate ? Coordinate(response.ack.coordinate) : nil)
             }
@@ -135,11 +149,15 @@ extension AgentLink {
     /// Updates the list of servers and renews the certificate. That may be slow, so the lease does not wait for it. Runs until
     /// cancelled.
     func maintain(_ wire: Wire) async {
+        var wanted: ServedNames?
         for await (server, learnsServers) in self.maintenanceRequests.stream {
             if learnsServers { await self.learnServers(wire, from: server) }
             let credentials: NodeCredentials = wire.security.credentials
-            let names: ServedNames = ServedNames(
-                of: credentials.identity, datacenter: self.settings.datacenter, wishes: self.settings.servedNames)
+            let names: ServedNames =
+                wanted
+                ?? ServedNames(
+                    of: credentials.identity, datacenter: self.settings.datacenter, wishes: self.settings.servedNames)
+            wanted = names
             let isDue: Bool = self.state.withLock {
                 $0.trust.attemptIsDue(credentials, at: SystemClock.now())
                     || $0.renewalTimes.attemptIsDue(credentials, names: names, now: .now())

@@ -14,6 +14,7 @@ extension AgentLink {
         let time: Nanoseconds = patience ?? (core.isAway ? .milliseconds(500) : LinkCore.leaseTimeout)
         if let wire, await self.findsServer(core, wire, within: time) { return nil }
         self.state.withLock { $0.hasGivenUp = true }
+        self.wakeCalls()
         for address in wire?.pool.addresses ?? [] { wire?.pool.close(address) }
         return core.withoutServer
     }

@@ -19,8 +19,11 @@ public final class AgentLink: Sendable {
     let logger: Logger
     let requests: RequestTracker
     let views: AgentViews
+    /// Wakes the calls that wait for a server. `State.changes` stands for its index.
+    let serverChanges: WatchHub
     let coordinates = CoordinateTracker(.process)
-    let files: BlockingThread
+    /// Nil if nothing is stored.
+    let files: BlockingThread?
     let state: Mutex<State>
     /// Nil after `stop`.
     private let lock: Mutex<HeldLock?>
@@ -42,6 +45,7 @@ public final class AgentLink: Sendable {
         var wire: Wire?
         var core: LinkCore
         var calls: UInt64 = 0
+        var changes: LogIndex = .zero
         var tasks: [Task<Void, Never>] = []
         /// It is not cancelled, because it must write the views a last time.
         var saving: Task<Void, Never>?
@@ -54,6 +58,12 @@ public final class AgentLink: Sendable {
         var missingNames: [String] = []
         /// The addresses in the file of known servers.
         var written: [String] = []
+        /// The addresses that the cluster last reported, while the candidates are as it has said.
+        var heardServers: [String] = []
+        /// The number of calls under way that can't be repeated. The agent does not move to another server meanwhile.
+        var singleAttempts: Int = 0
+        /// The last answer to `nodeCatalog`. A server does not send the same rows again.
+        var catalog: PeerNodeCatalog = PeerNodeCatalog()
         /// By address: the calls under way on a connection that was opened only for them.
         var extraCalls: [String: Int] = [:]
 
@@ -67,7 +77,7 @@ public final class AgentLink: Sendable {
     }
 
     private init(
-        _ settings: AgentLinkSettings, _ files: AgentFiles, saved: SavedViews?, thread: BlockingThread,
+        _ settings: AgentLinkSettings, _ files: AgentFiles, saved: SavedViews?, thread: BlockingThread?,
         group: any EventLoopGroup, logger: Logger
     ) {
         self.identity = LocalIdentity(
@@ -79,6 +89,7 @@ public final class AgentLink: Sendable {
         self.logger = logger
         self.requests = RequestTracker(client: .random(in: 1 ... .max))
         self.views = AgentViews(settings.views, saved: saved, group: group, logger: logger)
+        self.serverChanges = WatchHub(eventLoop: group.next())
         self.files = thread
         self.lock = Mutex(files.lock)
         self.key = files.key
@@ -107,20 +118,35 @@ public final class AgentLink: Sendable {
             let link = AgentLink(settings, files, saved: saved, thread: thread, group: group, logger: logger)
             link.generations.observe { [weak link] in link?.storeGeneration() }
             if let credentials = files.credentials { try link.use(credentials) }
-            link.views.start { [weak link] request, timeout async throws(ClusterError) in
-                guard let link else { throw .shuttingDown }
-                return try await link.ask(request, timeout: timeout)
-            }
+            link.begin()
             link.state.withLock { $0.saving = Task { await link.saveViews(in: file) } }
-            link.keep(Task { await link.run() })
-            link.keep(Task { await link.measureRoundTrips() })
-            if settings.joinTime != nil { link.keep(Task { await link.endWithoutServer() }) }
             return link
         } catch let error as StartError {
             throw error
         } catch {
             throw .storage("\(error)")
         }
+    }
+
+    /// Joins as a new node that stores nothing. It needs no thread and no file, so one process can hold thousands.
+    package static func startInMemory(_ settings: AgentLinkSettings, group: any EventLoopGroup, logger: Logger)
+        -> AgentLink
+    {
+        let key: NodeKey = NodeKey.generate()
+        let files: AgentFiles = AgentFiles(key: key, nodeID: key.nodeID, servers: [])
+        let link: AgentLink = AgentLink(settings, files, saved: nil, thread: nil, group: group, logger: logger)
+        link.begin()
+        return link
+    }
+
+    private func begin() {
+        self.views.start { [weak self] request, timeout async throws(ClusterError) in
+            guard let self else { throw .shuttingDown }
+            return try await self.ask(request, timeout: timeout)
+        }
+        self.keep(Task { await self.run() })
+        self.keep(Task { await self.measureRoundTrips() })
+        if self.settings.joinTime != nil { self.keep(Task { await self.endWithoutServer() }) }
     }
 
     /// Closes the connection. The lease then expires.
@@ -132,11 +158,12 @@ public final class AgentLink: Sendable {
         }
         for task in tasks { task.cancel() }
         self.views.stop()
+        self.wakeCalls()
         wire?.pool.shutdown()
         for task in tasks { await task.value }
         await self.settings.search?.stop()
         await self.state.withLock { $0.saving }?.value
-        self.files.close()
+        self.files?.close()
         self.lock.withLock { $0 = nil }
     }
 
@@ -221,7 +248,7 @@ public final class AgentLink: Sendable {
             wishes: self.settings.servedNames, group: self.group, settings: self.settings.transport,
             logger: self.logger)
         let directory = self.settings.dataDirectory
-        try await self.files.run { try joined.credentials.save(in: directory) }
+        try await self.files?.run { try joined.credentials.save(in: directory) }
         try self.use(joined.credentials)
         self.learn(joined.serverAddresses)
         self.logger.notice("joined the cluster", metadata: ["as": "\(joined.credentials.identity)"])
@@ -244,7 +271,7 @@ public final class AgentLink: Sendable {
             // This server is at an earlier step of a replacement of the cluster's key than one before it.
             if renewed.trustStep < wire.security.credentials.trustStep { return }
             let directory = self.settings.dataDirectory
-            try await self.files.run { try renewed.save(in: directory) }
+            try await self.files?.run { try renewed.save(in: directory) }
             try self.use(renewed)
             self.logger.info("certificate renewed", metadata: ["until": "\(renewed.expiry)"])
             self.warnOfMissingNames(in: renewed)
@@ -299,7 +326,7 @@ public final class AgentLink: Sendable {
             let (saved, wallTime): (SavedViews, UInt64) = (self.views.save(), SystemClock.wallTime())
             let before: String? = complaint
             do {
-                complaint = try await self.files.run {
+                complaint = try await self.files?.run {
                     let (bytes, omitted): ([UInt8], [ViewTopic]) = try saved.encoded(at: wallTime)
                     return file.write(bytes) ?? (omitted.isEmpty ? nil : "they are too large")
                 }
@@ -320,10 +347,12 @@ public final class AgentLink: Sendable {
     private func measureRoundTrips() async {
         while !Task.isCancelled {
             do { try await Task.sleep(nanoseconds: self.coordinates.rest.rawValue) } catch { return }
-            let (wire, servers) = self.state.withLock { state in
-                (state.server == nil ? nil : state.wire, state.core.candidates.addresses)
+            let (wire, servers, spreadTime) = self.state.withLock { state in
+                (state.server == nil ? nil : state.wire, state.core.candidates.addresses, state.core.spreadTime)
             }
-            guard let wire, let server = self.coordinates.next(of: servers) else { continue }
+            // Each round costs each server a handshake. So all agents together begin about two rounds a second.
+            let shortest: Nanoseconds = Nanoseconds(300 * spreadTime.rawValue)
+            guard let wire, let server = self.coordinates.next(of: servers, atMostEvery: shortest) else { continue }
             // The connection stays open if requests use it.
             let isInUse = wire.pool.addresses.contains(server)
             await self.coordinates.look(at: server, through: wire.pool)

@@ -35,6 +35,8 @@ public struct AgentLinkSettings: Sendable {
     public var views = ViewSettings()
     /// Ends the process after an error that a retry can't solve.
     public var fatal: @Sendable (String) -> Void
+    /// The agent stands still in this before each round of a search. For a process with thousands of agents.
+    package var beforeSearch: (@Sendable () async -> Void)?
 
     public init(
         dataDirectory: String, nodeName: String, advertiseAddress: String, join: [String],
@@ -45,6 +47,8 @@ public struct AgentLinkSettings: Sendable {
         self.advertiseAddress = advertiseAddress
         self.join = join
         self.fatal = fatal
+        // Longer than any interval of the lease, which keeps the connection alive.
+        self.transport.keepAliveInterval = .milliseconds(4500)
     }
 
     func proof() async throws -> JoinProof {

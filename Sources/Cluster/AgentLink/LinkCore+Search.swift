@@ -11,6 +11,7 @@ extension LinkCore {
         }
 
         let began: Instant
+        let firstRound: Instant
         /// The remaining steps of this round, or the start of the next one.
         var steps: [(due: Instant, step: Step)]
         var lookUps: Set<UInt64> = []
@@ -22,14 +23,20 @@ extension LinkCore {
         var leaderless: (address: String, applied: LogIndex, refusal: String)?
         var hasHeardLeaderless: Bool = false
         var isReported: Bool = false
+        /// The number of rounds in which a server was too slow.
+        var slowRounds: UInt64 = 0
+        var hasTimedOut: Bool = false
 
         var nextDeadline: Instant? { self.steps.map(\.due).min() }
     }
 
     /// The time until the next server is asked, even if the previous one has not answered yet.
-    private static let headStart: Nanoseconds = .milliseconds(50)
+    private var headStart: Nanoseconds { .milliseconds(50) + min(self.spreadTime, self.answerTime) }
     /// From then on, a search counts as long.
     private static let shortSearch: Nanoseconds = .seconds(5)
+    /// The time from a renewal to the last one that is sure to be in time. A server reports an agent for 3 s or more, and the lease
+    /// lasts 10 s from then.
+    private static let lastChance: Nanoseconds = .seconds(12)
 
     /// True if the known addresses may be outdated. False during a usual election, which all agents notice at once.
     package func needsCandidates(at now: Instant) -> Bool {
@@ -37,17 +44,40 @@ extension LinkCore {
         return self.isAway || now.since(search.began) > Self.shortSearch
     }
 
+    /// True if the agent has no server, and its next input begins a round.
+    func beginsRound(at now: Instant) -> Bool {
+        guard self.server == nil, let next = self.search?.steps.first, case .beginRound = next.step else {
+            return false
+        }
+        return next.due <= now
+    }
+
     package mutating func lookedUp(_ number: UInt64, places: [String], at now: Instant) -> [Directive] {
         guard var search = self.search, search.lookUps.remove(number) != nil else { return [] }
         let new: [String] = places.filter { !search.places.contains($0) && $0 != self.server }
         search.places += new
-        search.steps += Self.spread(new.map { .ask($0) }, from: now)
+        search.steps += self.spread(new.map { .ask($0) }, from: now)
         self.search = search
         return self.tick(at: now)
     }
 
     mutating func beginSearch(at now: Instant) {
-        if self.search == nil { self.search = Search(began: now, steps: [(now, .beginRound)]) }
+        if self.search != nil { return }
+        // All agents of a lost server begin at the same moment. But the server may be lost only to this one, whose lease then ends
+        // without grace.
+        let longest: Nanoseconds = min(
+            Nanoseconds(self.spreadTime.rawValue / 2), (self.renewedAt + Self.lastChance).since(now + .seconds(2)))
+        let delay: Nanoseconds = longest == .zero ? .zero : self.random.below(longest)
+        self.search = Search(began: now, firstRound: now + delay, steps: [(now + delay, .beginRound)])
+    }
+
+    /// A server has failed or refused, so the next one need not wait for the long head start of a large cluster.
+    mutating func hurrySearch(at now: Instant) {
+        guard self.spreadTime > .zero, let steps = self.search?.steps,
+            let next = steps.indices.min(by: { steps[$0].due < steps[$1].due })
+        else { return }
+        if case .beginRound = steps[next].step { return }
+        self.search?.steps[next].due = now
     }
 
     mutating func continueSearch(at now: Instant) {
@@ -57,7 +87,8 @@ extension LinkCore {
             switch step {
             case .beginRound:
                 let names: [String] = self.candidates.addresses.filter { $0 != self.server }
-                self.search?.steps = Self.spread(names.map { .lookUp($0) }, from: now)
+                let steps: [(due: Instant, step: Search.Step)] = self.spread(names.map { .lookUp($0) }, from: now)
+                self.search?.steps = steps
             case .lookUp(let name):
                 let number: UInt64 = self.nextNumber()
                 self.candidates.asked(name)
@@ -79,10 +110,18 @@ extension LinkCore {
     }
 
     /// Usually another server takes over within moments. If all servers stay away, the pause becomes longer and random,
-    /// so that not all agents ask ten times a second, or all at once when the servers return.
+    /// so that not all agents ask ten times a second, or all at once when the servers return. In a large cluster, the first
+    /// pause is long already.
     mutating func pause(at now: Instant) -> Nanoseconds {
-        guard now.since(self.search?.began ?? now) > Self.shortSearch else { return .milliseconds(100) }
-        return self.random.duration(from: .milliseconds(500), to: .seconds(1))
+        let isLong: Bool = now.since(self.search?.began ?? now) > Self.shortSearch
+        // After an outage, all agents return at once, and each needs a handshake and its views. Servers that are too slow must get
+        // fewer, or none would finish in time.
+        let usual: Nanoseconds = min(Nanoseconds(4 * self.spreadTime.rawValue), .seconds(16))
+        let doubled: Nanoseconds = Nanoseconds(usual.rawValue << min(self.search?.slowRounds ?? 0, 2))
+        let spread: Nanoseconds = max(self.spreadTime, min(doubled, .seconds(25)))
+        let longest: Nanoseconds = max(isLong ? .seconds(1) : .zero, spread)
+        guard longest > .milliseconds(200) else { return .milliseconds(100) }
+        return self.random.duration(from: Nanoseconds(longest.rawValue / 2), to: longest)
     }
 
     private mutating func endRound(of search: Search, at now: Instant) {
@@ -90,6 +129,8 @@ extension LinkCore {
             self.makeDo(with: address, refusal: refusal, at: now)
         }
         self.hearsLeaderless = search.hasHeardLeaderless
+        if search.hasTimedOut { self.search?.slowRounds += 1 }
+        self.search?.hasTimedOut = false
         self.search?.leaderless = nil
         self.search?.hasHeardLeaderless = false
         self.closePlaces()
@@ -99,7 +140,13 @@ extension LinkCore {
             self.search?.isReported = true
             self.directives.append(.trace(.noServer(reason: self.lastFailure)))
         }
-        let next: Instant = now + self.pause(at: now)
+        var next: Instant = now + self.pause(at: now)
+        // Perhaps only this agent is cut off. Then its lease gets no grace, so a long pause must not outlast it.
+        let lastChance: Instant = self.renewedAt + Self.lastChance
+        if !search.hasHeardServer, self.hadServer, now + .seconds(1) < lastChance, next > lastChance {
+            let longest: Nanoseconds = lastChance.since(now)
+            next = now + self.random.duration(from: Nanoseconds(longest.rawValue / 2), to: longest)
+        }
         self.search?.steps = [(next, .beginRound)]
     }
 
@@ -110,7 +157,7 @@ extension LinkCore {
         self.search?.places = []
     }
 
-    private static func spread(_ steps: [Search.Step], from now: Instant) -> [(due: Instant, step: Search.Step)] {
-        steps.enumerated().map { (now + Nanoseconds(Self.headStart.rawValue * UInt64($0.offset)), $0.element) }
+    private func spread(_ steps: [Search.Step], from now: Instant) -> [(due: Instant, step: Search.Step)] {
+        steps.enumerated().map { (now + Nanoseconds(self.headStart.rawValue * UInt64($0.offset)), $0.element) }
     }
 }

@@ -11,7 +11,7 @@ package struct LinkCore: Sendable {
     package enum Directive: Sendable {
         /// Resolve this name, and call `lookedUp`.
         case lookUp(String, number: UInt64)
-        /// Ask for the lease, and call `answered` within `leaseTimeout`.
+        /// Ask for the lease, and call `answered` within `answerTime`.
         case askLease(of: String, isFirst: Bool, number: UInt64)
         /// Close the connection to this address. That ends the calls which wait for it.
         case close(String)
@@ -62,6 +62,8 @@ package struct LinkCore: Sendable {
     private static let farewell: Nanoseconds = .seconds(10)
 
     package var candidates: ServerCandidates
+    /// The wall clock minus the clock of `now`, in nanoseconds.
+    var wallClockOffset: UInt64 = 0
     /// True if the node was in the catalog according to the last answer to a lease.
     package private(set) var isInCatalog: Bool = true
     package private(set) var isAway: Bool = false
@@ -78,12 +80,18 @@ package struct LinkCore: Sendable {
     private(set) var hadServer: Bool = false
     /// True if a server without a leader has answered in the last round of the search.
     var hearsLeaderless: Bool = false
+    /// See `Registry.spreadTime`. Zero until a server has said it.
+    package private(set) var spreadTime: Nanoseconds = .zero
+    /// When the last accepted request for the lease was sent.
+    private(set) var renewedAt: Instant = .start
     var random: SplitMix64
     var directives: [Directive] = []
     private var position: HistoryPosition
     /// The newest state that a view has shown in this history. It may be up to `leaseInterval` newer than `position`.
     private var shownIndex: LogIndex = .zero
     private var awayAt: Instant?
+    /// After a move has failed, the agent tries no other before this time.
+    private var nextMove: Instant = .start
     private var lastNumber: UInt64 = 0
 
     /// - Parameter position: what the agent had seen before this start.
@@ -94,6 +102,15 @@ package struct LinkCore: Sendable {
     }
 
     package var server: String? { self.chosen?.address }
+
+    /// Renewals are most of the work of idle servers. So the interval grows with the cluster, to 4 s at about 8,000 agents.
+    package static func leaseInterval(for spreadTime: Nanoseconds) -> Nanoseconds {
+        Self.leaseInterval + min(Nanoseconds(spreadTime.rawValue / 200_000_000 * 50_000_000), .seconds(2))
+    }
+
+    /// The servers of a large cluster are slow while thousands of agents connect. Those that gave up would begin again.
+    package var answerTime: Nanoseconds { Self.leaseTimeout + self.extraPatience }
+    private var extraPatience: Nanoseconds { min(self.spreadTime + self.spreadTime, .milliseconds(2500)) }
 
     /// The event that describes the present, for somebody who has missed the earlier ones.
     package var standing: LinkEvent { self.server.map { .using($0) } ?? (self.isAway ? .away : .lost) }
@@ -148,11 +165,20 @@ package struct LinkCore: Sendable {
         _ number: UInt64, _ result: Result<PeerResponse, TransportError>, at now: Instant
     ) -> [Directive] {
         guard let call = self.calls.removeValue(forKey: number) else { return [] }
+        if case .success(let response) = result, case .ack(let ack) = response.kind {
+            self.spreadTime = .milliseconds(UInt64(min(ack.spreadMs, 60_000)))
+        }
+        if call.isOfSearch, (try? result.get())?.error.isEmpty != true { self.hurrySearch(at: now) }
         switch result {
         case .failure(let error):
             self.lastFailure = "\(error)"
             if case .refused(_, let reason) = error { self.note(refusal: reason, of: call.address) }
+            if case .timedOut = error, call.isOfSearch { self.search?.hasTimedOut = true }
             if case .unreachable = error { self.note(refusal: nil, of: call.address) }
+            // The connection would try again and again until the round ends, which takes long in a large cluster.
+            if call.isOfSearch, self.spreadTime > .zero, self.retiring[call.address] == nil {
+                self.directives.append(.close(call.address))
+            }
             if !call.isOfSearch { self.drop(call.address, reason: "\(error)", at: now) }
         case .success(let response) where !response.error.isEmpty:
             self.lastFailure = "\(call.address): \(response.error)"
@@ -185,25 +211,45 @@ package struct LinkCore: Sendable {
 
     private mutating func keep(_ call: Call, _ response: PeerResponse, at now: Instant) {
         self.isInCatalog = response.errorCode != Self.unknownNode
-        self.refusals = [:]
+        (self.refusals, self.renewedAt) = ([:], call.sent)
         self.advance(to: response.ack, after: call, at: now)
         if call.isOfSearch { self.choose(call.address, at: now) }
         self.endSearch()
         let renewals: UInt64 = self.chosen?.renewals ?? 0
-        self.chosen = Chosen(address: call.address, renewAt: call.sent + Self.leaseInterval, renewals: renewals + 1)
+        self.chosen = Chosen(address: call.address, renewAt: self.renewal(after: call.sent), renewals: renewals + 1)
         let renewal: LeaseRenewal = LeaseRenewal(
             sent: call.sent, serverContact: Nanoseconds(response.ack.lastContactNs),
-            position: response.ack.applied == 0 ? nil : self.position)
+            position: response.ack.applied == 0 ? nil : self.position,
+            extraTime: Nanoseconds(Self.leaseInterval(for: self.spreadTime).rawValue - Self.leaseInterval.rawValue))
         self.directives.append(.announce(.renewed(renewal)))
-        // When one server has failed, others may follow, so the list of servers is updated more often at first.
-        self.directives.append(
-            .maintain(server: call.address, learnsServers: renewals < 15 || renewals.isMultiple(of: 3)))
+        // Older servers must be asked for the list. When one server has failed, others may follow, so that is done often at first.
+        let learnsServers: Bool = response.ack.servers.isEmpty && (renewals < 15 || renewals.isMultiple(of: 3))
+        if learnsServers || self.spreadTime < .seconds(1) || renewals.isMultiple(of: 3) {
+            self.directives.append(.maintain(server: call.address, learnsServers: learnsServers))
+        }
+        self.move(to: response.ack.moveTo, at: now)
+    }
+
+    /// In a large cluster, agents renew at full twentieths of a second. If their clocks agree, a server wakes once for many.
+    private func renewal(after sent: Instant) -> Instant {
+        let due: UInt64 = (sent + Self.leaseInterval(for: self.spreadTime)).rawValue
+        guard self.spreadTime > .zero else { return Instant(nanoseconds: due) }
+        return Instant(nanoseconds: due - (due &+ self.wallClockOffset) % 50_000_000)
+    }
+
+    /// Tries a server with fewer agents once. The agent stays unless that one agrees before the next renewal.
+    private mutating func move(to address: String, at now: Instant) {
+        guard address != self.server, now >= self.nextMove, self.candidates.addresses.contains(address) else { return }
+        self.nextMove = now + .seconds(300)
+        self.candidates.asked(address)
+        self.retiring[address] = now + Self.farewell
+        self.askLease(of: address, isFirst: true, at: now)
     }
 
     private mutating func choose(_ address: String, at now: Instant) {
         if let former = self.server { self.retiring[former] = now + Self.farewell }
         self.retiring[address] = nil
-        self.calls = [:]
+        (self.calls, self.nextMove) = ([:], .start)
         self.chosen = Chosen(address: address)
         (self.isAway, self.awayAt, self.hadServer) = (false, nil, true)
         self.directives.append(.announce(.using(address)))
@@ -229,7 +275,7 @@ package struct LinkCore: Sendable {
     private mutating func leave(_ address: String, because reason: String, at now: Instant) {
         if self.chosen?.refusal != reason { self.directives.append(.trace(.leaving(address, reason: reason))) }
         self.beginSearch(at: now)
-        let renewAt: Instant = now + self.pause(at: now)
+        let renewAt: Instant = now + min(self.pause(at: now), Self.leaseInterval)
         self.chosen = Chosen(
             address: address, renewAt: renewAt, refusal: reason, isCaughtUp: self.chosen?.isCaughtUp ?? false)
     }
@@ -260,9 +306,11 @@ package struct LinkCore: Sendable {
 
     private mutating func loseServer(at now: Instant) {
         self.chosen = nil
-        self.awayAt = now + Self.patience
         self.directives.append(.announce(.lost))
         self.beginSearch(at: now)
+        // The servers are not away before one was asked, and has had the time to answer.
+        let asked: Instant = max(now, self.search?.firstRound ?? now)
+        self.awayAt = asked + Self.patience + self.extraPatience
     }
 
     mutating func becomeAway() {

@@ -1,10 +1,12 @@
 import ClusterAPI
+import Leases
 import Protocol
 import Raft
 import Registry
 import Replica
 import Transport
 import Units
+import Views
 
 /// The server's parts that its agents need, in addition to those of the router.
 package protocol AgentPorts: RouterPorts {
@@ -39,7 +41,7 @@ package struct AgentService<Ports: AgentPorts>: Sendable {
         return self.renew(keep, from: agent, isCaughtUp: isCaughtUp)
     }
 
-    private func renew(_ keep: PeerLeaseKeep, from agent: NodeID, isCaughtUp: Bool = true) -> PeerResponse {
+    func renew(_ keep: PeerLeaseKeep, from agent: NodeID, isCaughtUp: Bool = true) -> PeerResponse {
         let now: Instant = self.ports.surroundings.now()
         guard self.ports.isRunning, let view = self.ports.view(mustBeReady: false) else {
             return .failure(503, "this server has no leader")
@@ -48,18 +50,24 @@ package struct AgentService<Ports: AgentPorts>: Sendable {
         let owner: String = view.reading { registry in
             response.ack.history = registry.history(ofCluster: self.ports.clusterID)?.rawValue ?? 0
             response.ack.applied = registry.appliedIndex.rawValue
+            response.ack.spreadMs = UInt32(clamping: registry.spreadTime.rawValue / 1_000_000)
             if !keep.hasCoordinate, let written = registry.coordinate(ofNode: keep.node).value {
                 response.ack.coordinate = written.message
             }
             return registry.node(named: keep.node).value?.id ?? ""
         }
         response.ack.lastContactNs = view.lastContact.rawValue
-        if owner != agent.uuid { response.errorCode = LinkCore.unknownNode }
+        let isOwner: Bool = owner == agent.uuid
+        if !isOwner { response.errorCode = LinkCore.unknownNode }
         let leader: NodeID? = self.ports.leader?.member.id
         let refusal: String? = self.ports.withLeases { leases in
-            leases.note(keep.node, isOwner: owner.isEmpty || owner == agent.uuid, Coordinate(keep.coordinate), at: now)
+            leases.note(keep.node, isOwner: owner.isEmpty || isOwner, Coordinate(keep.coordinate), at: now)
+            if leases.hasOlderServer { response.ack.spreadMs = 0 }
             if leases.isDismissing { return "this server is stopping" }
             if leases.reports.isCutOff(from: leader, at: now) { return "this server can't call the leader" }
+            if leases.moves.count > 0, !keep.isFirst {
+                (response.ack.moveTo, leases.moves.count) = (leases.moves.target, leases.moves.count - 1)
+            }
             return nil
         }
         if let refusal { return .failure(503, refusal) }
@@ -72,18 +80,35 @@ package struct AgentService<Ports: AgentPorts>: Sendable {
     }
 
     /// Tells the leader which agents are alive. Call this once a second.
+    /// - Parameter address: this server's. With "" it takes no part in the spreading of agents.
     /// - Returns: the leader, once for each time that this server finds that it can't call it.
-    package func reportLeases() -> Member? {
+    package func reportLeases(from address: String) -> Member? {
         let now: Instant = self.ports.surroundings.now()
-        let names: [String] = self.ports.withLeases { $0.alive(at: now) }
+        var request: PeerRequest = PeerRequest()
+        (request.leaseReport.names, request.leaseReport.number) = self.ports.withLeases {
+            ($0.alive(at: now), $0.reportCount)
+        }
+        request.leaseReport.address = address
         let known: (member: Member, isSelf: Bool)? = self.ports.leader
+        if known?.isSelf != true { self.ports.withLeases { $0.census = AgentCensus() } }
         guard let known else {
             self.ports.withLeases { $0.reports.leaderLost() }
             return nil
         }
         if known.isSelf {
-            self.ports.withLeases { $0.reports = LeaseReports() }
-            self.take(leasesOf: names)
+            let ack: PeerAck = self.answer(request.leaseReport).ack
+            let view: ReadView? = self.ports.view(mustBeReady: true)
+            let usual: Nanoseconds = self.ports.view(mustBeReady: false)?.reading { $0.leaseGrace } ?? .zero
+            let grace: Nanoseconds = AgentCensus.grace(atLeast: usual)
+            if let view, !self.ports.withLeases({ $0.census.hasBegun }) {
+                let agents: [String] = grace == .zero ? [] : view.registry.passingClientAgents
+                self.ports.withLeases { $0.census.begin(with: agents, at: now) }
+            }
+            let stranded: [String] = self.ports.withLeases { leases in
+                (leases.reports, leases.moves) = (LeaseReports(), (ack.moveTo, ack.moves))
+                return leases.census.stranded(at: now, grace: grace)
+            }
+            self.take(leasesOf: stranded)
             return nil
         }
         let leader: Member = known.member
@@ -92,17 +117,33 @@ package struct AgentService<Ports: AgentPorts>: Sendable {
             return leases.reports.takeNews(of: leader.id, at: now)
         }
         // An empty report is sent, too. A server must know that it can't reach the leader before an agent relies on it.
-        Task(executorPreference: self.ports.surroundings.executor) {
-            var request: PeerRequest = PeerRequest()
-            request.leaseReport.names = names
-            guard await self.ports.call(request, of: leader, timeout: .seconds(5)) != nil else { return }
-            self.ports.withLeases { $0.reports.answered(by: leader.id) }
+        Task(executorPreference: self.ports.surroundings.executor) { [request] in
+            guard let ack = await self.ports.call(request, of: leader, timeout: .seconds(5))?.ack else { return }
+            self.ports.withLeases { leases in
+                leases.reports.answered(by: leader.id)
+                (leases.moves, leases.hasOlderServer) = ((ack.moveTo, ack.moves), ack.spreadMs == 0)
+            }
         }
         return isNews ? leader : nil
     }
 
     /// At the leader: these agents are alive.
-    package func take(leasesOf names: [String]) {
+    package func answer(_ report: PeerLeaseReport) -> PeerResponse {
+        self.take(leasesOf: report.names)
+        var response: PeerResponse = PeerResponse()
+        response.ack.spreadMs = self.ports.withLeases { $0.hasOlderServer } ? 0 : 1
+        let now: Instant = self.ports.surroundings.now()
+        let surplus: (target: String, rate: Double)? = self.ports.withLeases { leases in
+            leases.census.note(report.names, at: report.address, number: report.number, now: now)
+            return leases.census.surplus(of: report.address, at: now)
+        }
+        guard let surplus else { return response }
+        response.ack.moveTo = surplus.target
+        response.ack.moves = UInt32(surplus.rate + Double(self.ports.surroundings.random(999)) / 1000)
+        return response
+    }
+
+    private func take(leasesOf names: [String]) {
         if !names.isEmpty { _ = self.ports.ask(.input(.leasesHeld(names: names))) }
     }
 

@@ -50,15 +50,16 @@ final class CoordinateTracker: Sendable {
     }
 
     /// The server to measure now, or nil when no measurement is due.
-    func next(of servers: [String]) -> String? {
+    /// - Parameter shortest: the time between two rounds in a large cluster. They come up to twice as far apart.
+    func next(of servers: [String], atMostEvery shortest: Nanoseconds = .zero) -> String? {
         let now = self.surroundings.now()
         // The delay is random, so that nodes that started together don't measure at the same time.
-        let delay = Nanoseconds(self.surroundings.random(Self.shortestPause.rawValue))
+        let delay = Nanoseconds(self.surroundings.random(max(Self.shortestPause, shortest).rawValue))
         return self.state.withLock { state in
             if state.place == nil { return nil }
             if state.waiting.isEmpty, now >= state.nextRound {
                 state.waiting = servers
-                state.nextRound = now + state.pause + delay
+                state.nextRound = now + max(state.pause, shortest) + delay
                 state.pause = min(state.pause + state.pause, Self.longestPause)
             }
             return state.waiting.popLast()

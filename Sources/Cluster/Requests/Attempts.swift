@@ -47,11 +47,14 @@ package struct Attempts: Sendable {
         return response.error.isEmpty && !response.http.headers.contains { $0.name == ForwardedHeader.notPlaced }
     }
 
+    /// There is no attempt after this time.
+    var end: Instant { self.mayApply ? self.deadline : self.holdUntil }
+
     /// Waits a little before the next attempt. Throws when the time is over.
     package mutating func pause(
         at now: Instant, in surroundings: ClusterSurroundings = .process
     ) async throws(ClusterError) {
-        if self.mayApply ? now >= self.deadline : now >= self.holdUntil {
+        if now >= self.end {
             if self.mayApply {
                 throw .outcomeUnknown("leadership changed and the write could not be confirmed in time")
             }

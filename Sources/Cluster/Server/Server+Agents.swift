@@ -1,5 +1,7 @@
 import ClusterAPI
+import Leases
 import Logging
+import Registry
 import Synchronization
 import Units
 
@@ -19,7 +21,15 @@ extension Server: AgentPorts {
             do { try await EverySecond.shared.next() } catch { return }
             self.writeHistory.withLock { $0.tick(self.storageTimes.quantile(0.99)) }
             self.noticeRestore()
-            guard let leader = self.agentService.reportLeases() else { continue }
+            if self.isLeader {
+                let levels: [UInt32] = self.currentConfiguration.voters.compactMap {
+                    self.peers.featureLevel(of: $0.id)
+                }
+                self.withLeases { $0.hasOlderServer = levels.contains { $0 < Registry.copiesLevel } }
+            }
+            // Agents know only the voters, so none can move to a learner.
+            let address: String = self.currentConfiguration.isVoter(self.nodeID) ? self.settings.address : ""
+            guard let leader = self.agentService.reportLeases(from: address) else { continue }
             self.logger.warning(
                 "this server can't call the leader: it sends its agents to other servers. Check the firewall, and the leader's load",
                 metadata: ["leader": "\(leader.name)", "address": "\(leader.address)"])

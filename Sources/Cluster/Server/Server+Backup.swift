@@ -134,16 +134,45 @@ extension Server {
     /// Replaces the cluster's keys, sessions and catalog with those of a backup, through the log. Returns when this
     /// server uses the restored state. A damaged backup is refused with status 400 and changes nothing.
     public func restore(_ next: @Sendable () async throws -> [UInt8]?) async throws(ClusterError) {
-        let restored = try await self.receive(next, on: self.files) { store, path in
-            let registry = try store.readArchive(path)
-            return (rows: registry.encodedRows(.restorable), hash: registry.hashes.restorable)
+        try await self.restore { () async throws(ClusterError) in
+            let state = try await self.read(backup: next).state
+            return (state, state.indexFloor)
         }
+    }
+
+    /// The same for any state. It is made by a function, so that its memory is free before the log brings it back.
+    /// All later indexes are above `indexFloor`, unless that is 0.
+    package func restore(
+        stateOf make: () async throws(ClusterError) -> (state: Registry, indexFloor: UInt64)
+    ) async throws(ClusterError) {
+        var restored = try await self.encode(try await make())
+        if restored.indexFloor > 0 { try await DocumentStore(self).prepareServers(for: Registry.copiesLevel) }
         _ = try await self.view(.consistent, timeout: .seconds(10))
         self.noticeRestore()
-        try await self.replicate(rows: restored.rows, hash: restored.hash)
+        try await self.replicate(&restored)
         _ = try await self.view(.consistent, timeout: .seconds(10))
         self.noticeRestore()
         await self.agentService.nameHistory()
+    }
+
+    private struct EncodedState: Sendable {
+        var pieces: [[UInt8]] = []
+        var hash: [UInt8]
+        var indexFloor: UInt64
+    }
+
+    private func encode(_ made: (state: Registry, indexFloor: UInt64)) async throws(ClusterError) -> EncodedState {
+        let encoded = try? await self.files.run {
+            var encoded = EncodedState(hash: made.state.hashes.restorable, indexFloor: made.indexFloor)
+            made.state.encodeRows(.restorable, pieceBytes: Self.restorePieceBytes) { bytes in
+                for start in stride(from: 0, to: bytes.count, by: 2 * Self.restorePieceBytes) {
+                    encoded.pieces.append(Array(bytes[start...].prefix(2 * Self.restorePieceBytes)))
+                }
+            }
+            return encoded
+        }
+        guard let encoded else { throw .shuttingDown }
+        return encoded
     }
 
     /// The state in a backup, and when the backup was made. It refuses what `restore` refuses.
@@ -239,30 +268,31 @@ extension Server {
         if truncate(path, off_t(end)) != 0 { throw .fatal("truncate \(path): \(String(cString: strerror(errno)))") }
     }
 
-    /// The size of one part in the log, in bytes.
+    /// The usual size of one part in the log, in bytes. A part has at most twice as many.
     private static let restorePieceBytes = 256 * 1024
 
-    private func replicate(rows: [UInt8], hash: [UInt8]) async throws(ClusterError) {
+    /// Frees each piece when the log has it.
+    private func replicate(_ state: inout EncodedState) async throws(ClusterError) {
         let id = UInt64.random(in: 1 ... .max)
         var begin = LogCommand()
         begin.restoreBegin.id = id
-        begin.restoreBegin.totalBytes = UInt64(rows.count)
-        begin.restoreBegin.sha256 = .init(hash)
+        begin.restoreBegin.totalBytes = UInt64(state.pieces.reduce(0) { $0 + $1.count })
+        begin.restoreBegin.sha256 = .init(state.hash)
         try await self.proposeRestore(begin)
-        var offset = 0
-        while offset < rows.count {
-            let end = min(offset + Self.restorePieceBytes, rows.count)
+        var offset: UInt64 = 0
+        for place in state.pieces.indices {
             var piece = LogCommand()
             piece.restoreChunk.id = id
-            piece.restoreChunk.offset = UInt64(offset)
-            piece.restoreChunk.data = .init(rows[offset..<end])
+            piece.restoreChunk.offset = offset
+            piece.restoreChunk.data = .init(exchange(&state.pieces[place], with: []))
             try await self.proposeRestore(piece)
-            offset = end
+            offset += UInt64(piece.restoreChunk.data.count)
         }
         var commit = LogCommand()
         commit.restoreCommit.id = id
+        commit.restoreCommit.indexFloor = state.indexFloor
         try await self.proposeRestore(commit)
-        self.logger.notice("a backup was restored", metadata: ["bytes": "\(rows.count)"])
+        self.logger.notice("a backup was restored", metadata: ["bytes": "\(offset)"])
     }
 
     private func proposeRestore(_ command: LogCommand) async throws(ClusterError) {

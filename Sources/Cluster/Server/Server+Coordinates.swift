@@ -1,4 +1,5 @@
 import ClusterAPI
+import Leases
 import Protocol
 import Registry
 import Synchronization
@@ -32,11 +33,20 @@ extension Server {
     private static let batchMax = 256
 
     /// Every 5 s, writes the changed coordinates in one entry. Only significant changes count, so that the log of an
-    /// idle cluster does not grow. Runs until cancelled.
+    /// idle cluster does not grow. Among thousands of nodes some always change, so there they wait for a change of the catalog.
+    /// Runs until cancelled.
     func recordCoordinates() async {
-        while !Task.isCancelled {
+        var (catalog, activeUntil): ([UInt128], Int) = ([], 0)
+        for round in 0... {
             do { try await Task.sleep(nanoseconds: 5_000_000_000) } catch { return }
-            let documents = self.unwrittenCoordinates
+            guard let (mark, spreadTime) = self.currentView?.reading({ ($0.mark(of: .services), $0.spreadTime) })
+            else { continue }
+            // A new node usually ends its first measurement within four rounds.
+            if mark != catalog { (catalog, activeUntil) = (mark, round + 4) }
+            let isQuiet: Bool = spreadTime >= .milliseconds(450) && round > activeUntil
+            // A restore or a user may have changed the stored ones.
+            let documents = self.unwrittenCoordinates(ofAll: round % 12 == 0 && !isQuiet, onlyFirst: isQuiet)
+            if documents.count == Self.batchMax { activeUntil = max(activeUntil, round + 1) }
             if documents.isEmpty { continue }
             do throws(ClusterError) {
                 try await DocumentStore(self, writeTimeout: .seconds(5)).putAll(documents)
@@ -46,11 +56,17 @@ extension Server {
         }
     }
 
-    private var unwrittenCoordinates: [Document] {
+    /// - Parameter onlyFirst: true to leave out the nodes that have a coordinate.
+    private func unwrittenCoordinates(ofAll: Bool, onlyFirst: Bool) -> [Document] {
         guard let registry = self.currentView?.registry, registry.hasDocuments else { return [] }
-        var known = self.agents.withLock { $0.coordinates }
+        var known = self.agents.withLock { $0.coordinates(ofAll: ofAll || registry.spreadTime == .zero) }
         known[self.identity.nodeName] = self.coordinates.coordinate
-        let documents = known.sorted { $0.key < $1.key }.compactMap { registry.writing($0.value, ofNode: $0.key) }
+        if onlyFirst { known = known.filter { registry.coordinate(ofNode: $0.key).value == nil } }
+        let missing: [String: Coordinate] = known.filter { registry.coordinate(ofNode: $0.key).value != $0.value }
+        self.agents.withLock { $0.compared(known, missing: Set(missing.keys)) }
+        let documents = missing.sorted { $0.key < $1.key }.lazy.compactMap {
+            registry.writing($0.value, ofNode: $0.key)
+        }
         return Array(documents.prefix(Self.batchMax))
     }
 }

@@ -1,4 +1,3 @@
-import Certificates
 import ClusterAPI
 import Protocol
 import Raft
@@ -15,8 +14,8 @@ import Units
 extension Server {
     /// The level of this version. 2 added documents. 3 added steady tidying, and the removal of leases from backups.
     /// 4 added the limits on results and on copies in checks, and sealed tokens in prepared queries.
-    /// 5 added Vault as the root of the mesh.
-    package static let featureLevel = MeshAuthorityState.vaultLevel
+    /// 5 added Vault as the root of the mesh. 6 added copies of rows, and indexes above the log's positions.
+    package static let featureLevel = Registry.copiesLevel
 
     /// A new cluster has nothing to return to, so its level is raised immediately. Returns when a level is
     /// set that has documents, or when the log is no longer new. So an upgrade leaves a small cluster its way back, too.

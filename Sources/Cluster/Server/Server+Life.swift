@@ -2,6 +2,7 @@ import Admission
 import Certificates
 import ClusterAPI
 import KeyRotation
+import Leases
 import Logging
 import NIOCore
 import Protocol
@@ -359,14 +360,14 @@ extension Server {
     /// when all have gone, or after the time that they need to notice.
     public func dismissAgents() async {
         self.agents.withLock { $0.isDismissing = true }
-        // An agent renews its lease every 2 s.
-        let end = SystemClock.now() + .milliseconds(2500)
+        let spreadTime: Nanoseconds = self.loop.published.withLock { $0.registry.spreadTime }
+        let end = SystemClock.now() + LinkCore.leaseInterval(for: spreadTime) + .milliseconds(500)
         while SystemClock.now() < end {
-            if self.agents.withLock({ $0.alive(at: SystemClock.now()).isEmpty }) { break }
+            if self.agents.withLock({ $0.hasDismissedAll }) { break }
             try? await Task.sleep(nanoseconds: 20_000_000)
         }
-        // This is time to answer the agents' last requests.
-        try? await Task.sleep(nanoseconds: 200_000_000)
+        // This is time to answer the agents' last requests. In a large cluster, they take longer to go.
+        try? await Task.sleep(nanoseconds: 200_000_000 + spreadTime.rawValue / 2)
     }
 
     /// Stops the threads in an order in which each still accepts the items of the one before. Blocks.

@@ -4,6 +4,7 @@ import Authentication
 import Certificates
 import ClusterAPI
 import KeyRotation
+import Leases
 import Logging
 import NIOCore
 import Protocol
@@ -45,6 +46,14 @@ struct ServerPeerHandler: PeerHandler {
             response.http = http
             reply(response)
         }
+    }
+
+    func answer(_ keep: PeerLeaseKeep, from peer: NodeIdentity) -> PeerResponse? {
+        self.server.renewLease(keep, from: peer)
+    }
+
+    func answer(_ view: PeerViewRequest, reply: @escaping @Sendable (PeerResponse) -> Void) -> (@Sendable () -> Void)? {
+        self.server.agentService.answer(view, reply: reply)
     }
 
     func handle(_ request: PeerRequest, from peer: NodeIdentity) async -> PeerResponse {
@@ -146,7 +155,7 @@ extension Server {
         case .batch(let batch): batch.commands.allSatisfy { Self.concernsOwnNode($0, of: peer) }
         case .kvPut, .kvDelete, .txn, .sessionCreate, .sessionDestroy, .stateHash, .restoreBegin, .restoreChunk,
             .restoreCommit, .setFeatureLevel, .revokeNode, .documentPut,
-            .documentDelete, nil:
+            .documentDelete, .copy, nil:
             false
         }
     }
@@ -193,8 +202,7 @@ extension Server {
         switch request.kind {
         case .sessionRenew(let renew): return await self.router.answerRenewal(of: renew.id)
         case .leaseReport(let report):
-            self.agentService.take(leasesOf: report.names)
-            return Self.acknowledged
+            return self.agentService.answer(report)
         case .keys: return .failure(400, Self.unknownRequest)
         case .joinCluster(let join): return await self.admit(join, from: peer)
         case .raftAdmin(let admin): return await self.administer(admin, askedBy: peer.nodeID, named: peer.name)
@@ -234,8 +242,8 @@ extension Server {
             return .failure(503, "this server has no leader")
         }
         var response = PeerResponse()
-        response.nodeCatalog = PeerNodeCatalog()
-        if let catalog = registry.nodeServices(request.node).value {
+        response.nodeCatalog.digest = .init(registry.part(.node(named: request.node)).digest)
+        if response.nodeCatalog.digest != request.digest, let catalog = registry.nodeServices(request.node).value {
             response.nodeCatalog.found = true
             response.nodeCatalog.node = catalog.node.message
             response.nodeCatalog.services = catalog.services.map(\.message)
@@ -337,9 +345,24 @@ extension Server {
 
     private func keepLease(_ keep: PeerLeaseKeep, from peer: NodeIdentity) async -> PeerResponse {
         guard keep.node == peer.name else { return .failure(403, "a node may renew only its own lease") }
-        var response = await self.agentService.answer(keep, from: peer.nodeID)
-        let step = self.presentAuthority.withLock { $0.secret.finalNumber > 1 ? $0.trustStep : 0 }
-        if case .ack = response.kind { response.ack.trustStep = step }
+        return self.completed(lease: await self.agentService.answer(keep, from: peer.nodeID))
+    }
+
+    /// Nil for the first request of an agent, which must wait. Also nil while tasks are late: a renewal confirms that the agent
+    /// has heard of all changes, and tasks send those.
+    fileprivate func renewLease(_ keep: PeerLeaseKeep, from peer: NodeIdentity) -> PeerResponse? {
+        guard keep.node == peer.name, !keep.isFirst,
+            SystemClock.now().since(self.agents.withLock { $0.reportedAt }) < .milliseconds(1200)
+        else { return nil }
+        return self.completed(lease: self.agentService.renew(keep, from: peer.nodeID))
+    }
+
+    private func completed(lease response: PeerResponse) -> PeerResponse {
+        guard case .ack(var ack) = response.kind else { return response }
+        ack.trustStep = self.presentAuthority.withLock { $0.secret.finalNumber > 1 ? $0.trustStep : 0 }
+        ack.servers = self.currentConfiguration.voters.map(\.address).sorted()
+        var response = response
+        response.ack = ack
         return response
     }
 

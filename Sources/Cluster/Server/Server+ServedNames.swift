@@ -16,14 +16,15 @@ extension Server {
         let (own, reserved) = (identity.name.lowercased(), self.settings.reservedNames)
         var addresses = Set(servers.compactMap { (try? PeerAddress($0.address))?.host }.compactMap { IPAddress($0) })
         addresses.formUnion(reserved.addresses.map(\.unmapped))
-        var names = Set(servers.map { $0.name.lowercased() })
-        // An agent that has lost its disk replaces the failed node of its name.
-        let replaces = registry.check(Registry.agentCheckID, onNode: own)?.status == .critical
-        for node in registry.allNodes().value where node.id != identity.nodeID.uuid {
-            if replaces, node.name.lowercased() == own { continue }
-            if let address = IPAddress(node.address) { addresses.insert(address) }
-            names.insert(node.name.lowercased())
+        // An agent replaces the node of its name if that has failed, or has no agent.
+        let replaces = registry.check(Registry.agentCheckID, onNode: own)?.status ?? .critical == .critical
+        func isOther(_ node: Node) -> Bool {
+            node.id != identity.nodeID.uuid && !(replaces && node.name.lowercased() == own)
         }
+        func isTaken(_ name: String) -> Bool {
+            servers.contains { $0.name.lowercased() == name } || registry.node(named: name).value.map(isOther) == true
+        }
+        addresses.formUnion(wishes.addresses.map(\.unmapped).filter { registry.nodes(at: $0).contains(where: isOther) })
         func isReserved(_ name: String) -> Bool {
             reserved.dns.contains(name) || reserved.dns.contains("*\(name.drop { $0 != "." })")
         }
@@ -33,13 +34,13 @@ extension Server {
                 domains: self.settings.domains)
             // `web-1.example.com` and `web-1.node.consul` are names of `web-1`.
             let ends = name.indices.filter { name[$0] == "." } + [name.endIndex]
-            let isOfOther = ends.contains { names.contains(String(name[..<$0])) }
+            let isOfOther = ends.contains { isTaken(String(name[..<$0])) }
             return complaint == nil && !isOfOther && !isReserved(name)
         }
         let granted = ServedNames(dns: dns, addresses: wishes.addresses.filter { !addresses.contains($0.unmapped) })
         var served = ServedNames(of: identity, datacenter: self.settings.datacenter, wishes: granted)
         // An agent chooses its node name, too.
-        if names.contains(own) || isReserved(own) { served.dns.removeAll { $0 == own } }
+        if isTaken(own) || isReserved(own) { served.dns.removeAll { $0 == own } }
         return served
     }
 }

@@ -4,6 +4,7 @@ import Certificates
 import ClusterAPI
 import Journal
 import KeyRotation
+import Leases
 import Logging
 import NIOCore
 import Protocol
@@ -15,6 +16,7 @@ import Synchronization
 import Threads
 import Transport
 import Units
+import Views
 
 /// One server: the threads around the replica, its storage, its peers, and the interface for HTTP, DNS and the other
 /// services of this process.

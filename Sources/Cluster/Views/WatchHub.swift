@@ -11,7 +11,17 @@ package final class WatchHub: Sendable {
     fileprivate struct Watcher {
         var watches: [WatchKey]
         var wake: @Sendable () -> Void
+        let deadline: NIODeadline
         var timer: Scheduled<Void>?
+
+        /// The start of the second in which the wait ends.
+        var second: NIODeadline { .uptimeNanoseconds(self.deadline.uptimeNanoseconds / 1_000_000_000 * 1_000_000_000) }
+    }
+
+    /// The waits that end in one second. They share a timer until it begins: to cancel a timer, NIO searches all others.
+    fileprivate struct Second {
+        var ids: Set<UInt64> = []
+        let timer: Scheduled<Void>
     }
 
     fileprivate struct Target: Hashable {
@@ -29,6 +39,7 @@ package final class WatchHub: Sendable {
         var recentSince = LogIndex.zero
         var nextID: UInt64 = 0
         var cancelled: Set<UInt64> = []
+        var bySecond: [NIODeadline: Second] = [:]
     }
 
     /// The number of remembered changes. At 10,000 writes per second, this is the last half second.
@@ -37,7 +48,7 @@ package final class WatchHub: Sendable {
     private let eventLoop: any EventLoop
     private let watchersMax: Int
 
-    package init(eventLoop: any EventLoop, watchersMax: Int = 100_000) {
+    package init(eventLoop: any EventLoop, watchersMax: Int = 500_000) {
         self.eventLoop = eventLoop
         self.watchersMax = watchersMax
     }
@@ -84,6 +95,7 @@ package final class WatchHub: Sendable {
         _ id: UInt64, _ watches: [WatchKey], after index: LogIndex, timeout: Nanoseconds,
         _ wake: @escaping @Sendable () -> Void
     ) {
+        let deadline: NIODeadline = self.eventLoop.now + .nanoseconds(Int64(clamping: timeout.rawValue))
         let registered = self.state.withLock { state -> Bool in
             if state.cancelled.remove(id) != nil { return false }
             if index < state.recentSince { return false }
@@ -92,28 +104,40 @@ package final class WatchHub: Sendable {
                 if touchedAt <= index { break }
                 if watches.contains(where: { $0.isTouched(by: touch) }) { return false }
             }
-            state.watchers[id] = Watcher(watches: watches, wake: wake, timer: nil)
+            let watcher: Watcher = Watcher(watches: watches, wake: wake, deadline: deadline)
+            state.watchers[id] = watcher
             for watch in watches { state.add(watch, id) }
+            let second: NIODeadline = watcher.second
+            if state.bySecond[second] == nil {
+                let timer: Scheduled<Void> = self.eventLoop.scheduleTask(deadline: second) { self.begin(second) }
+                state.bySecond[second] = Second(timer: timer)
+            }
+            state.bySecond[second]?.ids.insert(id)
             return true
         }
-        guard registered else { return wake() }
-        let timer = self.eventLoop.scheduleTask(in: .nanoseconds(Int64(clamping: timeout.rawValue))) { self.wake(id) }
-        let stillThere = self.state.withLock { state -> Bool in
-            guard state.watchers[id] != nil else { return false }
-            state.watchers[id]?.timer = timer
-            return true
-        }
-        if !stillThere { timer.cancel() }
+        if !registered { wake() }
     }
 
-    private func wake(_ id: UInt64, cancelled: Bool = false) {
+    /// Gives each wait that ends in this second its own timer.
+    private func begin(_ second: NIODeadline) {
+        self.state.withLock { state in
+            for id in state.bySecond.removeValue(forKey: second)?.ids.sorted() ?? [] {
+                guard let deadline = state.watchers[id]?.deadline else { continue }
+                state.watchers[id]?.timer = self.eventLoop.scheduleTask(deadline: deadline) {
+                    self.wake(id, isOver: true)
+                }
+            }
+        }
+    }
+
+    private func wake(_ id: UInt64, cancelled: Bool = false, isOver: Bool = false) {
         let watcher = self.state.withLock { state -> Watcher? in
             let watcher = state.take(id)
             // The task was cancelled before the watch was registered. Mark it, so that the registration sees this.
             if watcher == nil, cancelled { state.cancelled.insert(id) }
             return watcher
         }
-        watcher?.timer?.cancel()
+        if !isOver { watcher?.timer?.cancel() }
         watcher?.wake()
     }
 
@@ -149,8 +173,12 @@ extension WatchHub.State {
         }
     }
 
+    /// The caller must cancel the watcher's timer. The last watcher of a second gets the shared one.
     fileprivate mutating func take(_ id: UInt64) -> WatchHub.Watcher? {
-        guard let watcher = self.watchers.removeValue(forKey: id) else { return nil }
+        guard var watcher = self.watchers.removeValue(forKey: id) else { return nil }
+        if self.bySecond[watcher.second]?.ids.remove(id) != nil, self.bySecond[watcher.second]?.ids.isEmpty == true {
+            watcher.timer = self.bySecond.removeValue(forKey: watcher.second)?.timer
+        }
         for watch in watcher.watches {
             let target = WatchHub.Target(table: watch.table, key: watch.key)
             self.filter.remove(watch)

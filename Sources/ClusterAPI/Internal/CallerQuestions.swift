@@ -35,10 +35,20 @@ public enum CallerQuestions {
             body: TokenProof.bytes(proofs))
     }
 
+    /// The parameter which says that only the tokens in the body matter. Each line has an accessor. Older servers ignore both.
+    public static let only: String = "only"
+
     /// Waits for a change of tokens, policies or roles.
-    /// - Parameter index: of the last known change.
-    package static func change(after index: UInt64, wait: Nanoseconds) -> PeerHTTPRequest {
-        PeerHTTPRequest("GET", "\(NodePath.accessIndex)?stale&index=\(index)&wait=\(wait.rawValue / 1_000_000_000)s")
+    /// - Parameters:
+    ///   - index: of the last known change.
+    ///   - accessors: nil for all tokens.
+    package static func change(after index: UInt64, of accessors: Set<String>? = nil, wait: Nanoseconds)
+        -> PeerHTTPRequest
+    {
+        let target: String = "\(NodePath.accessIndex)?stale&index=\(index)&wait=\(wait.rawValue / 1_000_000_000)s"
+        guard let accessors else { return PeerHTTPRequest("GET", target) }
+        return PeerHTTPRequest(
+            "GET", "\(target)&\(Self.only)", body: Array(accessors.sorted().joined(separator: "\n").utf8))
     }
 
     /// The index of the last change. Nil if the server has not answered the question.

@@ -16,7 +16,7 @@ public final class WriteTimes: Sendable {
             case .deregister: self = .deregistration
             case .batch(let batch): self = batch.commands.first.map { Kind($0) } ?? .other
             case .stateHash, .restoreBegin, .restoreChunk, .restoreCommit, .setFeatureLevel, .revokeNode, .documentPut,
-                .documentDelete, nil:
+                .documentDelete, .copy, nil:
                 self = .other
             }
         }

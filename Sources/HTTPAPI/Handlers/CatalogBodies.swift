@@ -24,7 +24,7 @@ extension LogNode {
 }
 
 extension LogService {
-    init(_ fields: JSONFields) throws(JSONError) {
+    package init(_ fields: JSONFields) throws(JSONError) {
         self.init()
         try fields.refuseEnterpriseFields(tellingWhy: true)
         self.id = try fields.string("ID")
@@ -67,7 +67,7 @@ extension LogService {
 }
 
 extension LogCheck {
-    init(_ fields: JSONFields) throws(JSONError) {
+    package init(_ fields: JSONFields) throws(JSONError) {
         self.init()
         try fields.refuseEnterpriseFields(tellingWhy: true)
         self.node = try fields.string("Node")

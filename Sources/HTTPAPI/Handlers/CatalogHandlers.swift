@@ -214,7 +214,8 @@ enum CatalogHandlers {
             return near.sorted(
                 caller.narrowed(found, of: registry.instances(ofService: name)), in: registry, \.node.name)
         }
-        return try await api.readCached(request, index: { $0.serviceIndex(named: name) }, query) { instances, mark in
+        return try await api.readCached(request, isForEachCaller: true, index: { $0.serviceIndex(named: name) }, query)
+        { instances, mark in
             .json(request, mark: mark, capacity: instances.count * 512) { writer in
                 let named = NamedDefaults(request)
                 writer.array(instances) {

@@ -18,7 +18,7 @@ enum HealthHandlers {
             return near.sorted(caller.narrowed(found, of: registry.health(ofService: name)), in: registry, \.node.name)
         }
         return try await api.readCached(
-            request, showsOutputs: true, index: { $0.serviceIndex(named: name) }, query
+            request, showsOutputs: true, isForEachCaller: true, index: { $0.serviceIndex(named: name) }, query
         ) { instances, mark in
             .json(request, mark: mark, capacity: instances.count * 1024) { writer in
                 writer.array(api.newest(instances)) { writer, instance in

@@ -43,7 +43,9 @@ extension HTTPAPI {
             request.identified = try await self.identify(request)
             return try await self.answerByRoute(request)
         // Only a server can park requests.
-        case .forward where request.onlyParks, .view where request.onlyParks: return .undecided
+        case .forward where request.onlyParks, .view where request.onlyParks, .relay where request.onlyParks:
+            return .undecided
+        case .relay: return try await self.answerByRelay(admitted)
         case .forward(let forwarder): return try await self.forward(admitted, by: forwarder)
         case .view(let route, let forwarder):
             guard let found = await self.topicView(for: admitted, route) else {
@@ -64,6 +66,8 @@ extension HTTPAPI {
         case forward(any RequestForwarder)
         /// A client agent answers from a view, or else forwards the request.
         case view(Route, any RequestForwarder)
+        /// A server asks its relay first.
+        case relay
         case handle(Route)
     }
 
@@ -79,10 +83,11 @@ extension HTTPAPI {
         try self.refuseUnavailable(route, request)
         try request.checkCacheControl(for: route)
         if let forwarder = self.forwarder(for: route) {
-            guard route.view != nil, request.asksForView else { return .forward(forwarder) }
+            guard route.view != nil, request.asksForView, !self.isRelayed(route) else { return .forward(forwarder) }
             return try self.authorize(&request, to: route) ? .view(route, forwarder) : .identify
         }
         try self.checkDatacenter(request, route)
+        if !request.hasPassedRelay, self.isRelayed(route) { return .relay }
         return try self.authorize(&request, to: route) ? .handle(route) : .identify
     }
 

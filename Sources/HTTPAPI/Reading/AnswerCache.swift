@@ -14,7 +14,7 @@ import Units
 ///
 /// Bodies count for the limit as they are. Those that were compressed, too, need a little more memory.
 ///
-/// Bodies don't depend on the caller. Callers that may not see a whole list must not use this cache.
+/// All callers that see the whole catalog share their bodies. Each other caller has its own, which are dropped first.
 final class AnswerCache: Sendable {
     private struct Entry {
         var index: UInt64
@@ -24,7 +24,12 @@ final class AnswerCache: Sendable {
         /// The size of the body in bytes.
         var size: Int
         var headerRules: HeaderRules
-        var cachedBytes: Int { self.body == nil ? 0 : self.size }
+        /// See `ReadHeaders`.
+        var isFiltered: Bool
+
+        func bytes(with key: [UInt8]) -> Int {
+            (self.body == nil ? 0 : self.size) + key.count + (self.headerRules.owner == nil ? 128 : 4096)
+        }
     }
 
     /// The version of all outputs when the body was written, and the time when that version was read. The version is 0
@@ -42,6 +47,8 @@ final class AnswerCache: Sendable {
         var showsOutputs: Bool
         /// Returns the answer's index quickly. It must change with every change of the answer, except of outputs.
         var index: @Sendable (Registry) -> UInt64
+        /// Nil if the body is shared. The key has its address, which no other caller can get while this refers to it.
+        var owner: Caller?
     }
 
     private static let outputsAge = Nanoseconds.seconds(1)
@@ -58,12 +65,12 @@ final class AnswerCache: Sendable {
     init(limit: ByteCount) { self.limit = limit.rawValue }
 
     /// - Parameter outputs: the current version and time.
-    func body(_ key: [UInt8], index: UInt64, _ outputs: Outputs) -> CachedBody? {
+    func body(_ key: [UInt8], index: UInt64, _ outputs: Outputs) -> (body: CachedBody, isFiltered: Bool)? {
         self.state.withLock { state in
             guard let entry = state.entries[key], entry.index == index,
                 entry.outputs.version == outputs.version || outputs.time.since(entry.outputs.time) < Self.outputsAge
             else { return nil }
-            return entry.body
+            return entry.body.map { ($0, entry.isFiltered) }
         }
     }
 
@@ -87,20 +94,23 @@ final class AnswerCache: Sendable {
 
     /// Returns the body if it is cached.
     func store(
-        _ body: ByteBuffer, as key: [UInt8], index: UInt64, _ outputs: Outputs, _ headerRules: HeaderRules
+        _ body: ByteBuffer, as key: [UInt8], index: UInt64, _ outputs: Outputs, _ headerRules: HeaderRules,
+        isFiltered: Bool = false
     ) -> CachedBody? {
         if self.limit <= 0 { return nil }
         // One very large body would displace all others.
         let cached = body.readableBytes <= self.limit / 8 ? CachedBody(body) : nil
         let entry = Entry(
             index: cached == nil ? .max : index, outputs: outputs, body: cached, size: body.readableBytes,
-            headerRules: headerRules)
-        let bytes = entry.cachedBytes + key.count + 128
+            headerRules: headerRules, isFiltered: isFiltered)
         self.state.withLock { state in
-            if let earlier = state.entries.removeValue(forKey: key) {
-                state.bytes -= earlier.cachedBytes + key.count + 128
+            let bytes: Int = entry.bytes(with: key)
+            state.bytes -= state.entries.removeValue(forKey: key)?.bytes(with: key) ?? 0
+            if state.bytes + bytes > self.limit {
+                state.entries = state.entries.filter { $0.value.headerRules.owner == nil }
+                state.bytes = state.entries.reduce(0) { $0 + $1.value.bytes(with: $1.key) }
+                if state.bytes > self.limit / 2 { state = State() }
             }
-            if state.bytes + bytes > self.limit { state = State() }
             state.entries[key] = entry
             state.bytes += bytes
         }
@@ -115,10 +125,13 @@ final class AnswerCache: Sendable {
 
 extension APIRequest {
     /// Everything except the rows that determines a list's body. Nil when the body must not be cached.
-    var cacheKey: [UInt8]? {
+    func cacheKey(for caller: Caller) -> [UInt8]? {
+        var key: [UInt8]? = self.cacheKeyOfTarget
         // Indented bodies of `-dev` would reach agents, which have not asked for them.
-        if self.received.isAlwaysPretty { return self.cacheKeyOfTarget.map { [UInt8.max] + $0 } }
-        return self.cacheKeyOfTarget
+        if self.received.isAlwaysPretty { key?.insert(.max, at: 0) }
+        if caller.seesCatalog { return key }
+        // A token with other rights has another `Caller`.
+        return key.map { key in withUnsafeBytes(of: ObjectIdentifier(caller)) { [UInt8.max - 1] + $0 + key } }
     }
 
     private var cacheKeyOfTarget: [UInt8]? {
@@ -154,7 +167,8 @@ extension [UInt8] {
 extension HTTPAPI {
     /// True if the answer is probably a cached body, which takes only microseconds.
     func isCached(_ request: APIRequest) -> Bool {
-        request.method == .get && request.cacheKey.flatMap { self.answerCache.headerRules(of: $0) } != nil
+        request.method == .get
+            && request.cacheKey(for: .everybody).flatMap { self.answerCache.headerRules(of: $0) } != nil
     }
 
     /// The answer with a cached body. Nil if none is valid in this state, or if the client waits for a later one.
@@ -163,11 +177,14 @@ extension HTTPAPI {
         _ view: ReadView
     ) -> APIResponse? {
         let index = view.reading { headerRules.index($0) }
-        guard index > options.index, let body = self.answerCache.body(key, index: index, self.outputs(for: headerRules))
+        guard index > options.index,
+            let found = self.answerCache.body(key, index: index, self.outputs(for: headerRules))
         else {
             return nil
         }
-        return APIResponse(cached: body, mark: self.mark(headerRules, request, options, view, index))
+        var mark: ReadHeaders = self.mark(headerRules, request, options, view, index)
+        mark.isFiltered = found.isFiltered
+        return APIResponse(cached: found.body, mark: mark)
     }
 
     private func outputs(for headerRules: AnswerCache.HeaderRules) -> AnswerCache.Outputs {
@@ -187,36 +204,40 @@ extension HTTPAPI {
     /// - isCatalog: false if the answer has no headers of the catalog (see `ReadHeaders`).
     /// - showsOutputs: true if the answer contains outputs of checks.
     /// - isSummary: true if even a short answer needs every row.
+    /// - isForEachCaller: true to cache also for callers that don't see the whole catalog. `index` must hold for them, too.
     /// - index: returns the answer's index quickly. It must change with every change of the answer, except of outputs.
     package func readCached<Value: AccessFiltered>(
         _ request: APIRequest, isCatalog: Bool = true, showsOutputs: Bool = false, isSummary: Bool = false,
+        isForEachCaller: Bool = false,
         index: @escaping @Sendable (Registry) -> UInt64,
         _ query: @escaping @Sendable (Registry) throws(APIError) -> Answer<Value>,
         _ reply: @escaping @Sendable (Value, ReadHeaders) throws(APIError) -> APIResponse
     ) async throws(APIError) -> APIResponse {
-        // The bodies contain whole lists.
-        guard request.caller.seesCatalog, let key = request.cacheKey else {
+        let owner: Caller? = request.caller.seesCatalog ? nil : request.caller
+        guard owner == nil || isForEachCaller, let key = request.cacheKey(for: request.caller) else {
             return try await withTaskExecutorPreference(self.elsewhere) { () async throws(APIError) -> APIResponse in
                 try await self.read(request, isCatalog: isCatalog, query, reply)
             }
         }
         let options = try ReadOptions(request.query, self.settings)
-        let headerRules = AnswerCache.HeaderRules(isCatalog: isCatalog, showsOutputs: showsOutputs, index: index)
+        let headerRules = AnswerCache.HeaderRules(
+            isCatalog: isCatalog, showsOutputs: showsOutputs, index: index, owner: owner)
         let write: @Sendable (Value, ReadHeaders) throws(APIError) -> APIResponse = { value, mark throws(APIError) in
             // The version is read before the body is written. So the body may contain newer outputs, but never older ones.
             let shown = self.outputs(for: headerRules)
             // Nothing has changed while the request waited.
-            if let index = mark.index, let body = self.answerCache.body(key, index: index, shown) {
-                return APIResponse(cached: body, mark: mark)
+            if let index = mark.index, let found = self.answerCache.body(key, index: index, shown) {
+                return APIResponse(cached: found.body, mark: mark)
             }
             var response = try reply(value, mark)
             if response.status == 200, case .json = response.content, let index = mark.index {
-                response.cached = self.answerCache.store(response.body, as: key, index: index, shown, headerRules)
+                response.cached = self.answerCache.store(
+                    response.body, as: key, index: index, shown, headerRules, isFiltered: mark.isFiltered)
             }
             return response
         }
-        // With a filter, even a short answer may need to examine every row, too.
-        let examinesAll = isSummary || request.query.has("filter")
+        // With a filter, even a short answer may need to examine every row, too. Only `read` removes hidden rows.
+        let examinesAll = isSummary || request.query.has("filter") || owner != nil
         // If many requests wait for the same change, the first one writes the body and the others use it.
         let quick: QuickAnswer = { view in
             if let response = self.cachedAnswer(key, headerRules, request, options, view) { return response }

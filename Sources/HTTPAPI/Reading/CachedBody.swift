@@ -4,12 +4,24 @@ import Synchronization
 /// The body of a cached answer. It is compressed at most once, for all clients that accept gzip.
 package final class CachedBody: Sendable {
     package let plain: ByteBuffer
+    /// Names these bytes among all bodies of all servers.
+    let tag: String
     private let packed: Mutex<ByteBuffer?>
+
+    private static let process: String = String(UInt128.random(in: .min ... .max), radix: 36)
+    private static let count: Atomic<UInt64> = Atomic(0)
 
     /// - Parameter compressed: nil to compress it when a client needs it.
     package init(_ plain: ByteBuffer, compressed: ByteBuffer? = nil) {
         self.plain = plain
+        self.tag = "\(Self.process)-\(Self.count.wrappingAdd(1, ordering: .relaxed).newValue)"
         self.packed = Mutex(compressed)
+    }
+
+    /// A client agent's copy of a server's body.
+    init(_ plain: ByteBuffer, tag: String) {
+        (self.plain, self.tag) = (plain, tag)
+        self.packed = Mutex(nil)
     }
 
     /// False while somebody compresses it.

@@ -94,7 +94,10 @@ extension HTTPAPI {
                 if request.mayPark, request.topic == nil {
                     return APIResponse(parked: try ParkedRead(self, request, pause, answer.watch, quick))
                 }
-                try await self.waitForChange(of: answer.watch, after: pause.seen, left, request)
+                // Each old state would keep its rows in memory for minutes.
+                let watch: [WatchKey] = answer.watch
+                _ = (consume view, consume answer)
+                try await self.waitForChange(of: watch, after: pause.seen, left, request)
                 view = try await self.next(after: pause, request, options)
                 if let response = quick?(view) { return response }
                 answer = try query(view.registry)

@@ -20,6 +20,12 @@ extension HTTPAPI {
             var response = await self.respond(to: request)
             if !request.isFromAgent { response.isNotPlaced = false }
             response = self.describeRefusal(request, response)
+            if let known = peer.last(ForwardedHeader.body), let cached = response.cached,
+                cached.plain.readableBytes >= ReceivedBodies.shortest
+            {
+                response.headers.append((ForwardedHeader.body, cached.tag))
+                if known == cached.tag { response.body = ByteBuffer() }
+            }
             return await self.encode(collecting: response)
         }
     }
@@ -149,7 +155,7 @@ extension HTTPAPI {
     ) {
         let peer = self.passedOn(request, body: request.body)
         request.auditNote?.begin()
-        forwarder.forward(peer, retry: request.route?.retry ?? .never, timeout: self.forwardMargin) { result in
+        forwarder.forward(peer, retry: self.retry(of: request), timeout: self.forwardMargin) { result in
             loop.run { reply(result.mapError { APIError($0) }.response { self.decode($0) }) }
         }
     }
@@ -173,10 +179,13 @@ extension HTTPAPI {
     func forward(_ request: APIRequest, by forwarder: any RequestForwarder) async throws(APIError) -> APIResponse {
         var body = request.body
         if let stream = request.stream { body = try await self.collect(stream) }
-        let peer = self.passedOn(request, body: body)
-        let (timeout, retry) = (try self.forwardTimeout(request), request.route?.retry ?? .never)
+        var peer = self.passedOn(request, body: body)
+        // The target of a blocking query is new each time.
+        let mayRecur: Bool = request.has(.answersFromCache) && !request.isBlocking
+        let offered: CachedBody? = mayRecur ? self.receivedBodies.offer(in: &peer) : nil
+        let (timeout, retry) = (try self.forwardTimeout(request), self.retry(of: request))
         request.auditNote?.begin()
-        let send: @Sendable (Nanoseconds) async -> Result<PeerHTTPResponse, ClusterError> = { timeout in
+        let send: @Sendable (Nanoseconds) async -> Result<PeerHTTPResponse, ClusterError> = { [peer] timeout in
             do throws(ClusterError) {
                 return .success(try await forwarder.forward(peer, retry: retry, timeout: timeout))
             } catch {
@@ -198,7 +207,12 @@ extension HTTPAPI {
             result = await send(timeout)
         }
         switch result {
-        case .success(let answer): return self.decode(answer)
+        case .success(let answer):
+            var response: APIResponse = self.decode(answer)
+            if let tag = answer.headers.last(where: { $0.name == ForwardedHeader.body })?.value {
+                self.receivedBodies.complete(&response, tag: tag, offered: offered, target: peer.target)
+            }
+            return response
         case .failure(let error): throw APIError(error)
         }
     }
@@ -226,19 +240,20 @@ extension HTTPAPI {
     package var forwardMargin: Nanoseconds { self.settings.writeTimeout + .seconds(5) }
 
     /// The server's own wait with its jitter, plus the time for the transfer.
-    private func forwardTimeout(_ request: APIRequest) throws(APIError) -> Nanoseconds {
+    package func forwardTimeout(_ request: APIRequest) throws(APIError) -> Nanoseconds {
         let margin = self.forwardMargin
         guard request.isBlocking else { return margin + (request.has(.asksProvider) ? .seconds(50) : .zero) }
         let wait = try ReadOptions(request.query, self.settings).wait
         return wait + Nanoseconds(wait.rawValue / 16) + margin
     }
 
-    private func decode(_ answer: PeerHTTPResponse) -> APIResponse {
+    package func decode(_ answer: PeerHTTPResponse) -> APIResponse {
         var response = APIResponse(status: Int(answer.status), body: ByteBuffer(answer.body))
         for header in answer.headers {
             switch header.name {
             // These two are added to every answer anyway.
             case "X-Consul-Default-Acl-Policy", "Vary": break
+            case ForwardedHeader.body: break
             case ForwardedHeader.notPlaced: response.isNotPlaced = true
             case ForwardedHeader.audit: response.audited = AuditedChange(text: header.value)
             case "Content-Type": response.content = .forwarded(header.value)

@@ -25,6 +25,8 @@ public final class HTTPListener: Sendable {
     enum Address: Sendable {
         case host(String, port: Int)
         case socket(path: String)
+        /// A socket that listens already. The listener closes it.
+        case inherited(Int32)
     }
 
     private enum State {
@@ -103,6 +105,7 @@ public final class HTTPListener: Sendable {
             }
         switch self.address {
         case .host(let host, let port): return try await bootstrap.bind(host: host, port: port).get()
+        case .inherited(let descriptor): return try await bootstrap.withBoundSocket(descriptor).get()
         case .socket(let path):
             return try await bootstrap.bind(unixDomainSocketPath: path, cleanupExistingSocketFile: true).get()
         }

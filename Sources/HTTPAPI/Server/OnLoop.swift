@@ -47,7 +47,7 @@ extension HTTPAPI {
             switch try self.dispatch(&request) {
             case .answer(let answer): finish(answer)
             case .forward(let forwarder): self.forward(request, by: forwarder, loop, finish)
-            case .view, .identify: return false
+            case .view, .identify, .relay: return false
             case .handle(let route):
                 guard let handler = route.onLoop else { return false }
                 try handler(self, request, loop, finish)
@@ -64,15 +64,15 @@ extension HTTPAPI {
     private func respondFromCache(
         to request: APIRequest, _ loop: any EventLoop, _ reply: @escaping @Sendable (APIResponse) -> Void
     ) -> Bool {
-        guard request.method == .get, let key = request.cacheKey,
-            let headerRules = self.answerCache.headerRules(of: key),
-            !request.query.has("stream"), self.callers.known(request.token)?.seesCatalog == true,
+        guard request.method == .get, let caller = self.callers.known(request.token),
+            let key = request.cacheKey(for: caller),
+            let headerRules = self.answerCache.headerRules(of: key), !request.query.has("stream"),
             let options = try? ReadOptions(request.query, self.settings), options.index == 0,
             let server = try? self.server
         else { return false }
         var request = request
-        // The rights may have changed since the check above, and the body contains the whole list.
-        guard case .handle(let route)? = try? self.dispatch(&request), request.caller.seesCatalog else { return false }
+        // The rights may have changed since the key was made.
+        guard case .handle(let route)? = try? self.dispatch(&request), request.caller === caller else { return false }
         let finish: @Sendable (APIResponse) -> Void = { [request] response in
             self.note(request, response)
             reply(response)

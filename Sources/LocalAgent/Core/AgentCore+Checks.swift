@@ -21,6 +21,7 @@ extension AgentCore {
         let end = wallTime.addingReportingOverflow(check.definition.ttl.rawValue)
         check.report = StoredCheckState(
             status: status.rawValue, output: output, expiresAt: end.overflow ? .max : end.partialValue)
+        check.awaitsResult = false
         self.run(&check, remaining: check.definition.ttl, startsWithin: .zero)
         self.rows.checks[key] = check
         self.record(status, output: output, for: key, at: now)
@@ -151,6 +152,12 @@ extension AgentCore {
             check.row = row
         } else {
             check = LocalCheck(definition: definition, configured: configured, row: row, mark: self.newMark())
+        }
+        let inherits = self.settings.inheritsStatuses && configured && self.rows.checks[key] == nil
+        if inherits, let former = self.sync.inherited.removeValue(forKey: key) {
+            (check.row.status, check.row.output) = (former.status, former.output)
+        } else if inherits {
+            check.awaitsResult = self.sync.fullSyncs == 0
         }
         if row.status != HealthStatus.critical.rawValue { check.criticalSince = nil }
         self.run(&check, remaining: definition.ttl)

@@ -14,6 +14,8 @@ extension AgentCore {
         var wakeAt = Instant.start
         var nextFullSync = Instant.start
         var fullSyncs: UInt64 = 0
+        /// See `CatalogNode.intervalFactor`.
+        var intervalFactor: UInt64 = 1
         /// True from a change of the history until the next read of the catalog begins.
         var isOutdated: Bool = false
         /// True from then until such a read has succeeded.
@@ -34,6 +36,8 @@ extension AgentCore {
         var lossesSeen = 0
         /// True once a writer with limited rights has asked for a change, or a server has denied a write.
         var hasMetAccessControl = false
+        /// The catalog's checks at the start, until they are registered here. See `LocalAgentSettings.inheritsStatuses`.
+        var inherited: [ByteKey: LogCheck] = [:]
     }
 
     enum Exchange: Sendable {
@@ -129,7 +133,7 @@ extension AgentCore {
     /// - Parameter found: nil if the catalog does not have this node.
     package mutating func catalogRead(_ found: CatalogNode?, at now: Instant) -> [AgentDirective] {
         // Another node's rows will be deleted when it loses the name. So all rows of this node count as missing.
-        let isAnother = found.map { self.rows.node.isAnother($0.node) } ?? false
+        let isAnother = found.map { self.rows.node.isAnother($0, inherits: self.settings.inheritsStatuses) } ?? false
         switch self.sync.exchange {
         case .reading:
             self.confirmations.answered()
@@ -141,9 +145,15 @@ extension AgentCore {
             }
             if self.sync.readsNewHistory, !isAnother, let found { self.removeRevived(in: found) }
             self.sync.readsNewHistory = false
+            if self.settings.inheritsStatuses, self.sync.fullSyncs == 0, !isAnother {
+                for row in found?.checks ?? [] where self.rows.checks[ByteKey(row.id)] == nil {
+                    self.sync.inherited[ByteKey(row.id)] = row
+                }
+            }
             self.rows.settleDoubts(with: isAnother ? nil : found)
             self.compare(with: isAnother ? nil : found, at: now)
             self.sync.fullSyncs += 1
+            self.sync.intervalFactor = found?.intervalFactor ?? 1
             self.sync.wasRefused = false
             self.sync.retryDelay = .zero
             self.write(Write(rest: self.rows.commands()[...], isFullSync: true), at: now)
@@ -243,9 +253,8 @@ extension AgentCore {
         self.sync.exchange = .none
         self.sync.isWoken = true
         if isFullSync {
-            let wait =
-                succeeded
-                ? self.sync.wasRefused ? self.waitAfterRefusal : self.settings.syncInterval : self.waitAfterFailure()
+            let usual: Nanoseconds = Nanoseconds(self.settings.syncInterval.rawValue * self.sync.intervalFactor)
+            let wait = succeeded ? self.sync.wasRefused ? self.waitAfterRefusal : usual : self.waitAfterFailure()
             self.sync.nextFullSync = now + wait + self.spread.below(wait)
             if succeeded, let end = self.sync.lateWritesEnd {
                 self.sync.nextFullSync = min(self.sync.nextFullSync, max(end, now))

@@ -30,7 +30,11 @@ struct LocalNode: Sendable {
     var holdsName = false
 
     /// True if the row belongs to another node. A row without an id was registered by hand, and may be replaced.
-    func isAnother(_ row: LogNode) -> Bool { !row.id.isEmpty && row.id.lowercased() != self.row.id.lowercased() }
+    /// - Parameter inherits: true if the rows of a node without an agent are those of this agent's predecessor.
+    func isAnother(_ found: CatalogNode, inherits: Bool) -> Bool {
+        if inherits, !found.checks.contains(where: { $0.id == Registry.agentCheckID }) { return false }
+        return !found.node.id.isEmpty && found.node.id.lowercased() != self.row.id.lowercased()
+    }
 }
 
 struct LocalService: Sendable {

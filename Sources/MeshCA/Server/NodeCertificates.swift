@@ -52,7 +52,7 @@ package struct NodeCertificates: Sendable {
             uri: { ServiceIdentity(trustDomain: $0, datacenter: datacenter, service: service).uri },
             service: service, hosts: self.hosts(of: service, services, registry))
         authority.note(signed.leaf, of: service, onNode: self.node)
-        return MeshSignAnswer(leaf: signed.leaf, identity: signed.uri, index: registry.appliedIndex.rawValue)
+        return MeshSignAnswer(leaf: signed.leaf, identity: signed.uri, index: registry.shownIndex)
     }
 
     /// An `inline-certificate` with its key. The node must run an API gateway that shows it.

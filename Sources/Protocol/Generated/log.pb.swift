@@ -524,6 +524,15 @@ public nonisolated struct LogCommand: Sendable {
     set {kind = .documentDelete(newValue)}
   }
 
+  /// from feature level 6 on
+  public var copy: LogCopy {
+    get {
+      if case .copy(let v)? = kind {return v}
+      return LogCopy()
+    }
+    set {kind = .copy(newValue)}
+  }
+
   public var unknownFields = SwiftProtobuf.UnknownStorage()
 
   public nonisolated enum OneOf_Kind: Equatable, Sendable {
@@ -545,6 +554,8 @@ public nonisolated struct LogCommand: Sendable {
     case documentPut(LogDocumentPut)
     /// from feature level 2 on
     case documentDelete(LogDocumentDelete)
+    /// from feature level 6 on
+    case copy(LogCopy)
 
   }
 
@@ -1130,6 +1141,49 @@ public nonisolated struct LogRestoreCommit: Sendable {
 
   public var id: UInt64 = 0
 
+  /// from feature level 6 on: all later indexes are above it
+  public var indexFloor: UInt64 = 0
+
+  public var unknownFields = SwiftProtobuf.UnknownStorage()
+
+  public init() {}
+}
+
+/// Rows that another system has made. Its clients know their indexes and ids, so these stay.
+public nonisolated struct LogCopy: Sendable {
+  // SwiftProtobuf.Message conformance is added in an extension below. See the
+  // `Message` and `Message+*Additions` files in the SwiftProtobuf library for
+  // methods supported on all messages.
+
+  /// nothing is written unless all hold
+  public var conditions: [LogUnchanged] = []
+
+  /// not 0: all later indexes are above it, and another history begins
+  public var indexFloor: UInt64 = 0
+
+  /// applied before the rows; one that is refused does not stop the others
+  public var commands: [LogCommand] = []
+
+  /// a row stream of keys, sessions and documents
+  public var rows: Data = Data()
+
+  public var unknownFields = SwiftProtobuf.UnknownStorage()
+
+  public init() {}
+}
+
+/// The document has this modify index, or does not exist if that is 0. Without a kind, the same for a node.
+public nonisolated struct LogUnchanged: Sendable {
+  // SwiftProtobuf.Message conformance is added in an extension below. See the
+  // `Message` and `Message+*Additions` files in the SwiftProtobuf library for
+  // methods supported on all messages.
+
+  public var kind: String = String()
+
+  public var name: String = String()
+
+  public var index: UInt64 = 0
+
   public var unknownFields = SwiftProtobuf.UnknownStorage()
 
   public init() {}
@@ -1626,7 +1680,7 @@ nonisolated extension LogEnvelope: SwiftProtobuf.Message, SwiftProtobuf._Message
 
 nonisolated extension LogCommand: SwiftProtobuf.Message, SwiftProtobuf._MessageImplementationBase, SwiftProtobuf._ProtoNameProviding {
   public static let protoMessageName: String = _protobuf_package + ".Command"
-  public static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{3}kv_put\0\u{3}kv_delete\0\u{1}txn\0\u{3}session_create\0\u{3}session_destroy\0\u{1}register\0\u{1}deregister\0\u{3}state_hash\0\u{3}restore_begin\0\u{3}restore_chunk\0\u{3}restore_commit\0\u{3}set_feature_level\0\u{3}revoke_node\0\u{1}batch\0\u{3}document_put\0\u{3}document_delete\0")
+  public static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{3}kv_put\0\u{3}kv_delete\0\u{1}txn\0\u{3}session_create\0\u{3}session_destroy\0\u{1}register\0\u{1}deregister\0\u{3}state_hash\0\u{3}restore_begin\0\u{3}restore_chunk\0\u{3}restore_commit\0\u{3}set_feature_level\0\u{3}revoke_node\0\u{1}batch\0\u{3}document_put\0\u{3}document_delete\0\u{1}copy\0")
 
   public mutating func decodeMessage<D: SwiftProtobuf.Decoder>(decoder: inout D) throws {
     while let fieldNumber = try decoder.nextFieldNumber() {
@@ -1842,6 +1896,19 @@ nonisolated extension LogCommand: SwiftProtobuf.Message, SwiftProtobuf._MessageI
           self.kind = .documentDelete(v)
         }
       }()
+      case 17: try {
+        var v: LogCopy?
+        var hadOneofValue = false
+        if let current = self.kind {
+          hadOneofValue = true
+          if case .copy(let m) = current {v = m}
+        }
+        try decoder.decodeSingularMessageField(value: &v)
+        if let v = v {
+          if hadOneofValue {try decoder.handleConflictingOneOf()}
+          self.kind = .copy(v)
+        }
+      }()
       default: break
       }
     }
@@ -1916,6 +1983,10 @@ nonisolated extension LogCommand: SwiftProtobuf.Message, SwiftProtobuf._MessageI
     case .documentDelete?: try {
       guard case .documentDelete(let v)? = self.kind else { preconditionFailure() }
       try visitor.visitSingularMessageField(value: v, fieldNumber: 16)
+    }()
+    case .copy?: try {
+      guard case .copy(let v)? = self.kind else { preconditionFailure() }
+      try visitor.visitSingularMessageField(value: v, fieldNumber: 17)
     }()
     case nil: break
     }
@@ -3206,7 +3277,7 @@ nonisolated extension LogRestoreChunk: SwiftProtobuf.Message, SwiftProtobuf._Mes
 
 nonisolated extension LogRestoreCommit: SwiftProtobuf.Message, SwiftProtobuf._MessageImplementationBase, SwiftProtobuf._ProtoNameProviding {
   public static let protoMessageName: String = _protobuf_package + ".RestoreCommit"
-  public static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{1}id\0")
+  public static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{1}id\0\u{3}index_floor\0")
 
   public mutating func decodeMessage<D: SwiftProtobuf.Decoder>(decoder: inout D) throws {
     while let fieldNumber = try decoder.nextFieldNumber() {
@@ -3215,6 +3286,7 @@ nonisolated extension LogRestoreCommit: SwiftProtobuf.Message, SwiftProtobuf._Me
       // enabled. https://github.com/apple/swift-protobuf/issues/1034
       switch fieldNumber {
       case 1: try { try decoder.decodeSingularUInt64Field(value: &self.id) }()
+      case 2: try { try decoder.decodeSingularUInt64Field(value: &self.indexFloor) }()
       default: break
       }
     }
@@ -3224,11 +3296,100 @@ nonisolated extension LogRestoreCommit: SwiftProtobuf.Message, SwiftProtobuf._Me
     if self.id != 0 {
       try visitor.visitSingularUInt64Field(value: self.id, fieldNumber: 1)
     }
+    if self.indexFloor != 0 {
+      try visitor.visitSingularUInt64Field(value: self.indexFloor, fieldNumber: 2)
+    }
     try unknownFields.traverse(visitor: &visitor)
   }
 
   public static func ==(lhs: LogRestoreCommit, rhs: LogRestoreCommit) -> Bool {
     if lhs.id != rhs.id {return false}
+    if lhs.indexFloor != rhs.indexFloor {return false}
+    if lhs.unknownFields != rhs.unknownFields {return false}
+    return true
+  }
+}
+
+nonisolated extension LogCopy: SwiftProtobuf.Message, SwiftProtobuf._MessageImplementationBase, SwiftProtobuf._ProtoNameProviding {
+  public static let protoMessageName: String = _protobuf_package + ".Copy"
+  public static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{1}conditions\0\u{3}index_floor\0\u{1}commands\0\u{1}rows\0")
+
+  public mutating func decodeMessage<D: SwiftProtobuf.Decoder>(decoder: inout D) throws {
+    while let fieldNumber = try decoder.nextFieldNumber() {
+      // The use of inline closures is to circumvent an issue where the compiler
+      // allocates stack space for every case branch when no optimizations are
+      // enabled. https://github.com/apple/swift-protobuf/issues/1034
+      switch fieldNumber {
+      case 1: try { try decoder.decodeRepeatedMessageField(value: &self.conditions) }()
+      case 2: try { try decoder.decodeSingularUInt64Field(value: &self.indexFloor) }()
+      case 3: try { try decoder.decodeRepeatedMessageField(value: &self.commands) }()
+      case 4: try { try decoder.decodeSingularBytesField(value: &self.rows) }()
+      default: break
+      }
+    }
+  }
+
+  public func traverse<V: SwiftProtobuf.Visitor>(visitor: inout V) throws {
+    if !self.conditions.isEmpty {
+      try visitor.visitRepeatedMessageField(value: self.conditions, fieldNumber: 1)
+    }
+    if self.indexFloor != 0 {
+      try visitor.visitSingularUInt64Field(value: self.indexFloor, fieldNumber: 2)
+    }
+    if !self.commands.isEmpty {
+      try visitor.visitRepeatedMessageField(value: self.commands, fieldNumber: 3)
+    }
+    if !self.rows.isEmpty {
+      try visitor.visitSingularBytesField(value: self.rows, fieldNumber: 4)
+    }
+    try unknownFields.traverse(visitor: &visitor)
+  }
+
+  public static func ==(lhs: LogCopy, rhs: LogCopy) -> Bool {
+    if lhs.conditions != rhs.conditions {return false}
+    if lhs.indexFloor != rhs.indexFloor {return false}
+    if lhs.commands != rhs.commands {return false}
+    if lhs.rows != rhs.rows {return false}
+    if lhs.unknownFields != rhs.unknownFields {return false}
+    return true
+  }
+}
+
+nonisolated extension LogUnchanged: SwiftProtobuf.Message, SwiftProtobuf._MessageImplementationBase, SwiftProtobuf._ProtoNameProviding {
+  public static let protoMessageName: String = _protobuf_package + ".Unchanged"
+  public static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{1}kind\0\u{1}name\0\u{1}index\0")
+
+  public mutating func decodeMessage<D: SwiftProtobuf.Decoder>(decoder: inout D) throws {
+    while let fieldNumber = try decoder.nextFieldNumber() {
+      // The use of inline closures is to circumvent an issue where the compiler
+      // allocates stack space for every case branch when no optimizations are
+      // enabled. https://github.com/apple/swift-protobuf/issues/1034
+      switch fieldNumber {
+      case 1: try { try decoder.decodeSingularStringField(value: &self.kind) }()
+      case 2: try { try decoder.decodeSingularStringField(value: &self.name) }()
+      case 3: try { try decoder.decodeSingularUInt64Field(value: &self.index) }()
+      default: break
+      }
+    }
+  }
+
+  public func traverse<V: SwiftProtobuf.Visitor>(visitor: inout V) throws {
+    if !self.kind.isEmpty {
+      try visitor.visitSingularStringField(value: self.kind, fieldNumber: 1)
+    }
+    if !self.name.isEmpty {
+      try visitor.visitSingularStringField(value: self.name, fieldNumber: 2)
+    }
+    if self.index != 0 {
+      try visitor.visitSingularUInt64Field(value: self.index, fieldNumber: 3)
+    }
+    try unknownFields.traverse(visitor: &visitor)
+  }
+
+  public static func ==(lhs: LogUnchanged, rhs: LogUnchanged) -> Bool {
+    if lhs.kind != rhs.kind {return false}
+    if lhs.name != rhs.name {return false}
+    if lhs.index != rhs.index {return false}
     if lhs.unknownFields != rhs.unknownFields {return false}
     return true
   }

@@ -980,6 +980,18 @@ public nonisolated struct PeerAck: Sendable {
   /// an agent whose credentials have a lower one renews them; 0 until the first new key
   public var trustStep: UInt64 = 0
 
+  /// agents spread over this time what they would all do at once. To a report: not 0
+  public var spreadMs: UInt32 = 0
+
+  /// the addresses of the voters
+  public var servers: [String] = []
+
+  /// a server with fewer agents
+  public var moveTo: String = String()
+
+  /// to a report of leases: how many agents the server sends there in this second
+  public var moves: UInt32 = 0
+
   public var unknownFields = SwiftProtobuf.UnknownStorage()
 
   public init() {}
@@ -1124,6 +1136,12 @@ public nonisolated struct PeerLeaseReport: Sendable {
   public var nodeIds: [UInt64] = []
 
   public var names: [String] = []
+
+  /// of the reporting server
+  public var address: String = String()
+
+  /// counts its reports since its start
+  public var number: UInt64 = 0
 
   public var unknownFields = SwiftProtobuf.UnknownStorage()
 
@@ -1638,6 +1656,9 @@ public nonisolated struct PeerNodeCatalogRequest: Sendable {
 
   public var node: String = String()
 
+  /// of the last answer
+  public var digest: Data = Data()
+
   public var unknownFields = SwiftProtobuf.UnknownStorage()
 
   public init() {}
@@ -1662,6 +1683,9 @@ public nonisolated struct PeerNodeCatalog: Sendable {
   public var services: [LogService] = []
 
   public var checks: [LogCheck] = []
+
+  /// if it is that of the request, the other fields are left out
+  public var digest: Data = Data()
 
   public var unknownFields = SwiftProtobuf.UnknownStorage()
 
@@ -3630,7 +3654,7 @@ nonisolated extension PeerResponse: SwiftProtobuf.Message, SwiftProtobuf._Messag
 
 nonisolated extension PeerAck: SwiftProtobuf.Message, SwiftProtobuf._MessageImplementationBase, SwiftProtobuf._ProtoNameProviding {
   public static let protoMessageName: String = _protobuf_package + ".Ack"
-  public static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{1}coordinate\0\u{1}history\0\u{1}applied\0\u{3}last_contact_ns\0\u{4})trust_step\0")
+  public static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{1}coordinate\0\u{1}history\0\u{1}applied\0\u{3}last_contact_ns\0\u{3}spread_ms\0\u{1}servers\0\u{3}move_to\0\u{1}moves\0\u{4}%trust_step\0")
 
   public mutating func decodeMessage<D: SwiftProtobuf.Decoder>(decoder: inout D) throws {
     while let fieldNumber = try decoder.nextFieldNumber() {
@@ -3642,6 +3666,10 @@ nonisolated extension PeerAck: SwiftProtobuf.Message, SwiftProtobuf._MessageImpl
       case 2: try { try decoder.decodeSingularFixed64Field(value: &self.history) }()
       case 3: try { try decoder.decodeSingularUInt64Field(value: &self.applied) }()
       case 4: try { try decoder.decodeSingularUInt64Field(value: &self.lastContactNs) }()
+      case 5: try { try decoder.decodeSingularUInt32Field(value: &self.spreadMs) }()
+      case 6: try { try decoder.decodeRepeatedStringField(value: &self.servers) }()
+      case 7: try { try decoder.decodeSingularStringField(value: &self.moveTo) }()
+      case 8: try { try decoder.decodeSingularUInt32Field(value: &self.moves) }()
       case 45: try { try decoder.decodeSingularUInt64Field(value: &self.trustStep) }()
       default: break
       }
@@ -3665,6 +3693,18 @@ nonisolated extension PeerAck: SwiftProtobuf.Message, SwiftProtobuf._MessageImpl
     if self.lastContactNs != 0 {
       try visitor.visitSingularUInt64Field(value: self.lastContactNs, fieldNumber: 4)
     }
+    if self.spreadMs != 0 {
+      try visitor.visitSingularUInt32Field(value: self.spreadMs, fieldNumber: 5)
+    }
+    if !self.servers.isEmpty {
+      try visitor.visitRepeatedStringField(value: self.servers, fieldNumber: 6)
+    }
+    if !self.moveTo.isEmpty {
+      try visitor.visitSingularStringField(value: self.moveTo, fieldNumber: 7)
+    }
+    if self.moves != 0 {
+      try visitor.visitSingularUInt32Field(value: self.moves, fieldNumber: 8)
+    }
     if self.trustStep != 0 {
       try visitor.visitSingularUInt64Field(value: self.trustStep, fieldNumber: 45)
     }
@@ -3677,6 +3717,10 @@ nonisolated extension PeerAck: SwiftProtobuf.Message, SwiftProtobuf._MessageImpl
     if lhs.applied != rhs.applied {return false}
     if lhs.lastContactNs != rhs.lastContactNs {return false}
     if lhs.trustStep != rhs.trustStep {return false}
+    if lhs.spreadMs != rhs.spreadMs {return false}
+    if lhs.servers != rhs.servers {return false}
+    if lhs.moveTo != rhs.moveTo {return false}
+    if lhs.moves != rhs.moves {return false}
     if lhs.unknownFields != rhs.unknownFields {return false}
     return true
   }
@@ -3983,7 +4027,7 @@ nonisolated extension PeerSessionRenewed: SwiftProtobuf.Message, SwiftProtobuf._
 
 nonisolated extension PeerLeaseReport: SwiftProtobuf.Message, SwiftProtobuf._MessageImplementationBase, SwiftProtobuf._ProtoNameProviding {
   public static let protoMessageName: String = _protobuf_package + ".LeaseReport"
-  public static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{3}node_ids\0\u{1}names\0")
+  public static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{3}node_ids\0\u{1}names\0\u{1}address\0\u{1}number\0")
 
   public mutating func decodeMessage<D: SwiftProtobuf.Decoder>(decoder: inout D) throws {
     while let fieldNumber = try decoder.nextFieldNumber() {
@@ -3993,6 +4037,8 @@ nonisolated extension PeerLeaseReport: SwiftProtobuf.Message, SwiftProtobuf._Mes
       switch fieldNumber {
       case 1: try { try decoder.decodeRepeatedUInt64Field(value: &self.nodeIds) }()
       case 2: try { try decoder.decodeRepeatedStringField(value: &self.names) }()
+      case 3: try { try decoder.decodeSingularStringField(value: &self.address) }()
+      case 4: try { try decoder.decodeSingularUInt64Field(value: &self.number) }()
       default: break
       }
     }
@@ -4005,12 +4051,20 @@ nonisolated extension PeerLeaseReport: SwiftProtobuf.Message, SwiftProtobuf._Mes
     if !self.names.isEmpty {
       try visitor.visitRepeatedStringField(value: self.names, fieldNumber: 2)
     }
+    if !self.address.isEmpty {
+      try visitor.visitSingularStringField(value: self.address, fieldNumber: 3)
+    }
+    if self.number != 0 {
+      try visitor.visitSingularUInt64Field(value: self.number, fieldNumber: 4)
+    }
     try unknownFields.traverse(visitor: &visitor)
   }
 
   public static func ==(lhs: PeerLeaseReport, rhs: PeerLeaseReport) -> Bool {
     if lhs.nodeIds != rhs.nodeIds {return false}
     if lhs.names != rhs.names {return false}
+    if lhs.address != rhs.address {return false}
+    if lhs.number != rhs.number {return false}
     if lhs.unknownFields != rhs.unknownFields {return false}
     return true
   }
@@ -4944,7 +4998,7 @@ nonisolated extension PeerStatusAnswer: SwiftProtobuf.Message, SwiftProtobuf._Me
 
 nonisolated extension PeerNodeCatalogRequest: SwiftProtobuf.Message, SwiftProtobuf._MessageImplementationBase, SwiftProtobuf._ProtoNameProviding {
   public static let protoMessageName: String = _protobuf_package + ".NodeCatalogRequest"
-  public static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{1}node\0")
+  public static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{1}node\0\u{1}digest\0")
 
   public mutating func decodeMessage<D: SwiftProtobuf.Decoder>(decoder: inout D) throws {
     while let fieldNumber = try decoder.nextFieldNumber() {
@@ -4953,6 +5007,7 @@ nonisolated extension PeerNodeCatalogRequest: SwiftProtobuf.Message, SwiftProtob
       // enabled. https://github.com/apple/swift-protobuf/issues/1034
       switch fieldNumber {
       case 1: try { try decoder.decodeSingularStringField(value: &self.node) }()
+      case 2: try { try decoder.decodeSingularBytesField(value: &self.digest) }()
       default: break
       }
     }
@@ -4962,11 +5017,15 @@ nonisolated extension PeerNodeCatalogRequest: SwiftProtobuf.Message, SwiftProtob
     if !self.node.isEmpty {
       try visitor.visitSingularStringField(value: self.node, fieldNumber: 1)
     }
+    if !self.digest.isEmpty {
+      try visitor.visitSingularBytesField(value: self.digest, fieldNumber: 2)
+    }
     try unknownFields.traverse(visitor: &visitor)
   }
 
   public static func ==(lhs: PeerNodeCatalogRequest, rhs: PeerNodeCatalogRequest) -> Bool {
     if lhs.node != rhs.node {return false}
+    if lhs.digest != rhs.digest {return false}
     if lhs.unknownFields != rhs.unknownFields {return false}
     return true
   }
@@ -4974,7 +5033,7 @@ nonisolated extension PeerNodeCatalogRequest: SwiftProtobuf.Message, SwiftProtob
 
 nonisolated extension PeerNodeCatalog: SwiftProtobuf.Message, SwiftProtobuf._MessageImplementationBase, SwiftProtobuf._ProtoNameProviding {
   public static let protoMessageName: String = _protobuf_package + ".NodeCatalog"
-  public static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{1}found\0\u{1}node\0\u{1}services\0\u{1}checks\0")
+  public static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{1}found\0\u{1}node\0\u{1}services\0\u{1}checks\0\u{1}digest\0")
 
   public mutating func decodeMessage<D: SwiftProtobuf.Decoder>(decoder: inout D) throws {
     while let fieldNumber = try decoder.nextFieldNumber() {
@@ -4986,6 +5045,7 @@ nonisolated extension PeerNodeCatalog: SwiftProtobuf.Message, SwiftProtobuf._Mes
       case 2: try { try decoder.decodeSingularMessageField(value: &self._node) }()
       case 3: try { try decoder.decodeRepeatedMessageField(value: &self.services) }()
       case 4: try { try decoder.decodeRepeatedMessageField(value: &self.checks) }()
+      case 5: try { try decoder.decodeSingularBytesField(value: &self.digest) }()
       default: break
       }
     }
@@ -5008,6 +5068,9 @@ nonisolated extension PeerNodeCatalog: SwiftProtobuf.Message, SwiftProtobuf._Mes
     if !self.checks.isEmpty {
       try visitor.visitRepeatedMessageField(value: self.checks, fieldNumber: 4)
     }
+    if !self.digest.isEmpty {
+      try visitor.visitSingularBytesField(value: self.digest, fieldNumber: 5)
+    }
     try unknownFields.traverse(visitor: &visitor)
   }
 
@@ -5016,6 +5079,7 @@ nonisolated extension PeerNodeCatalog: SwiftProtobuf.Message, SwiftProtobuf._Mes
     if lhs._node != rhs._node {return false}
     if lhs.services != rhs.services {return false}
     if lhs.checks != rhs.checks {return false}
+    if lhs.digest != rhs.digest {return false}
     if lhs.unknownFields != rhs.unknownFields {return false}
     return true
   }

@@ -25,6 +25,7 @@ extension PeerResponse {
 /// The low three bits of a field's tag, as far as `WireWriter` and `WireReader` know them.
 enum WireType: UInt64 {
     case varint = 0
+    case fixed64 = 1
     case sized = 2
 }
 

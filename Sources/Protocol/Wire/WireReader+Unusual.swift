@@ -6,9 +6,7 @@ extension WireReader {
     func decodeSingularFloatField(value: inout Float) throws { throw UnusualWire() }
     func decodeSingularFloatField(value: inout Float?) throws { throw UnusualWire() }
     func decodeRepeatedFloatField(value: inout [Float]) throws { throw UnusualWire() }
-    func decodeSingularDoubleField(value: inout Double) throws { throw UnusualWire() }
     func decodeSingularDoubleField(value: inout Double?) throws { throw UnusualWire() }
-    func decodeRepeatedDoubleField(value: inout [Double]) throws { throw UnusualWire() }
     func decodeSingularInt32Field(value: inout Int32) throws { throw UnusualWire() }
     func decodeSingularInt32Field(value: inout Int32?) throws { throw UnusualWire() }
     func decodeRepeatedInt32Field(value: inout [Int32]) throws { throw UnusualWire() }
@@ -28,7 +26,6 @@ extension WireReader {
     func decodeSingularFixed32Field(value: inout UInt32) throws { throw UnusualWire() }
     func decodeSingularFixed32Field(value: inout UInt32?) throws { throw UnusualWire() }
     func decodeRepeatedFixed32Field(value: inout [UInt32]) throws { throw UnusualWire() }
-    func decodeSingularFixed64Field(value: inout UInt64) throws { throw UnusualWire() }
     func decodeSingularFixed64Field(value: inout UInt64?) throws { throw UnusualWire() }
     func decodeRepeatedFixed64Field(value: inout [UInt64]) throws { throw UnusualWire() }
     func decodeSingularSFixed32Field(value: inout Int32) throws { throw UnusualWire() }
@@ -39,7 +36,6 @@ extension WireReader {
     func decodeRepeatedSFixed64Field(value: inout [Int64]) throws { throw UnusualWire() }
     func decodeRepeatedBoolField(value: inout [Bool]) throws { throw UnusualWire() }
     func decodeSingularStringField(value: inout String?) throws { throw UnusualWire() }
-    func decodeRepeatedStringField(value: inout [String]) throws { throw UnusualWire() }
     func decodeSingularBytesField(value: inout Data?) throws { throw UnusualWire() }
     func decodeRepeatedBytesField(value: inout [Data]) throws { throw UnusualWire() }
     func decodeSingularEnumField<E: Enum>(value: inout E?) throws where E.RawValue == Int { throw UnusualWire() }

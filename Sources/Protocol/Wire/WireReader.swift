@@ -96,6 +96,27 @@ struct WireReader: SwiftProtobuf.Decoder {
         value = UInt32(try self.number(atMost: UInt64(UInt32.max)))
     }
 
+    @inline(never)
+    mutating func decodeSingularFixed64Field(value: inout UInt64) throws {
+        guard self.unread == .fixed64, self.end - self.position >= 8 else { throw UnusualWire() }
+        value = UInt64(littleEndian: self.bytes.loadUnaligned(fromByteOffset: self.position, as: UInt64.self))
+        (self.unread, self.position) = (nil, self.position + 8)
+    }
+
+    mutating func decodeSingularDoubleField(value: inout Double) throws {
+        var bits: UInt64 = 0
+        try self.decodeSingularFixed64Field(value: &bits)
+        value = Double(bitPattern: bits)
+    }
+
+    mutating func decodeRepeatedDoubleField(value: inout [Double]) throws {
+        let bytes: UnsafeRawBufferPointer = try self.sized()
+        guard value.isEmpty, bytes.count.isMultiple(of: 8) else { throw UnusualWire() }
+        value = (0..<bytes.count / 8).map {
+            Double(bitPattern: UInt64(littleEndian: bytes.loadUnaligned(fromByteOffset: 8 * $0, as: UInt64.self)))
+        }
+    }
+
     mutating func decodeSingularBoolField(value: inout Bool) throws { value = try self.number() != 0 }
     mutating func decodeSingularBoolField(value: inout Bool?) throws { value = try self.number() != 0 }
 
@@ -110,6 +131,13 @@ struct WireReader: SwiftProtobuf.Decoder {
         // Only SwiftProtobuf judges whether other bytes are valid UTF-8.
         guard bytes.allSatisfy({ $0 < 0x80 }) else { throw UnusualWire() }
         value = bytes.withMemoryRebound(to: UInt8.self) { String(decoding: $0, as: UTF8.self) }
+    }
+
+    @inline(never)
+    mutating func decodeRepeatedStringField(value: inout [String]) throws {
+        var text: String = ""
+        try self.decodeSingularStringField(value: &text)
+        value.append(text)
     }
 
     @inline(never)

@@ -95,6 +95,26 @@ struct WireWriter: SwiftProtobuf.Visitor {
         self.put(UInt64(value), .varint, field: fieldNumber)
     }
 
+    @inline(never)
+    mutating func visitSingularFixed64Field(value: UInt64, fieldNumber: Int) {
+        self.reserve(Self.fieldBytesMax)
+        let position: Int = self.put(UInt64(fieldNumber) << 3 | WireType.fixed64.rawValue, at: self.count)
+        self.start.storeBytes(of: value.littleEndian, toByteOffset: position, as: UInt64.self)
+        self.count = position + 8
+    }
+
+    mutating func visitSingularDoubleField(value: Double, fieldNumber: Int) {
+        self.visitSingularFixed64Field(value: value.bitPattern, fieldNumber: fieldNumber)
+    }
+
+    mutating func visitPackedDoubleField(value: [Double], fieldNumber: Int) {
+        value.map { $0.bitPattern.littleEndian }.withUnsafeBytes { self.put($0, field: fieldNumber) }
+    }
+
+    mutating func visitRepeatedStringField(value: [String], fieldNumber: Int) {
+        for text in value { self.visitSingularStringField(value: text, fieldNumber: fieldNumber) }
+    }
+
     mutating func visitSingularBoolField(value: Bool, fieldNumber: Int) {
         self.put(value ? 1 : 0, .varint, field: fieldNumber)
     }
@@ -128,10 +148,10 @@ struct WireWriter: SwiftProtobuf.Visitor {
     // MARK: - Left to SwiftProtobuf
 
     // The protocol's defaults lead all other types of fields to these.
-    func visitSingularDoubleField(value: Double, fieldNumber: Int) throws { throw UnusualWire() }
+    func visitSingularFloatField(value: Float, fieldNumber: Int) throws { throw UnusualWire() }
     func visitSingularInt64Field(value: Int64, fieldNumber: Int) throws { throw UnusualWire() }
     func visitSingularFixed32Field(value: UInt32, fieldNumber: Int) throws { throw UnusualWire() }
-    func visitSingularFixed64Field(value: UInt64, fieldNumber: Int) throws { throw UnusualWire() }
+    func visitPackedFixed64Field(value: [UInt64], fieldNumber: Int) throws { throw UnusualWire() }
     func visitPackedUInt32Field(value: [UInt32], fieldNumber: Int) throws { throw UnusualWire() }
     func visitPackedUInt64Field(value: [UInt64], fieldNumber: Int) throws { throw UnusualWire() }
     func visitPackedBoolField(value: [Bool], fieldNumber: Int) throws { throw UnusualWire() }

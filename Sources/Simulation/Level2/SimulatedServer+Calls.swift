@@ -138,9 +138,7 @@ extension SimulatedServer {
         case .propose(let propose): self.router.answer(propose.envelope, reply: reply)
         case .sessionRenew(let renew):
             Task(executorPreference: self.time.tasks) { reply(await self.router.answerRenewal(of: renew.id)) }
-        case .leaseReport(let report):
-            self.agentService.take(leasesOf: report.names)
-            reply(PeerResponse())
+        case .leaseReport(let report): reply(self.agentService.answer(report))
         default: self.world.invariants.fail("I19", "s\(slot) asks what no server asks: \(request)")
         }
     }

@@ -4,6 +4,7 @@ import Authentication
 import Cluster
 import ClusterAPI
 import HTTPAPI
+import Leases
 import Logging
 import NIOCore
 import NIOHTTP1
@@ -15,6 +16,7 @@ import Replica
 import Synchronization
 import Transport
 import Units
+import Views
 
 /// Level 2: the parts of a server process above its replica. These are the HTTP API, the router for requests, the hub
 /// that wakes blocking queries, and the calls to and from other servers. All of them are the product's own code. This

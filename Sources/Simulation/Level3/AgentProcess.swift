@@ -113,16 +113,14 @@ final class AgentProcess: @unchecked Sendable {
         case .askLease(let address, let isFirst, let number):
             var request: PeerRequest = PeerRequest()
             (request.leaseKeep.node, request.leaseKeep.isFirst) = (Self.name(self.number), isFirst)
-            self.connection(to: address).call(request, timeout: LinkCore.leaseTimeout) { result in
+            self.connection(to: address).call(request, timeout: self.link.answerTime) { result in
                 self.tellLink { $0.answered(number, result, at: $1) }
             }
         case .close(let address): self.connections.removeValue(forKey: address)?.close()
         case .announce(let event):
             self.fleet.record(event, of: self.number)
             self.tellViews { $0.take(event, at: $1) }
-            let endsWait: Bool = self.callers.endsWait(event)
             self.callers.take(event)
-            if endsWait { self.follow() }
             self.noteRights()
         case .maintain(let server, _): if !self.link.isInCatalog { self.register(at: server) }
         case .trace: break
@@ -249,6 +247,7 @@ final class AgentProcess: @unchecked Sendable {
         self.forward(inquiry.request, until: self.now + .seconds(75)) { reply in
             guard generation == self.followGeneration else { return }
             let isHeard: Bool = reply.map { self.callers.heard(inquiry, $0, isNewMode: false) } ?? false
+            if !isHeard { self.callers.notHeard() }
             self.noteRights()
             self.later(isHeard ? .zero : .seconds(1)) { if generation == self.followGeneration { self.follow() } }
         }
@@ -256,6 +255,7 @@ final class AgentProcess: @unchecked Sendable {
 
     /// Runs after each change of `callers`.
     private func noteRights() {
+        if self.callers.needsNewWait { self.follow() }
         if let stored = self.callers.stored, stored.version != self.storedVersion {
             self.storedVersion = stored.version
             self.write(try? stored.bytes(), to: \.rights)

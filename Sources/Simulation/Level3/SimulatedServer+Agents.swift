@@ -1,4 +1,5 @@
 import Cluster
+import Leases
 import Protocol
 import Units
 
@@ -14,7 +15,7 @@ extension SimulatedServer: AgentPorts {
     func serveAgents() {
         if self.isOver { return }
         self.time.later(.seconds(1)) { [unowned self] in self.serveAgents() }
-        _ = self.agentService.reportLeases()
+        _ = self.agentService.reportLeases(from: self.world.addresses.address(of: self.node.slot))
         guard self.leader?.isSelf == true else { return }
         Task(executorPreference: self.time.tasks) { await self.agentService.nameHistory() }
     }

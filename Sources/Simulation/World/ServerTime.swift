@@ -117,11 +117,11 @@ final class ServerLoop: EventLoop {
     init(time: ServerTime) { self.time = time }
 
     var inEventLoop: Bool { true }
+    var now: NIODeadline { .uptimeNanoseconds(self.time.now.rawValue) }
     func execute(_ task: @escaping @Sendable () -> Void) { self.time.soon(task) }
 
     func scheduleTask<T>(deadline: NIODeadline, _ task: @escaping @Sendable () throws -> T) -> Scheduled<T> {
-        let passed = NIODeadline.uptimeNanoseconds(self.time.now.rawValue)
-        return self.scheduleTask(in: deadline - passed, task)
+        self.scheduleTask(in: deadline - self.now, task)
     }
 
     func scheduleTask<T>(in amount: TimeAmount, _ task: @escaping @Sendable () throws -> T) -> Scheduled<T> {

@@ -1,3 +1,4 @@
+import MigrationCommands
 import RestorePreview
 import Terminal
 
@@ -7,12 +8,16 @@ enum RestoreText {
         var lines = [
             "The backup is from \(preview.time), \(TimeText.span(seconds: preview.ageSeconds)) ago (index \(preview.index))."
         ]
-        if preview.changesNothing { return lines[0] + " It has the present state: nothing will be lost." }
+        if let report = preview.imported { lines += ["It is one of Consul."] + ImportText.lines(report) }
+        if preview.changesNothing {
+            return lines.joined(separator: "\n") + " It has the present state: nothing will be lost."
+        }
         let parts: [(String, KeyPath<RestorePreview.Difference, RestorePreview.Names>)] = [
             ("These will be lost:", \.lost), ("These will lose their changes since the backup:", \.reverted),
             ("These will come back:", \.returning),
         ]
-        for (title, part) in parts {
+        // Everything of an import is new, and its report has the numbers.
+        for (title, part) in parts where preview.imported == nil || part != \.returning {
             lines += self.section(title, preview.differences.map { ($0.kind, $0[keyPath: part]) })
         }
         lines += self.section(
@@ -45,10 +50,12 @@ enum RestoreText {
                 "Warning: a service whose token is lost stays out of the catalog and the mesh until it has a new one. "
                     + "For a job of Nomad, run: nomad job restart -reschedule JOB")
         }
-        if preview.differences.contains(where: { $0.kind == "tokens" && $0.returning.count > 0 }) {
+        if preview.imported == nil,
+            preview.differences.contains(where: { $0.kind == "tokens" && $0.returning.count > 0 })
+        {
             lines.append("Warning: tokens that were deleted after the backup will work again.")
         }
-        switch preview.meshCA {
+        switch preview.imported == nil ? preview.meshCA : .kept {
         case .kept: break
         case .replaced:
             lines.append(
@@ -72,6 +79,7 @@ enum RestoreText {
                 "Warning: your own token will be lost. You will need one that works in the backup, or a reset of \(program) acl "
                     + "bootstrap.")
         }
+        if preview.imported != nil { lines.append(ImportText.secrets) }
         return lines
     }
 }

@@ -37,23 +37,22 @@ enum SnapshotFile {
         return "\(error)"
     }
 
-    /// Reads either format.
-    static func content(_ path: String) async throws -> Registry {
-        guard self.isArchive(path) else { return try self.registry(path) }
-        let state = FileManager.default.temporaryDirectory.appendingPathComponent("serai-state-" + UUID().uuidString)
+    /// - Parameter state: the pieces of the SQLite file.
+    static func content(_ state: ByteSource) async throws -> Registry {
+        let path = FileManager.default.temporaryDirectory.appendingPathComponent("serai-state-" + UUID().uuidString)
             .path
-        defer { unlink(state) }
-        try await self.unpack(path, to: state)
-        return try self.registry(state)
+        defer { unlink(path) }
+        try await self.write(state, to: path)
+        return try self.registry(path)
     }
 
     static func unpack(_ path: String, to target: String) async throws {
-        let input = try OpenFile(reading: path)
+        try await self.write(
+            SnapshotPackage.unpacked(try await BackupInput(path: path).pieces(showing: nil)), to: target)
+    }
+
+    private static func write(_ state: ByteSource, to target: String) async throws {
         let output = try OpenFile(writing: target, mustBeNew: false)
-        let state = SnapshotPackage.unpacked {
-            let piece = try input.read(upTo: 256 * 1024)
-            return piece.isEmpty ? nil : ByteBuffer(bytes: piece)
-        }
         do {
             while let piece = try await state() { try output.write(Array(piece.readableBytesView)) }
             try output.synchronize()
@@ -135,12 +134,14 @@ struct SnapshotSave: AsyncParsableCommand {
         let state = path + ".unpacked"
         defer { for name in [partial, state] { unlink(name) } }
         do {
-            if SnapshotFile.isArchive(partial) {
+            // During a migration, the backup is Consul's.
+            let isConsuls: Bool = try await BackupInput(path: partial).isOfConsul()
+            if SnapshotFile.isArchive(partial), !isConsuls {
                 try await SnapshotFile.unpack(partial, to: state)
             } else {
                 rename(partial, state)
             }
-            _ = try SnapshotFile.registry(state)
+            if !isConsuls { _ = try SnapshotFile.registry(state) }
         } catch {
             throw CommandFailure("Error verifying snapshot file: \(SnapshotFile.reason(error))")
         }

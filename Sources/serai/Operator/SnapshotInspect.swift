@@ -1,14 +1,18 @@
 import ArgumentParser
-import Glibc
+import ClusterAPI
+import ConsulImport
+import MigrationCommands
 import Registry
-import Storage
+import RestorePreview
 import Terminal
 import Units
 
 struct SnapshotInspect: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "inspect", abstract: "Checks a saved snapshot and shows its content",
-        discussion: "Reads the whole file and needs no agent. Sizes are the bytes of keys and values.")
+        discussion:
+            "Reads the whole file and needs no agent. Sizes are the bytes of keys and values. For a backup of Consul, it says what a restore leaves out."
+    )
 
     @Option(name: .customLong("format"), help: .init("pretty or json.", valueName: "form"))
     var format: OutputFormat = .pretty
@@ -31,6 +35,10 @@ struct SnapshotInspect: AsyncParsableCommand {
             case size = "Size"
         }
         var cells: [String] { [self.name, "\(self.count)", self.size.map { "\($0)" } ?? "-"] }
+
+        mutating func add(_ entry: KVEntry) {
+            (self.count, self.size) = (self.count + 1, (self.size ?? 0) + entry.key.count + entry.value.count)
+        }
     }
 
     private struct Document: Encodable {
@@ -39,76 +47,97 @@ struct SnapshotInspect: AsyncParsableCommand {
         var index: UInt64
         var types: [Row]
         var keys: [Row]?
+        var imported: ImportReport?
         enum CodingKeys: String, CodingKey {
             case file = "File"
             case size = "Size"
             case index = "Index"
             case types = "Types"
             case keys = "Keys"
+            case imported = "Import"
         }
     }
 
     func run() async throws {
         let path = try SnapshotFile.one(self.files)
         guard self.kvDepth > 0 else { throw CommandFailure("Error! -kvdepth must be at least 1") }
-        let file: String
-        do throws(FileFailure) {
-            file = try Files.regular(path)
-        } catch {
-            throw CommandFailure("Error opening snapshot file: \(error.text)")
-        }
-        defer { if file != path { unlink(file) } }
-        let registry: Registry
+        let document: Document
         do {
-            registry = try await SnapshotFile.content(file)
+            document = try await self.read(try await BackupInput(path: path), path)
+        } catch let error as FileFailure {
+            throw CommandFailure("Error opening snapshot file: \(error.text)")
         } catch {
             throw CommandFailure("Error verifying snapshot: \(SnapshotFile.reason(error))")
         }
-        let keys = registry.kvEntries(prefix: ByteKey([])).value
-        let document = Document(
-            file: path, size: (try? PosixFileSystem().size(file)) ?? 0,
-            index: registry.appliedIndex.rawValue, types: Self.types(registry, keys),
-            keys: self.kvDetails ? Self.grouped(keys, depth: self.kvDepth, prefix: self.kvFilter) : nil)
         switch self.format {
         case .json: Output.line(try JSONText.of(document))
         case .pretty: self.show(document)
         }
     }
 
+    /// Keeps none of Consul's keys in memory.
+    private func read(_ input: BackupInput, _ path: String) async throws -> Document {
+        var keys = Keys(depth: self.kvDepth, prefix: self.kvFilter, isGrouped: self.kvDetails)
+        let registry: Registry
+        var report: ImportReport?
+        switch try await BackupContent(reading: input.pieces(showing: "Reading"), seeing: { keys.add($0) }) {
+        case .serai(let pieces):
+            registry = try await SnapshotFile.content(pieces)
+            for entry in registry.kvEntries(prefix: ByteKey([])).value { keys.add(entry) }
+        case .consul(let state):
+            var translation = Translation(state, for: .init(now: SystemClock.wallTime()))
+            registry = translation.restorable()
+            report = translation.report
+        }
+        return Document(
+            file: path, size: UInt64(input.size), index: report?.index ?? registry.shownIndex,
+            types: Self.types(registry, keys.all), keys: self.kvDetails ? keys.largestFirst : nil, imported: report)
+    }
+
     private func show(_ document: Document) {
         Output.line(Output.table([["Size", "  \(document.size)"], ["Index", "  \(document.index)"]]))
         Output.line("")
         Output.print(table: [["Type", "Count", "Size"]] + document.types.map(\.cells))
+        if let report = document.imported {
+            Output.line(
+                (["", "It is a backup of Consul."] + ImportText.lines(report) + ["", ImportText.secrets]).joined(
+                    separator: "\n"))
+        }
         guard let keys = document.keys else { return }
         Output.line("")
         Output.print(table: [["Key name", "Count", "Size"]] + keys.map(\.cells))
     }
 
-    private static func types(_ registry: Registry, _ keys: [KVEntry]) -> [Row] {
+    private static func types(_ registry: Registry, _ keys: Row) -> [Row] {
         let counts = registry.catalogCounts
+        // Rows from Consul's backup have no index of their service yet.
+        let names = registry.allNodes().value.flatMap { registry.services(onNode: $0.name).map(\.name.asciiLowercased) }
         return [
-            Row(name: "Nodes", count: counts.nodes), Row(name: "Services", count: counts.services),
+            Row(name: "Nodes", count: counts.nodes), Row(name: "Services", count: Set(names).count),
             Row(name: "Instances", count: counts.instances), Row(name: "Checks", count: counts.checks),
-            Row(name: "KVs", count: keys.count, size: keys.reduce(0) { $0 + Self.size($1) }),
+            keys,
             Row(name: "Sessions", count: registry.allSessions().value.count),
         ]
     }
 
-    private static func size(_ entry: KVEntry) -> Int { entry.key.bytes.count + entry.value.count }
+    /// Counts keys, and groups them by their first `depth` path segments.
+    private struct Keys {
+        let depth: Int
+        let prefix: String
+        let isGrouped: Bool
+        private(set) var all = Row(name: "KVs", count: 0, size: 0)
+        private(set) var groups: [String: Row] = [:]
 
-    /// Groups keys by their first `depth` path segments, the largest group first.
-    private static func grouped(_ keys: [KVEntry], depth: Int, prefix: String) -> [Row] {
-        var found: [String: Row] = [:]
-        for entry in keys {
+        mutating func add(_ entry: KVEntry) {
+            self.all.add(entry)
+            guard self.isGrouped else { return }
             let name = String(decoding: entry.key.bytes, as: UTF8.self)
-            guard prefix.isEmpty || name.hasPrefix(prefix) else { continue }
-            let group = name.split(separator: "/", omittingEmptySubsequences: false).prefix(depth).joined(
+            guard name.hasPrefix(self.prefix) else { return }
+            let group = name.split(separator: "/", omittingEmptySubsequences: false).prefix(self.depth).joined(
                 separator: "/")
-            var row = found[group] ?? Row(name: group, count: 0, size: 0)
-            row.count += 1
-            row.size = (row.size ?? 0) + self.size(entry)
-            found[group] = row
+            self.groups[group, default: Row(name: group, count: 0, size: 0)].add(entry)
         }
-        return found.values.sorted { ($1.size ?? 0, $0.name) < ($0.size ?? 0, $1.name) }
+
+        var largestFirst: [Row] { self.groups.values.sorted { ($1.size ?? 0, $0.name) < ($0.size ?? 0, $1.name) } }
     }
 }

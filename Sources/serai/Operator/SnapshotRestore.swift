@@ -5,7 +5,7 @@ import Glibc
 import NIOCore
 import Registry
 import RestorePreview
-import SnapshotArchive
+import Synchronization
 import Terminal
 import Units
 import WebClient
@@ -15,11 +15,13 @@ struct SnapshotRestore: AsyncParsableCommand {
         commandName: "restore", abstract: "Replaces the cluster's state with a saved one",
         discussion: """
             Says first what will be lost, on standard error. Typed at a terminal, it then asks whether to go on; in a \
-            script it restores. -dry-run only compares.
+            script it restores. -dry-run only compares. The backup may be one of Consul.
             """)
     @OptionGroup(title: "HTTP API") var api: APIOptions
     @Flag(name: .customLong("dry-run"), help: "Say what would be lost, and change nothing.") var isDryRun = false
     @Flag(name: .customLong("force"), help: "Don't ask at a terminal.") var isForced = false
+    @Flag(name: .customLong("consul-is-lost"), help: "End a migration whose Consul will never answer again.")
+    var endsMigration: Bool = false
     @OptionGroup(title: "S3") var store: BackupStoreOptions
     @Argument(help: "The file to read, or s3://BUCKET/FOLDER/NAME; - is standard input.") var files: [String] = []
 
@@ -37,11 +39,9 @@ struct SnapshotRestore: AsyncParsableCommand {
     }
 
     func run() async throws {
-        var bytes = try await self.read(try SnapshotFile.one(self.files))
+        let backup = try await self.read(try SnapshotFile.one(self.files))
         let client = try self.api.client()
-        // Compresses the snapshot, because an agent can forward only bodies up to a certain size.
-        if !bytes.starts(with: [0x1F, 0x8B]) { bytes = try await SnapshotPackage.packed(bytes) }
-        let preview = try await self.preview(bytes, client)
+        let preview = try await self.preview(backup, client)
         if self.isDryRun {
             if self.api.format == .pretty, let preview { Output.line(RestoreText.of(preview) + "\n") }
             return try self.show(
@@ -49,15 +49,16 @@ struct SnapshotRestore: AsyncParsableCommand {
         }
         // A typed command leads its process group. The commands of a script don't, and must not wait for an answer.
         let isTyped = Question.canBeAsked && getpgrp() == getpid()
-        if let preview, !preview.changesNothing || isTyped { Output.error(RestoreText.of(preview) + "\n") }
+        if let preview, !preview.changesNothing || preview.imported != nil || isTyped {
+            Output.error(RestoreText.of(preview) + "\n")
+        }
         if preview?.changesNothing != true, !self.isForced, isTyped,
             !Question.isAgreed("Restore this backup? Only \"yes\" goes on: ")
         {
             throw CommandFailure("Nothing was restored. -force restores without the question.")
         }
-        Progress.note("Restoring \(bytes.count / 1024) KiB")
-        let answer = try await client.demand(
-            .PUT, "/v1/snapshot", body: bytes, timeout: .minutes(10), failing: Self.failing)
+        Progress.note("Restoring \(backup.size / 1024) KiB")
+        let answer = try await self.send(backup, .PUT, "/v1/snapshot", client, then: "The servers replicate the backup")
         try self.show(Document(result: "Restored snapshot", isRestored: true, preview: preview))
         // The agent's hints go to standard error, because programs compare standard output.
         if !answer.text.isEmpty { Output.error(answer.text) }
@@ -67,16 +68,44 @@ struct SnapshotRestore: AsyncParsableCommand {
         Output.line(self.api.format == .json ? try JSONText.of(document) : document.result)
     }
 
-    private func read(_ path: String) async throws -> [UInt8] {
-        if path.hasPrefix(S3Location.scheme) { return try await self.download(path) }
-        do throws(FileFailure) {
-            return path == "-" ? try Files.standardInput() : try Files.read(path)
-        } catch {
+    /// - Parameter then: what the server does when it has the whole backup.
+    private func send(
+        _ backup: BackupInput, _ method: HTTPVerb, _ path: String, _ client: APIClient, then: String
+    ) async throws -> AgentReply {
+        var upload = backup.upload(showing: "Sending")
+        let read = upload.read
+        let ended = Mutex<ContinuousClock.Instant?>(nil)
+        upload.read = { offset in
+            let piece = try read(offset)
+            if offset + piece.count >= backup.size { ended.withLock { $0 = .now } }
+            return piece
+        }
+        let ticking = Task {
+            while (try? await Task.sleep(for: .seconds(1))) != nil {
+                guard let seconds = ended.withLock({ $0?.duration(to: .now).components.seconds }) else { continue }
+                Progress.show("\(then): \(seconds) s")
+            }
+        }
+        defer {
+            ticking.cancel()
+            Progress.show("")
+        }
+        let query: [(String, String?)] = self.endsMigration ? [("consul-is-lost", nil)] : []
+        let answer = try await client.respond(method, path, query: query, upload: upload, timeout: .minutes(30))
+        try answer.demandSuccess(failing: Self.failing)
+        return answer
+    }
+
+    private func read(_ path: String) async throws -> BackupInput {
+        if path.hasPrefix(S3Location.scheme) { return try await self.download(path).packed() }
+        do {
+            return try await BackupInput(path: path).packed()
+        } catch let error as FileFailure {
             throw CommandFailure("Error opening snapshot file: \(error.text)")
         }
     }
 
-    private func download(_ url: String) async throws -> [UInt8] {
+    private func download(_ url: String) async throws -> BackupInput {
         let slash = url.lastIndex(of: "/") ?? url.startIndex
         let name = String(url[slash...].dropFirst())
         let advice = "\(Invocation.programName) snapshot list s3://BUCKET/FOLDER shows the backups"
@@ -84,29 +113,22 @@ struct SnapshotRestore: AsyncParsableCommand {
             throw CommandFailure("Error opening snapshot file: \(url) names no backup; \(advice)")
         }
         let location = try self.store.location(String(url[..<slash]))
-        var bytes: [UInt8] = []
-        var progress = TransferProgress("Reading \(name)")
-        defer { progress.finish() }
         do {
             let pieces = try await S3Folder(location).read(name, upTo: Int(Registry.largestRestore))
-            while let piece = try await pieces() {
-                piece.withUnsafeReadableBytes { bytes += $0 }
-                progress.add(piece.readableBytes)
-            }
+            return try await BackupInput(copying: "Reading \(name)", pieces)
         } catch {
             let hint = "\(error)".contains("NoSuchKey") ? "\n\(advice)." : ""
             throw CommandFailure("Error opening snapshot file: \(url): \(error)\(hint)")
         }
-        return bytes
     }
 
     /// The comparison has a route of its own: an older server would pass over a parameter of the restore, and restore.
     /// - Returns: nil after a warning, if the restore may work without a comparison.
-    private func preview(_ bytes: [UInt8], _ client: APIClient) async throws -> RestorePreview? {
+    private func preview(_ backup: BackupInput, _ client: APIClient) async throws -> RestorePreview? {
         let path = "/v1/snapshot/preview"
         var reason: String
         do {
-            return try await client.demand(.POST, path, body: bytes, timeout: .minutes(10), failing: Self.failing)
+            return try await self.send(backup, .POST, path, client, then: "The server compares the backup")
                 .decoded(RestorePreview.self)
         } catch let error as APIClientError {
             // The restore would be refused for the same reason.

@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""Writes the first inputs of each fuzzer into FOLDER/{rpc,http,definitions,dns,hcl,filter}: small, valid, and of every kind, so that the fuzzer
+"""Writes the first inputs of each fuzzer into FOLDER/{rpc,http,definitions,dns,hcl,filter,consul}: small, valid, and of every kind, so that the fuzzer
 starts behind the first checks. usage: seeds.py FOLDER"""
 import pathlib, struct, sys
 
@@ -128,4 +128,16 @@ write("filter", [expression.encode() for expression in [
     'Parts.Number == -1 and Parts is not empty', 'Name matches "^w.*[a-c]{1,3}$" or Name not matches `(?i)WEB|\\d+`',
     'First.Name contains "a"', 'Named.b.Number == 1', 'Share == 5e-1 and On == true', '((((Name == "w\\x41\\u00e9"))))',
     '"/Meta/team" == x', 'Tags contains v1 and Meta contains team', 'Port == 99999999999999999999', 'Nope == 1', 'Name ==',
+]])
+
+
+# --- the state in a backup of Consul: the size of the pieces, the head, and records ---
+def raw(data):
+    return b"\xda" + struct.pack(">H", len(data)) + data
+
+
+entry = raw(b"\xaeproxy-defaults\x81\xa5Entry" + raw(b"\x81\xa6Config\x81\xa1a\xcb" + struct.pack(">d", 1500)))
+write("consul", [b"\3\x81\xa9LastIndex\x09" + records for records in [
+    b"\2\x83\xa3Key\xa1k\xa5Value\xc0\xa5Flags\xcf" + bytes(8), b"\x16" + entry, b"\x20\x81\xa2IP\xa4\0\0\0\1",
+    b"\x11\x81\xaaCreateTime\xaf\1\0\0\0\x0e\xdd" + bytes(7) + b"\xff\xff", b"\x3c\x93\xca\0\0\0\0\xd0\x80\xd5\7\1\2",
 ]])

@@ -5,6 +5,7 @@ No secret may stand in a log or in what servers store.
 """
 
 import pytest
+from folders import files_in
 from harness import Setting, Token, eventually, stays
 
 SETTING = Setting("bootstrapped", tls=False, bootstrap=True)
@@ -25,10 +26,9 @@ def secrets_are_nowhere(cluster):
     yield
     secrets = [file.read_bytes() for file in cluster.folder.glob("keys/*.token")]
     assert cluster.operator.secret.encode() in secrets
-    for path in (path for node in cluster.nodes for path in node.folder.rglob("*")):
-        if path.is_file() and not path.name.startswith("local.db"):
-            content = path.read_bytes()
-            assert not any(secret in content for secret in secrets), f"the secret of a token stands in {path}"
+    for file in (file for node in cluster.nodes for file in files_in(node.folder)):
+        if not file.path.name.startswith("local.db"):
+            assert not any(secret in file.content for secret in secrets), f"the secret of a token stands in {file.path}"
 
 
 def make_token(cluster, **grants):

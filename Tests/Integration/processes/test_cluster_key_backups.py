@@ -7,6 +7,7 @@ import shutil
 
 import pytest
 from conftest import new_folder
+from folders import files_in
 from harness import PRODUCTION, SERAI, Cluster, eventually, run
 from keys import has_only_the_newest_key, key_status, new_join_token
 
@@ -69,9 +70,10 @@ def kept(setting):
         server.serai("snapshot", "save", folder / "new.snap")
         shutil.copy(server.data / "cluster.key", folder / "new.key")
         secret = re.search(r"secret: (\w+)", (folder / "new.key").read_text())[1]
-        for file in [folder / "new.snap", server.log, *(server.data / "raft").rglob("*")]:
-            content = file.read_bytes() if file.is_file() else b""
-            assert secret.encode() not in content and bytes.fromhex(secret) not in content, file
+        contents = {path: path.read_bytes() for path in (folder / "new.snap", server.log)}
+        contents |= {file.path: file.content for file in files_in(server.data / "raft")}
+        for path, content in contents.items():
+            assert secret.encode() not in content and bytes.fromhex(secret) not in content, path
 
         second = cluster.add("server")
         del second.config["bootstrap_expect"]

@@ -6,6 +6,7 @@ import gzip
 import uuid
 
 import pytest
+from folders import files_in
 from harness import Token, eventually
 
 SELF = "/v1/agent/self"
@@ -63,9 +64,9 @@ def test_no_secret_is_readable_in_logs_backups_or_shared_files(cluster):
     texts = {"backup": gzip.decompress(server.ask("/v1/snapshot").body), "join": joined.stderr.encode()}
     for each in cluster.nodes:
         texts[f"log of {each}"] = each.log.read_bytes()
-        for path in (each.folder / "data").rglob("*"):
-            if path.is_file() and path.name != "reserve" and ("raft" in path.parts or path.stat().st_mode & 0o077):
-                texts[str(path)] = path.read_bytes()
+        for file in files_in(each.data):
+            if file.path.name != "reserve" and ("raft" in file.path.parts or not file.is_private):
+                texts[str(file.path)] = file.content
     secrets = [secret.encode() for secret in (token.secret, password, cluster.operator.secret)]
     assert [name for name, text in texts.items() if any(secret in text for secret in secrets)] == []
 

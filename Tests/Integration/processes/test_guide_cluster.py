@@ -9,13 +9,12 @@ import urllib.parse
 
 import pages
 import pytest
-from harness import ROOT, SERAI, Cluster, Token, Workload, eventually, request, run
+from harness import SERAI, Cluster, Token, Workload, eventually, request
 from identity_provider import IdentityProvider
 from terminal import Terminal, lines
 
 AUDIT = pages.read("docs/guides/audit.md")
 CERTIFICATES = pages.read("docs/guides/mesh/certificates.md")
-FROM_CONSUL = pages.read("docs/guides/from-consul.md")
 JOURNAL = pages.read("docs/guides/journal.md")
 PROVIDERS = pages.read("docs/guides/identity-providers.md")
 WATCHING = pages.read("docs/guides/watching.md")
@@ -139,36 +138,6 @@ def test_a_member_of_the_group_logs_in(agent, terminal, folder):
         query = eventually(lambda: re.search(r"/authorize\?(\S+)\n", said.read_text()))[1]
         assert request(provider.begin("ada", dict(urllib.parse.parse_qsl(query)))).ok
         assert "operators" in ada.run(f"wait $!\n{export}\nserai acl token read -self")
-
-
-# MARK: from-consul.md
-
-
-def test_keys_and_entries_of_a_real_consul_are_copied(agent, terminal):
-    consul, old = run(ROOT / "scripts/fetch-debian", "consul").stdout.strip(), "http://127.0.0.21:8500"
-    settings = terminal.folder / "consul.d"
-    settings.mkdir()
-    config = {"bind_addr": "127.0.0.21", "client_addr": "127.0.0.21", "data_dir": f"{settings}.data"}
-    (settings / "consul.json").write_text(json.dumps({**config, "node_name": "old", "disable_update_check": True}))
-    terminal.run(FROM_CONSUL.span("serai validate").replace("/etc/consul.d", str(settings)))
-    terminal.run(f"ln -s {consul} {terminal.own}/bin")
-    terminal.start(f"consul agent -dev -config-dir {settings}")
-    entry = {"Kind": "service-defaults", "Name": "web", "Protocol": "http"}
-    eventually(lambda: request(f"{old}/v1/kv/moved/caf%C3%A9?flags=7", "PUT", b"\0\xff"), lambda answer: answer.ok)
-    eventually(lambda: request(f"{old}/v1/config", "PUT", entry), lambda answer: answer.ok)
-
-    addresses = {"=OLD": f"={old}", "=NEW": f"={agent.url}"}
-    terminal.follow(FROM_CONSUL.block("kv export").replacing(addresses))
-    terminal.follow(FROM_CONSUL.block("config read").replacing(addresses))
-    assert [(row["Key"], row["Flags"], row["Value"]) for row in agent.get("/v1/kv/moved?recurse")] == [
-        ("moved/café", 7, "AP8=")
-    ]
-    assert entry.items() <= agent.get("/v1/config/service-defaults/web").items()
-
-    secret = "0b1c7e52-6f0a-4d5e-9c3b-7a1d2e3f4a5b"
-    (terminal.folder / "FILE").write_text(secret)
-    terminal.run(FROM_CONSUL.span("serai acl token create") + " -service-identity web")
-    assert agent.get("/v1/acl/token/self", token=Token(secret))["ServiceIdentities"] == [{"ServiceName": "web"}]
 
 
 # MARK: mesh/certificates.md

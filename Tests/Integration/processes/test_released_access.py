@@ -6,6 +6,7 @@ import gzip
 import access
 import pytest
 from answers import restored
+from folders import files_in
 from harness import Token, eventually, run
 from releases import RELEASES
 
@@ -54,8 +55,8 @@ def test_files_become_private_and_the_token_of_a_query_is_sealed(release, folder
     cluster.deny_by_default()
     server, second, third = cluster.servers
     with cluster:
-        files = [path for path in cluster.folder.glob("*/data/**/*") if path.is_file()]
-        assert {path.name for path in files if path.stat().st_mode & 0o077} <= {"ca.pem", "node.pem"}
+        public = {file.path.name for node in cluster.nodes for file in files_in(node.data) if not file.is_private}
+        assert public <= {"ca.pem", "node.pem"}
         # A leader knows nothing about the version of a server that it has not met since its start.
         secret = server.put("/v1/acl/token", {"Policies": [{"Name": "builtin/global-read-only"}]})["SecretID"]
         cluster.stop()

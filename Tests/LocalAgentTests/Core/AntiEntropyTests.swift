@@ -30,6 +30,16 @@ import Units
         #expect(agent.proposed() == ["answer 1"])
     }
 
+    @Test func aFullSyncComesLessOftenInALargeCluster() {
+        var agent = self.withWeb()
+        #expect(agent.pass(.seconds(120)) == ["read"])
+        var rows = self.rows(agent)
+        rows.intervalFactor = 5
+        #expect(agent.read(rows) == [])
+        #expect(agent.pass(.seconds(299)) == [])
+        #expect(agent.pass(.seconds(301)) == ["read"])
+    }
+
     @Test func aFullSyncComesOnceAMinuteAndPutsRightWhatDiffers() {
         var agent = self.withWeb()
         #expect(agent.pass(.seconds(59)) == [])

@@ -1,4 +1,4 @@
-import Cluster
+import Leases
 import Testing
 import Units
 

@@ -1,0 +1,130 @@
+import AgentConfig
+import Cluster
+import ClusterAPI
+import ConsulGossip
+import ConsulTakeover
+import HTTPAPI
+import LocalAgent
+import Logging
+import Migration
+import NIOCore
+import NIOPosix
+import Synchronization
+import Transport
+import Units
+
+/// Connects what a node needs to take the place of Consul: the files of Consul's agent, its gossip, and the migration.
+final class ConsulSuccession: Sendable {
+    let relay: any Relay
+    /// Nil on a client agent.
+    let migration: ServerMigration?
+    /// Nil unless the machine has moved.
+    let sockets: ListeningSockets?
+    private let folder: ConsulFolder?
+    private let move: ConsulFolder.Move?
+    private let logger: Logger
+    private let tasks: Mutex<[Task<Void, Never>]> = Mutex([])
+
+    init(_ role: Facilities.Role, _ configuration: AgentConfiguration, logger: Logger) throws {
+        self.folder = ConsulFolder(around: configuration.dataDirectory)
+        self.move = try self.folder?.move()
+        self.sockets = self.move == nil ? nil : self.folder.map { ListeningSockets(offeredIn: $0) }
+        self.logger = logger
+        switch role {
+        case .server(let server):
+            let migration: ServerMigration = ServerMigration(
+                cluster: server, sealer: server.sealer, leads: { server.isLeader }, logger: logger)
+            (self.relay, self.migration) = (migration, migration)
+        case .agent(let link):
+            self.relay = AgentMigration(cluster: link, forwarder: link, isExpected: self.move != nil)
+            self.migration = nil
+        }
+    }
+
+    /// Replaces this agent's registrations and stored tokens by those of Consul's, if that one has run last.
+    /// - Returns: true if it has.
+    func takeOver(into store: LocalStore, _ configuration: AgentConfiguration) async throws -> Bool {
+        guard let folder else { return false }
+        let logger: Logger = self.logger
+        let found: Registrations? = try await NIOThreadPool.singleton.runIfActive {
+            guard try folder.needsTakeover() else { return nil }
+            if configuration.keepsTokens { try AccessTokenFile(in: folder.own).write(try folder.tokens()) }
+            return try folder.registrations {
+                logger.warning("a file of Consul is left out", metadata: ["file": "\($0)"])
+            }
+        }
+        guard var found else { return false }
+        found.prolongReports()
+        let settings: LocalAgentSettings = configuration.local
+        // As over the API. Consul may have had another configuration when it stored them.
+        for check in found.checks where check.isScript && !settings.allowsScripts {
+            logger.warning(
+                "a script check of Consul is left out: enable_script_checks is off", metadata: ["check": "\(check.id)"])
+            found.checks.removeAll { $0.id == check.id }
+        }
+        let rows: [StoredRow] = try found.rows(beside: configuration.serviceDefinitions, configuration.checkDefinitions)
+        try await store.apply(try await store.load().map { .remove(kind: $0.kind, id: $0.id) } + rows.map { .put($0) })
+        try await NIOThreadPool.singleton.runIfActive { try folder.noteTakeover() }
+        logger.notice(
+            "took over the services and checks of Consul's agent. Its files stay as they are",
+            metadata: [
+                "services": "\(found.services.count)", "checks": "\(found.checks.count)", "own_files": "\(folder.own)",
+            ])
+        return true
+    }
+
+    func start(_ configuration: AgentConfiguration, group: any EventLoopGroup) async throws {
+        let gossip: Task<Void, Never>? = try await self.standIn(configuration, group)
+        let work: Task<Void, Never> = Task { [self] in
+            await self.migration?.run()
+            await (self.relay as? AgentMigration)?.run {
+                guard let gossip, !gossip.isCancelled else { return }
+                gossip.cancel()
+                try? await NIOThreadPool.singleton.runIfActive { try self.folder?.store(nil) }
+                self.logger.notice("the migration is over: this agent has left Consul's gossip")
+            }
+        }
+        self.tasks.withLock { $0 = [work] + (gossip.map { [$0] } ?? []) }
+    }
+
+    private func standIn(_ configuration: AgentConfiguration, _ group: any EventLoopGroup) async throws -> Task<
+        Void, Never
+    >? {
+        guard let folder, let move, self.migration == nil else { return nil }
+        let standIn: GossipStandIn = GossipStandIn(
+            replacing: move.member, servers: move.servers, wire: try folder.gossipWire(),
+            now: SystemClock.wallTime() / 1_000_000_000, group: group, logger: self.logger)
+        let port: Int = configuration.ports.gossip
+        do {
+            return try await standIn.start(host: configuration.bindAddress, port: port)
+        } catch {
+            throw AgentFailure(
+                "can't listen for Consul's gossip on port \(port): \(SocketFailure.text(error)). Does Consul still run?"
+            )
+        }
+    }
+
+    func stop() { for task in self.tasks.withLock({ $0 }) { task.cancel() } }
+}
+
+/// Joins the cluster as the agent with this configuration, and asks for the migration. It registers nothing, and opens no port.
+/// The agent's start is quick afterwards, because it has its certificate.
+/// - Returns: nil if the cluster has no migration.
+package func migrationPhase(askingAs configuration: AgentConfiguration, logger: Logger) async throws -> MigrationPhase?
+{
+    let failure: Mutex<String?> = Mutex(nil)
+    var settings: AgentLinkSettings = RunningAgent.linkSettings(
+        configuration, try RunningAgent.joinToken(configuration), { reason in failure.withLock { $0 = reason } }, logger
+    )
+    settings.hasCoordinates = false
+    let link: AgentLink = try await AgentLink.start(
+        settings, group: MultiThreadedEventLoopGroup.singleton, logger: logger)
+    do {
+        let phase: MigrationPhase? = try await AgentMigration.phase(at: link, timeout: .seconds(10))
+        await link.stop()
+        return phase
+    } catch {
+        await link.stop()
+        throw AgentFailure(failure.withLock { $0 } ?? "\(error)")
+    }
+}

@@ -1,0 +1,68 @@
+import Backups
+import Cluster
+import ClusterAPI
+import ConsulImport
+import HTTPAPI
+import Logging
+import NIOCore
+import NIOPosix
+import OperatorRoutes
+import Registry
+import SnapshotArchive
+
+/// Saves a server's state, and restores backups of Serai and of Consul.
+struct ServerSnapshots: SnapshotAccess {
+    let server: Server
+    let scheduler: BackupScheduler
+    let logger: Logger
+
+    var scheduled: BackupStatus { self.scheduler.status }
+
+    func save(stale: Bool) async throws(ClusterError) -> SavedSnapshot {
+        let backup = try await self.server.backup(stale: stale)
+        return SavedSnapshot(index: backup.index.rawValue, bytes: BodyStream(next: backup.archive))
+    }
+
+    func read(_ archive: BodyStream) async throws(ClusterError) -> ReadBackup { try await self.open(archive).backup }
+
+    func restore(_ archive: BodyStream) async throws(ClusterError) {
+        try await self.server.restore { () async throws(ClusterError) in
+            let (backup, floor) = try await self.open(archive)
+            for note in backup.imported?.leftOut ?? [] {
+                self.logger.warning(
+                    "the restore leaves out a part of Consul's backup",
+                    metadata: ["what": "\(note.text)", "names": "\(note.names.first.joined(separator: ","))"])
+            }
+            return (backup.state, floor)
+        }
+    }
+
+    private func open(_ archive: BodyStream) async throws(ClusterError) -> (backup: ReadBackup, indexFloor: UInt64) {
+        let content: BackupContent
+        do {
+            content = try await BackupContent(reading: archive.next)
+        } catch let error as ClusterError {
+            throw error
+        } catch {
+            throw Task.isCancelled
+                ? .shuttingDown : .refused(status: 500, text: "the backup could not be read: \(error)")
+        }
+        switch content {
+        case .serai(let pieces):
+            let (state, made) = try await self.server.read(backup: Backup.bytes(of: pieces))
+            return (ReadBackup(state: state, made: made), state.indexFloor)
+        case .consul(let state):
+            let target: Translation.Target = Translation.Target(
+                present: try await self.server.view(.default, timeout: .seconds(10)).registry,
+                sealer: self.server.sealer,
+                datacenter: self.server.identity.datacenter, now: SystemClock.wallTime())
+            let backup: ReadBackup? = try? await NIOThreadPool.singleton.runIfActive {
+                var translation: Translation = Translation(state, for: target)
+                let rows: Registry = translation.restorable()
+                return ReadBackup(state: rows, made: state.made ?? target.now, imported: translation.report)
+            }
+            guard let backup else { throw .shuttingDown }
+            return (backup, state.indexFloor)
+        }
+    }
+}

@@ -1,0 +1,123 @@
+import ConsulRecords
+import JSON
+import MessagePack
+import NIOCore
+import Registry
+import RestorePreview
+import SnapshotArchive
+import Units
+
+/// What a backup of Consul holds. Keys and the catalog are Serai's rows already. The other records wait for `Translation`.
+package struct ConsulState: Sendable {
+    package private(set) var index: UInt64 = 0
+    /// When the backup was made, in nanoseconds since 1970. Nil if it does not say.
+    package private(set) var made: UInt64?
+    package private(set) var catalog: ConsulCatalog = ConsulCatalog()
+    /// Has only keys.
+    package private(set) var keys: Registry = Registry()
+    package private(set) var keyCount: Int = 0
+    /// The bytes of all keys and values.
+    package private(set) var keyBytes: Int = 0
+    package var records: [ConsulRecord.Kind: [JSONValue]] = [:]
+    /// What the reader has left out or noticed.
+    private(set) var notes: ImportReport = ImportReport()
+    private var recordBytes: Int = 0
+
+    /// As JSON, all records but keys and the catalog may have this many bytes. In memory they take several times as many.
+    private static let mostRecordBytes: Int = 256 << 20
+    private static let usualValueBytes: Int = 512 * 1024
+
+    package init() {}
+
+    /// - Parameter seeing: gets each key, which is not kept then.
+    package mutating func take(_ record: ConsulRecord, seeing: ((KVEntry) -> Void)? = nil) throws(DamagedState) {
+        switch record.kind {
+        case .key?: self.take(key: record.value, seeing)
+        case .registration?: self.catalog.take(registration: try record.json)
+        case .tombstone?, .chunks?, .federation?, .freeAddress?, .resource?, .peerRoots?, .peerSecrets?: break
+        case .peering?: self.notes.leftOut.add("Peerings: Serai's clusters stand alone")
+        case let kind?:
+            let json: JSONValue = try record.json
+            if kind == .index, json.text("Key") != "acl-token-bootstrap" { return }
+            self.recordBytes += json.encoded().count
+            guard self.recordBytes <= Self.mostRecordBytes else {
+                throw DamagedState("its tokens, entries and the like have more than \(Self.mostRecordBytes) bytes")
+            }
+            self.records[kind, default: []].append(json)
+        case nil:
+            let what: String = record.type < 64 ? "that this version does not know" : "of Consul Enterprise"
+            self.notes.leftOut.add("Records \(what)", "type \(record.type)")
+        }
+    }
+
+    private mutating func take(key record: PackedValue, _ seeing: ((KVEntry) -> Void)?) {
+        let entry: KVEntry = KVEntry(
+            key: ByteKey(record["Key"].bytes), value: record["Value"].bytes, flags: record["Flags"].number,
+            lockIndex: record["LockIndex"].number, session: record["Session"].text,
+            createIndex: record["CreateIndex"].number, modifyIndex: max(record["ModifyIndex"].number, 1))
+        let scopes: [String] = [record["Namespace"].text, record["Partition"].text]
+        guard !entry.key.isEmpty, scopes.allSatisfy({ $0.isEmpty || $0 == "default" }) else {
+            return self.notes.leftOut.add("Keys of other namespaces, or without a name", entry.key.description)
+        }
+        if entry.value.count > Self.usualValueBytes {
+            self.notes.remarks.add(
+                "Values above 512 KiB. To write them again, raise limits.kv_max_value_size", entry.key.description)
+        }
+        self.keyCount += 1
+        self.keyBytes += entry.key.count + entry.value.count
+        if let seeing { seeing(entry) } else { try? self.keys.load(.kv(entry)) }
+    }
+
+    /// - Parameter description: the archive's `meta.json`.
+    mutating func finish(lastIndex: UInt64, description: [UInt8]?) throws(DamagedState) {
+        let meta: JSONValue = description.flatMap { try? JSONValue.parse($0) } ?? .null
+        self.index = max(lastIndex, meta.number("Index"))
+        guard self.index < Registry.largestIndexFloor / 2 else { throw DamagedState("its index is \(self.index)") }
+        // The id is `TERM-INDEX-MILLISECONDS`.
+        if meta.number("Index") > 0,
+            let milliseconds = meta.text("ID").split(separator: "-").last.flatMap({ UInt64($0) })
+        {
+            self.made = min(milliseconds, 9_000_000_000_000) * 1_000_000
+        }
+    }
+
+    /// All of Serai's indexes are above this. Consul may have gone on after the backup, and clients have seen that.
+    package var indexFloor: UInt64 { self.index + 100_000_000 }
+}
+
+/// A backup of either kind.
+package enum BackupContent: Sendable {
+    case consul(ConsulState)
+    /// The pieces of the SQLite file.
+    case serai(ByteSource)
+
+    /// Reads a backup of Consul to its end, and of Serai's own only the beginning.
+    /// - Parameter seeing: gets each of Consul's keys, which is not kept then.
+    /// - Throws: `ClusterError.refused` for a damaged archive, and the errors of the source.
+    package init(reading archive: @escaping ByteSource, seeing: ((KVEntry) -> Void)? = nil) async throws {
+        let unpacker: Unpacker = Unpacker(archive)
+        var piece: ByteBuffer? = try await unpacker.next()
+        guard let first = piece?.readableBytesView.first, RecordReader.recognizes(first) else {
+            self = .serai(SnapshotPackage.pieces(piece) { try await unpacker.next() })
+            return
+        }
+        var (state, reader, size): (ConsulState, RecordReader, UInt64) = (ConsulState(), RecordReader(), 0)
+        do {
+            while let bytes = piece {
+                size += UInt64(bytes.readableBytes)
+                guard size <= 2 * Registry.largestRestore, state.keyBytes <= Registry.largestRestore else {
+                    throw DamagedState("it holds more than \(Registry.largestRestore) bytes")
+                }
+                for record in try reader.feed(bytes.readableBytesView) { try state.take(record, seeing: seeing) }
+                piece = try await unpacker.next()
+            }
+            for record in try reader.finish() { try state.take(record, seeing: seeing) }
+            let description: [UInt8]? = await unpacker.description
+            if description == nil, await unpacker.isArchive { throw DamagedState("it lacks meta.json or SHA256SUMS") }
+            try state.finish(lastIndex: reader.lastIndex ?? 0, description: description)
+        } catch let error as DamagedState {
+            throw SnapshotPackage.refusal(error.description)
+        }
+        self = .consul(state)
+    }
+}

@@ -1,0 +1,54 @@
+import ClusterAPI
+import ConsulImport
+import HTTPAPI
+import JSON
+import Protocol
+import Synchronization
+import Units
+
+/// A client agent's part in a migration: it sends to its server what Consul must answer. It asks whether there is a migration
+/// when it starts, and when the cluster begins another history, as it does with the first copy.
+package final class AgentMigration: Relay {
+    private let forwarder: any RequestForwarder
+    private let isActive: Atomic<Bool>
+    private let news: (stream: AsyncStream<Void>, continuation: AsyncStream<Void>.Continuation) =
+        AsyncStream.makeStream(bufferingPolicy: .bufferingNewest(1))
+
+    /// - Parameter isExpected: true on a machine that has moved.
+    package init(cluster: any ClusterAccess, forwarder: any RequestForwarder, isExpected: Bool) {
+        self.forwarder = forwarder
+        self.isActive = Atomic(isExpected)
+        cluster.observeHistory { [news = self.news.continuation] in news.yield() }
+        self.news.continuation.yield()
+    }
+
+    package func takes(_ route: Route) -> Bool { self.isActive.load(ordering: .relaxed) && RelayedRoute(route) != nil }
+
+    package func answer(_ request: APIRequest, _ api: HTTPAPI) async throws(APIError) -> APIResponse? { nil }
+
+    /// Nil if the cluster has no migration. Servers of older versions don't know the path.
+    package static func phase(at forwarder: any RequestForwarder, timeout: Nanoseconds) async throws -> MigrationPhase?
+    {
+        let answer: PeerHTTPResponse = try await forwarder.forward(
+            MigrationPath.request("GET", MigrationPath.phase), timeout: timeout)
+        if answer.status == 404 { return nil }
+        guard answer.status == 200 else { throw ConsulFailure(answer.text) }
+        return MigrationPhase(rawValue: try answer.json.text("Phase"))
+    }
+
+    /// Runs until cancelled.
+    /// - Parameter ended: is called when the servers say that Serai is the owner.
+    package func run(ended: () async -> Void) async {
+        for await _ in self.news.stream {
+            repeat {
+                let phase: MigrationPhase?
+                do { phase = try await Self.phase(at: self.forwarder, timeout: .seconds(10)) } catch { continue }
+                self.isActive.store(phase != nil && phase != .finished, ordering: .relaxed)
+                if phase == nil || phase == .finished {
+                    await ended()
+                    break
+                }
+            } while await pause(.seconds(5))
+        }
+    }
+}

@@ -1,0 +1,125 @@
+import ConsulGossip
+import ConsulImport
+import JSON
+import Registry
+import Units
+
+/// A member of Consul's gossip.
+package struct ConsulMember: Sendable, Equatable {
+    package let name: String
+    let address: String
+    let id: String
+    package let isServer: Bool
+    let isAlive: Bool
+    /// True if Serai's agent stands in for Consul's.
+    let hasMoved: Bool
+
+    package init(name: String, address: String, id: String, isServer: Bool, isAlive: Bool, hasMoved: Bool) {
+        (self.name, self.address, self.id) = (name, address, id)
+        (self.isServer, self.isAlive, self.hasMoved) = (isServer, isAlive, hasMoved)
+    }
+}
+
+extension ConsulClient {
+    /// By `ConsulNode.key` of their names.
+    /// - Parameter withLeft: adds those that have left, and that the gossip still remembers.
+    package func members(withLeft: Bool = false) async throws(ConsulFailure) -> [ByteKey: ConsulMember] {
+        var members: [ByteKey: ConsulMember] = [:]
+        let (alive, left): (UInt64, UInt64) = (1, 3)
+        for row in try await self.json("/v1/agent/members").elements where withLeft || row.number("Status") != left {
+            let tags: JSONValue = row[field: "Tags"]
+            members[ConsulNode.key(row.text("Name"))] = ConsulMember(
+                name: row.text("Name"), address: row.text("Addr"), id: tags.text("id"),
+                isServer: tags.text("role") == "consul", isAlive: row.number("Status") == alive,
+                hasMoved: !tags.text(GossipState.movedTag).isEmpty)
+        }
+        guard members.values.contains(where: \.isServer) else { throw ConsulFailure("Consul's members have no server") }
+        return members
+    }
+}
+
+/// How a Consul cluster is set up.
+package struct ConsulFacts: Sendable {
+    package private(set) var version: String = ""
+    package private(set) var datacenter: String = ""
+    /// `allow` or `deny`. Nil without access control.
+    package private(set) var defaultPolicy: String?
+    /// For calls that no intention matches.
+    package private(set) var defaultIntention: String = "allow"
+    package private(set) var members: [ByteKey: ConsulMember] = [:]
+    /// What a migration can't begin with.
+    package private(set) var obstacles: [String] = []
+    package private(set) var remarks: [String] = []
+
+    /// Below this, the blocking queries of a few dozen machines use up the connections.
+    private static let enoughConnections: UInt64 = 2000
+
+    package init(of client: ConsulClient) async throws(ConsulFailure) {
+        let hasAccessControl: Bool = try await client.demandAllRights()
+        for address in client.addresses {
+            let own: JSONValue = try await ConsulClient(addresses: [address], access: client.access).json(
+                "/v1/agent/self")
+            self.take(own, at: address, hasAccessControl: hasAccessControl)
+        }
+        self.members = try await client.members()
+        let servers: Int = self.members.values.count(where: \.isServer)
+        if client.addresses.count < min(servers, 2) {
+            self.remarks.append(
+                "Moved machines depend on this one address. Repeat -consul for each of the \(servers) servers")
+        }
+        let others: [String] = try await client.json("/v1/catalog/datacenters").elements.compactMap(\.text)
+            .filter { $0 != self.datacenter }
+        if !others.isEmpty {
+            self.remarks.append("Serai has one datacenter. Moved machines lose their way to: \(listing(others))")
+        }
+    }
+
+    private mutating func take(_ own: JSONValue, at address: String, hasAccessControl: Bool) {
+        let (config, details): (JSONValue, JSONValue) = (own[field: "Config"], own[field: "DebugConfig"])
+        if config.text("Revision") == "serai" {
+            self.obstacles.append("\(address) is Serai. Name a server of Consul")
+        } else if !config.flag("Server") {
+            self.obstacles.append("\(address) is a client agent, which will move. Name a server of Consul")
+        } else if !self.datacenter.isEmpty, config.text("Datacenter") != self.datacenter {
+            self.obstacles.append("\(address) is in another datacenter than \(self.datacenter)")
+        }
+        (self.version, self.datacenter) = (config.text("Version"), config.text("Datacenter"))
+        // Consul 1.11 has moved the setting.
+        let policy: String =
+            details.text("ACLDefaultPolicy") + details[field: "ACLResolverSettings"].text("ACLDefaultPolicy")
+        self.defaultPolicy = hasAccessControl ? policy : nil
+        let intention: String = details.text("DefaultIntentionPolicy")
+        self.defaultIntention = intention.isEmpty ? self.defaultPolicy ?? "allow" : intention
+        let connections: UInt64 = details.number("HTTPMaxConnsPerClient")
+        if (1..<Self.enoughConnections).contains(connections) {
+            self.remarks.append(
+                "\(address) takes \(connections) connections from one address, and each blocking query of a moved machine "
+                    + "needs one. Raise limits.http_max_conns_per_client there to 10000, and run consul reload")
+        }
+    }
+
+    /// The settings of Serai's servers that must be as in Consul.
+    package var settings: [String] {
+        Self.settings(datacenter: self.datacenter, policy: self.defaultPolicy, intention: self.defaultIntention)
+    }
+
+    static func settings(datacenter: String, policy: String?, intention: String) -> [String] {
+        let access: [String] =
+            policy.map { ["acl.enabled = true", "acl.default_policy = \"\($0)\""] } ?? []
+        return ["datacenter = \"\(datacenter)\""] + (access.isEmpty ? ["acl.enabled = false"] : access)
+            + ["default_intention_policy = \"\(intention)\""]
+    }
+}
+
+extension Translation {
+    /// Nil if the proxies of both sides will accept each other, or if there are none.
+    package var meshObstacle: String? {
+        let hasProxies: Bool = self.state.catalog.nodes.values.contains { node in
+            node.services.values.contains { !$0.kind.isEmpty || !$0.connectJSON.isEmpty }
+        }
+        guard self.replacesAuthority, hasProxies else { return nil }
+        return
+            "Serai can't sign with the key of Consul's CA, so proxies of both sides would refuse each other. Change to the "
+            + "provider consul with an EC key of 256 bits first: consul connect ca set-config"
+    }
+}

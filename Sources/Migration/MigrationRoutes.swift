@@ -1,0 +1,199 @@
+import AccessPolicy
+import ClusterAPI
+import ConsulImport
+import FoundationEssentials
+import HTTPAPI
+import JSON
+import MeshPolicy
+import NIOCore
+import NIOPosix
+import PreparedQueries
+import Protocol
+import Registry
+import Synchronization
+import Units
+
+/// The routes of `serai migrate`, and those at which nodes ask servers about a migration.
+package struct MigrationRoutes: Sendable {
+    /// Nil on a client agent, which forwards these requests.
+    private let migration: ServerMigration?
+
+    package init(_ migration: ServerMigration?) { self.migration = migration }
+
+    package var all: [Route] {
+        [
+            Route(.get, "/v1/operator/migration", self.status, of: .operator, needs: .single(.read, .operator)),
+            Route(.put, "/v1/operator/migration", self.start, of: .operator, needs: .single(.write, .acl)),
+            Route(.put, "/v1/operator/migration/finish", self.finish, of: .operator, needs: .single(.write, .acl)),
+            Route(.get, MigrationPath.phase, self.phase, of: .status, needs: .free, audit: .internalCall),
+            self.forServers(MigrationPath.copy) { migration, _ in
+                await migration.state.withLock { $0.mirror }?.catchUp(within: .seconds(4))
+                return true
+            },
+            self.forServers(MigrationPath.writes) { migration, _ in await migration.passedWrites() },
+            self.forServers(MigrationPath.status) { await $0.status(isFresh: $1.query.has("fresh")) },
+        ]
+    }
+
+    private var server: ServerMigration {
+        get throws(APIError) {
+            guard let migration else { throw APIError(ClusterError.notAServer) }
+            return migration
+        }
+    }
+
+    private func forServers(
+        _ path: StaticString, _ answer: @escaping @Sendable (ServerMigration, APIRequest) async -> any Encodable
+    ) -> Route {
+        let handler: Route.Handler = { api, request async throws(APIError) in
+            let status: PeerRaftStatus? = request.isFromAgent ? try? await api.server.raftStatus() : nil
+            let members: [PeerMember] = status.map { $0.configuration.voters + $0.configuration.learners } ?? []
+            guard members.contains(where: { NodeID($0.id).uuid == request.originID }) else {
+                throw APIError(403, "only servers can use this route")
+            }
+            return Self.answer(await answer(try self.server, request))
+        }
+        return Route(
+            .put, path, handler, of: .status, needs: .agents, answeredBy: .thisNodeAlsoForAgents, audit: .internalCall)
+    }
+
+    private static func answer(_ value: some Encodable) -> APIResponse {
+        let encoder: JSONEncoder = JSONEncoder()
+        encoder.outputFormatting = [.sortedKeys, .withoutEscapingSlashes]
+        return APIResponse(content: .json, body: ByteBuffer(bytes: (try? encoder.encode(value)) ?? Data()))
+    }
+
+    private static func body<Body: Decodable>(_ request: APIRequest) throws(APIError) -> Body {
+        guard let body = try? JSONDecoder().decode(Body.self, from: Data(request.body.readableBytesView)) else {
+            throw APIError(400, "Request decode failed: use the command serai migrate of the servers' version")
+        }
+        return body
+    }
+
+    /// It says no more than the answers of other routes do.
+    private func phase(_ api: HTTPAPI, _ request: APIRequest) async throws(APIError) -> APIResponse {
+        // A server that lags may not know of the start yet. An agent would then stop standing in for Consul's.
+        let record: MigrationRecord? = MigrationRecord(in: try await api.view(.default).registry)
+        return Self.answer([
+            "Phase": record?.phase.rawValue ?? "none", "Finish": record?.finish == nil ? "none" : "asked",
+        ])
+    }
+
+    private func status(_ api: HTTPAPI, _ request: APIRequest) async throws(APIError) -> APIResponse {
+        _ = try await api.view(.default)
+        let isFresh: Bool = request.query.has("fresh")
+        let question: PeerHTTPRequest = MigrationPath.request("PUT", MigrationPath.status, isFresh ? "?fresh" : "")
+        if let answer = try await self.server.askLeader(question, timeout: .seconds(8)), answer.status == 200 {
+            return api.decode(answer)
+        }
+        return Self.answer(try await self.server.status(isFresh: isFresh))
+    }
+
+    private func finish(_ api: HTTPAPI, _ request: APIRequest) async throws(APIError) -> APIResponse {
+        let wish: FinishRequest = try Self.body(request)
+        guard (100...600_000).contains(wish.pauseMilliseconds), wish.watchMilliseconds <= 3_600_000 else {
+            throw APIError(400, "the pause must be from 100ms to 10m, and the watch at most 1h")
+        }
+        guard let record = MigrationRecord(in: try await api.view(.default).registry) else {
+            throw APIError(409, "there is no migration: begin one with serai migrate start")
+        }
+        // Whoever asks while one is under way waits for that one.
+        guard record.phase == .following, record.finish == nil else { return Self.answer(record.finish ?? wish) }
+        var next: MigrationRecord = record
+        (next.finish, next.outcome, next.attempts) = (wish, nil, 0)
+        try await Self.store(next, over: record.modifyIndex, api, request)
+        return Self.answer(wish)
+    }
+
+    private static func store(_ record: MigrationRecord, over index: UInt64, _ api: HTTPAPI, _ request: APIRequest)
+        async throws(APIError)
+    {
+        let isWritten: Bool = try await api.write(request, needs: nil) { documents throws(ClusterError) in
+            try await documents.prepareServers(for: Registry.copiesLevel)
+            return try await documents.put(record.document, ifModifiedAt: index)
+        }
+        if !isWritten { throw APIError(409, "the migration has changed meanwhile: try again") }
+    }
+
+    /// Begins a migration, or gives the running one other addresses and another token.
+    private func start(_ api: HTTPAPI, _ request: APIRequest) async throws(APIError) -> APIResponse {
+        let wish: StartRequest = try Self.body(request)
+        let registry: Registry = try await api.view(.default).registry
+        var record: MigrationRecord = MigrationRecord(in: registry) ?? MigrationRecord()
+        guard record.phase == .following else {
+            throw APIError(
+                409, record.phase == .finished ? "the migration is finished" : "the migration is being finished")
+        }
+        let facts: ConsulFacts
+        do throws(ConsulFailure) {
+            facts = try await ConsulFacts(of: try ConsulClient(addresses: wish.addresses, access: wish.access))
+        } catch {
+            throw APIError(400, "on Serai's server \(api.cluster.identity.nodeName): \(error)")
+        }
+        let obstacles: [String] = facts.obstacles + Self.obstacles(facts, registry, api, isNew: record.modifyIndex == 0)
+        guard obstacles.isEmpty else { throw APIError(409, obstacles.joined(separator: "\n")) }
+        record.addresses = wish.addresses
+        do { record.sealedAccess = try wish.access.sealed(try api.server.tokenSecrets) } catch {
+            throw APIError(500, "\(error)")
+        }
+        try await Self.store(record, over: MigrationRecord.found(in: registry).value?.modifyIndex ?? 0, api, request)
+        return .empty
+    }
+
+    private static func obstacles(_ facts: ConsulFacts, _ registry: Registry, _ api: HTTPAPI, isNew: Bool) -> [String] {
+        var found: [String] = []
+        let policy: String? = api.callers.isEnabled ? api.defaultPolicy : nil
+        let own: [String] = ConsulFacts.settings(
+            datacenter: api.cluster.identity.datacenter, policy: policy,
+            intention: api.settings.intentionFallback.rawValue)
+        let lacking: [String] = facts.settings.filter { !own.contains($0) }
+        if !lacking.isEmpty {
+            found.append("Serai's servers need Consul's settings: \(lacking.joined(separator: ", "))")
+        }
+        guard isNew else { return found }
+        let nodes: [Node] = registry.allNodes().value
+        let twins: [String] = nodes.map(\.name).filter { facts.members[ConsulNode.key($0)] != nil }
+        if !twins.isEmpty {
+            found.append("Both clusters have nodes with these names: \(listing(twins)). Rename those of Serai")
+        }
+        let kinds: [String] = ConfigEntry.Kind.allCases.map(\.rawValue) + [PreparedQuery.kind]
+        let counts: [(String, Int)] = [
+            ("keys", registry.kvCount), ("sessions", registry.allSessions().value.count),
+            ("config entries or queries", kinds.reduce(0) { $0 + registry.documents($1).value.count }),
+            ("nodes without an agent", nodes.count { registry.check(Registry.agentCheckID, onNode: $0.name) == nil }),
+        ]
+        let rows: [String] = counts.filter { $0.1 > 0 }.map { "\($0.0): \($0.1)" }
+        if !rows.isEmpty {
+            found.append(
+                "Consul's data would replace what Serai has (\(rows.joined(separator: ", "))). Begin with a new cluster"
+            )
+        }
+        return found
+    }
+}
+
+extension ServerMigration {
+    /// Only the leader knows all of it.
+    /// - Parameter isFresh: copies first, so that the comparison is that of this moment.
+    fileprivate func status(isFresh: Bool) async -> MigrationStatus {
+        let mirror: Mirror? = self.state.withLock { $0.mirror }
+        if isFresh { await mirror?.catchUp(within: .seconds(4)) }
+        var status: MigrationStatus = MigrationStatus()
+        guard let record = self.cluster.currentView?.reading({ MigrationRecord(in: $0) }) else { return status }
+        (status.phase, status.addresses) = (record.phase, record.addresses)
+        (status.finish, status.outcome) = (record.finish, record.outcome)
+        if record.phase == .finished {
+            status.comparisons = record.outcome?.comparisons ?? []
+            return status
+        }
+        do { _ = try self.client(for: record) } catch { status.troubles = ["\(error). Run serai migrate start again"] }
+        guard let mirror else { return status }
+        let base: MigrationStatus = status
+        let described: MigrationStatus? = try? await NIOThreadPool.singleton.runIfActive {
+            var status: MigrationStatus = base
+            mirror.describe(in: &status)
+            return status
+        }
+        return described ?? base
+    }
+}

@@ -1,0 +1,268 @@
+import Certificates
+import ClusterAPI
+import ConsulImport
+import JSON
+import Logging
+import MeshPolicy
+import NIOPosix
+import Protocol
+import Registry
+import RestorePreview
+import Synchronization
+import Units
+
+/// The leader's work while Consul owns the data. Keys, sessions and documents come from Consul's backups, because only they
+/// have the secrets. The catalog changes too often for that: `Mirror+Catalog.swift` follows it by a blocking query.
+final class Mirror: Sendable {
+    struct State {
+        /// Rises when a copy is wanted. `copied` follows when one that began afterwards has ended.
+        var wanted: UInt64 = 1
+        var copied: UInt64 = 0
+        /// When the last complete copy began.
+        var copiedAt: Instant?
+        var comparisons: [Comparison] = []
+        var report: ImportReport?
+        var consulIndex: UInt64 = 0
+
+        var catalog: ConsulCatalog?
+        var members: [ByteKey: ConsulMember]?
+        /// Rises with each change of these two.
+        var version: UInt64 = 0
+        var catalogAt: Instant?
+        var plan: CatalogPlan?
+
+        var activity: String = ""
+        /// By the part that has them.
+        var troubles: [String: String] = [:]
+    }
+
+    let cluster: any ServerAccess
+    let client: ConsulClient
+    let logger: Logger
+    let state: Mutex<State> = Mutex(State())
+    /// Asks all servers what they have passed on to Consul. They answer when none of these writes is under way.
+    let passedWrites: @Sendable (_ timeout: Nanoseconds) async -> PassedWrites
+    private let sealer: Sealer
+
+    /// Nobody reads the mirror's keys while Consul answers, so they may be this old.
+    private static let longestPause: Nanoseconds = .seconds(30)
+
+    init(
+        cluster: any ServerAccess, sealer: Sealer, client: ConsulClient, logger: Logger,
+        passedWrites: @escaping @Sendable (Nanoseconds) async -> PassedWrites
+    ) {
+        (self.cluster, self.sealer, self.client, self.logger) = (cluster, sealer, client, logger)
+        self.passedWrites = passedWrites
+    }
+
+    /// Runs until cancelled.
+    func run() async {
+        let access: [String] = ["tokens", "policies", "roles", "auth-methods", "binding-rules"].map { "/v1/acl/\($0)" }
+        let entries: [String] = ConfigEntry.Kind.allCases.map { "/v1/config/\($0.rawValue)" }
+        await withDiscardingTaskGroup { group in
+            for path in access + entries + ["/v1/connect/intentions", "/v1/connect/ca/roots", "/v1/query"] {
+                group.addTask { await self.watch(path) }
+            }
+            group.addTask { await self.followCatalog() }
+            group.addTask { await self.followMembers() }
+            group.addTask { await self.reconcileCatalogs() }
+            await self.copyRecords()
+        }
+    }
+
+    /// Returns when a copy that has begun after this call is in the log, or after `time`.
+    func catchUp(within time: Nanoseconds) async {
+        let (wanted, end): (UInt64, Instant) = (self.askForCopy(), SystemClock.now() + time)
+        while self.state.withLock({ $0.copied }) < wanted, SystemClock.now() < end, await pause(.milliseconds(20)) {}
+    }
+
+    @discardableResult
+    func askForCopy() -> UInt64 {
+        self.state.withLock { state in
+            state.wanted += 1
+            return state.wanted
+        }
+    }
+
+    /// Logs a trouble when it begins and when it ends.
+    func note(_ part: String, _ trouble: (any Error)?) {
+        if Task.isCancelled { return }
+        let text: String? = trouble.map { "\($0)" }
+        let before: String? = self.state.withLock { exchange(&$0.troubles[part], with: text) }
+        if let text, before == nil {
+            self.logger.warning("the migration can't \(part)", metadata: ["reason": "\(text)"])
+        } else if text == nil, before != nil {
+            self.logger.notice("the migration can \(part) again")
+        }
+    }
+
+    private func watch(_ path: String) async {
+        var index: UInt64 = 0
+        repeat {
+            do throws(ConsulFailure) {
+                let found: UInt64 = max(try await self.client.wait(for: path, after: index, seconds: 60).index, 1)
+                if found != index { self.askForCopy() }
+                index = found
+            } catch {
+                // This version of Consul may not have the list.
+                let isMissing: Bool =
+                    [400, 401, 404].contains(error.status) || error.description.contains("invalid config")
+                _ = await pause(.seconds(isMissing ? 300 : 2))
+            }
+        } while await pause(.milliseconds(100))
+    }
+
+    // MARK: - Keys, sessions and documents
+
+    private func copyRecords() async {
+        var (earliest, latest): (Instant, Instant) = (.start, .start)
+        while await pause(.milliseconds(20)) {
+            guard let registry = self.cluster.currentView?.registry, let record = MigrationRecord(in: registry),
+                record.phase != .finished
+            else { continue }
+            let began: Instant = SystemClock.now()
+            let isWanted: Bool = self.state.withLock { $0.wanted > $0.copied }
+            guard record.finish != nil || began >= (isWanted ? earliest : latest) else { continue }
+            do {
+                if record.finish != nil { try await self.finish() } else { try await self.copy() }
+                self.note("copy Consul's records", nil)
+                // A backup is work for Consul's leader. It gets four times as long to rest.
+                let spent: UInt64 = record.finish == nil ? SystemClock.now().since(began).rawValue : 0
+                earliest = SystemClock.now() + max(Nanoseconds(4 * spent), .milliseconds(100))
+                latest = SystemClock.now() + max(Nanoseconds(20 * spent), Self.longestPause)
+            } catch {
+                self.note("copy Consul's records", error is Outdated ? nil : error)
+                _ = await pause(error is Outdated ? .milliseconds(50) : .seconds(2))
+                (earliest, latest) = (.start, .start)
+            }
+            self.state.withLock { $0.activity = "" }
+        }
+    }
+
+    /// The record has changed during a copy.
+    struct Outdated: Error {}
+
+    /// The newest record with its state.
+    func newest() async throws -> (record: MigrationRecord, registry: Registry) {
+        let registry: Registry = try await self.cluster.view(.default, timeout: .seconds(10)).registry
+        guard let record = MigrationRecord(in: registry), record.phase != .finished else { throw Outdated() }
+        return (record, registry)
+    }
+
+    /// Makes the mirror equal to Consul's present state.
+    @discardableResult
+    func copy() async throws -> Translation {
+        let (wanted, began): (UInt64, Instant) = (self.state.withLock { $0.wanted }, SystemClock.now())
+        var record: MigrationRecord = try await self.newest().record
+        guard record.phase == .following else { throw Outdated() }
+        let translation: Translation = try await self.translation(&record)
+        let comparisons: [Comparison] = try await self.write(record) { _ in translation.mirrored }
+        let known: [ImportReport.Note] = self.state.withLock { $0.report?.leftOut } ?? []
+        for note in translation.report.leftOut where !known.contains(note) {
+            self.logger.warning(
+                "the migration leaves out records of Consul, so moved machines lack them",
+                metadata: ["which": "\(note.text)", "names": "\(listing(note.names.first))"])
+        }
+        self.note("share the mesh's CA", translation.meshObstacle.map { ConsulFailure($0) })
+        self.state.withLock { state in
+            (state.copied, state.copiedAt, state.comparisons) = (wanted, began, comparisons)
+            (state.report, state.consulIndex) = (translation.report, translation.state.index)
+        }
+        return translation
+    }
+
+    /// Reads Consul's state, and lifts Serai's indexes above it if they are not.
+    func translation(_ record: inout MigrationRecord) async throws -> Translation {
+        let bytes: Atomic<Int> = Atomic(0)
+        let state: ConsulState = try await self.client.state(seeing: nil) { [self] count in
+            let total: Int = bytes.add(count, ordering: .relaxed).newValue
+            if total > 1 << 20 { self.state.withLock { $0.activity = "reading Consul's backup: \(total >> 20) MiB" } }
+        }
+        guard state.index >= max(record.consulIndex, self.state.withLock { $0.consulIndex }) else {
+            throw ConsulFailure(
+                "Consul's index has gone back to \(state.index): another cluster answers at its address")
+        }
+        // Consul may go on for a while without a copy.
+        if state.index + 10_000_000 >= record.indexFloor {
+            var raised: MigrationRecord = record
+            (raised.indexFloor, raised.consulIndex) = (state.indexFloor, state.index)
+            var copy: LogCopy = LogCopy()
+            (copy.indexFloor, copy.commands) = (state.indexFloor, [DocumentStore.putting(raised.document)])
+            raised.modifyIndex = try await self.propose(copy, record).index
+            record = raised
+        }
+        let target: Translation.Target = Translation.Target(
+            present: try await self.newest().registry, sealer: self.sealer,
+            datacenter: self.cluster.identity.datacenter,
+            now: SystemClock.wallTime())
+        return try await NIOThreadPool.singleton.runIfActive { Translation(state, for: target) }
+    }
+
+    /// Writes the difference, and compares both sides afterwards.
+    /// - Parameter rows: makes the wanted rows from the present state.
+    func write(
+        _ record: MigrationRecord, rows: @escaping @Sendable (Registry) -> Registry
+    ) async throws -> [Comparison] {
+        let present: Registry = try await self.newest().registry
+        let (wanted, copies): (Registry, [LogCopy]) = try await NIOThreadPool.singleton.runIfActive {
+            let wanted: Registry = rows(present)
+            return (wanted, RowCopy(from: present, to: wanted).copies)
+        }
+        for (place, copy) in copies.enumerated() {
+            if copies.count > 8 {
+                self.state.withLock { $0.activity = "writing the copy: \(100 * place / copies.count) %" }
+            }
+            try await self.propose(copy, record)
+        }
+        let result: Registry = try await self.newest().registry
+        return try await NIOThreadPool.singleton.runIfActive { Comparison.ofRecords(consul: wanted, serai: result) }
+    }
+
+    /// - Throws: `Outdated` if a condition of the copy does not hold.
+    @discardableResult
+    func propose(_ copy: LogCopy, _ record: MigrationRecord) async throws -> LogResult {
+        var command: LogCommand = LogCommand()
+        command.copy = copy
+        command.copy.conditions.append(record.unchanged)
+        let result: LogResult = try await self.cluster.propose(
+            command, identity: MigrationRecord.kind, timeout: .seconds(30))
+        if case .ok? = result.kind { throw Outdated() }
+        if case .failure(let failure)? = result.kind { throw ConsulFailure("Serai refuses the copy: \(failure.text)") }
+        return result
+    }
+
+    func describe(in status: inout MigrationStatus) {
+        let (state, now): (State, Instant) = (self.state.withLock { $0 }, SystemClock.now())
+        status.catalogAgeMilliseconds = state.catalogAt.map { now.since($0).rawValue / 1_000_000 }
+        status.recordsAgeMilliseconds = state.copiedAt.map { now.since($0).rawValue / 1_000_000 }
+        status.comparisons = state.comparisons + (state.plan?.comparisons(of: [.consul, .serai, .undecided]) ?? [])
+        (status.report, status.activity) = (state.report, state.activity)
+        status.troubles = state.troubles.map { "can't \($0.key): \($0.value)" }.sorted()
+        guard let plan = state.plan else { return }
+        let lost: [String] = (state.members ?? [:]).values.filter { member in
+            member.hasMoved && !member.isAlive
+                && plan.serai.check(Registry.agentCheckID, onNode: member.name)?.status == .passing
+        }.map(\.name)
+        if !lost.isEmpty {
+            status.troubles.append(
+                "can't keep \(listing(lost)) in Consul's gossip, so sessions fail there. The agent's log says why")
+        }
+        for (key, owner) in plan.owners.sorted(by: { $0.key < $1.key }) {
+            if owner == .serai, let node = plan.serai.node(named: key.description).value {
+                status.machines.append(
+                    .init(
+                        name: node.name, address: node.address, agent: "serai",
+                        isServer: plan.serai.instance("consul", onNode: node.name) != nil,
+                        isAlive: plan.serai.check(Registry.agentCheckID, onNode: node.name)?.status == .passing))
+            } else if let member = state.members?[key] {
+                status.machines.append(
+                    .init(
+                        name: member.name, address: member.address, agent: member.hasMoved ? "serai" : "consul",
+                        isServer: member.isServer, isAlive: member.isAlive))
+            }
+        }
+    }
+}
+
+/// - Returns: false if the task is cancelled.
+func pause(_ time: Nanoseconds) async -> Bool { (try? await Task.sleep(nanoseconds: time.rawValue)) != nil }

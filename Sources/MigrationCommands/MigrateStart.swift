@@ -1,0 +1,62 @@
+import APIClient
+import ArgumentParser
+import Migration
+import Terminal
+
+struct MigrateStart: AsyncParsableCommand {
+    static let configuration: CommandConfiguration = CommandConfiguration(
+        commandName: "start", abstract: "Lets a new Serai cluster follow a running Consul",
+        discussion: """
+            Returns when Serai has a copy of everything. From then on, Consul's tokens count in Serai, and Serai's own are gone. \
+            Run it again to change the addresses or the token.
+            """)
+    @OptionGroup(title: "Consul") var consul: ConsulOptions
+    @OptionGroup(title: "HTTP API") var api: APIOptions
+
+    func run() async throws {
+        let client: APIClient = try self.api.client()
+        let request: StartRequest = try self.consul.request(token: client.token)
+        let findings: Findings = try await Findings(request)
+        if self.api.format == .pretty || !findings.obstacles.isEmpty {
+            Output.error(findings.lines.joined(separator: "\n") + "\n")
+        }
+        guard findings.obstacles.isEmpty else { throw CommandFailure("Error! The migration has not begun.") }
+        _ = try await client.demand(
+            .PUT, APIClient.migration, body: try JSONText.body(request), failing: "Error starting the migration")
+        let status: MigrationStatus = try await self.firstCopy(client, consulToken: request.access.token)
+        Output.line(
+            self.api.format == .json
+                ? try JSONText.of(status)
+                : "Serai follows Consul now, and Consul's tokens count on both sides.\n"
+                    + "Run \(Invocation.programName) migrate node on each machine with a client agent.")
+    }
+
+    /// The copy replaces the tokens, so the operator's may end while this waits.
+    private func firstCopy(_ client: APIClient, consulToken: String) async throws -> MigrationStatus {
+        var other: APIClient = client
+        other.token = consulToken
+        var troubledSince: ContinuousClock.Instant = .now
+        defer { Progress.show("") }
+        while true {
+            var trouble: String?
+            do {
+                let status: MigrationStatus =
+                    if let own = try? await client.migrationStatus() { own } else { try await other.migrationStatus() }
+                if status.recordsAgeMilliseconds != nil, !status.machines.isEmpty, status.troubles.isEmpty {
+                    return try await other.migrationStatus(isFresh: true)
+                }
+                Progress.show("Serai copies Consul" + (status.activity.isEmpty ? "" : ": \(status.activity)"))
+                trouble = status.troubles.first
+            } catch {
+                trouble = "\(error)"
+            }
+            if trouble == nil { troubledSince = .now }
+            if let trouble, troubledSince.duration(to: .now) > .seconds(15) {
+                throw CommandFailure(
+                    "Error! The first copy is not complete: \(Output.harmless(trouble))\n"
+                        + "Serai goes on trying. Follow it with \(Invocation.programName) migrate status.")
+            }
+            try await Task.sleep(for: .milliseconds(200))
+        }
+    }
+}

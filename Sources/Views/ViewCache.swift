@@ -1,0 +1,153 @@
+import ClusterAPI
+import Registry
+import Units
+
+/// What a server keeps for the views of its agents: the newest rows of each topic, and the differences from earlier
+/// versions. Many agents follow the same topics, so the server reads each topic and computes each difference only once.
+package actor ViewCache {
+    package struct Settings: Sendable {
+        /// The maximum numbers of topics, and of rows in all versions.
+        package var topicsMax = 65_536
+        package var rowsMax = 4_000_000
+        /// The number of earlier versions that a difference can start from. An agent with an even older version gets all rows.
+        package var versionsMax = 4
+        /// The same for a busy topic.
+        package var busyVersionsMax: Int = 64
+        /// The maximum size of an encoded difference. It must fit into one frame.
+        package var differenceBytesMax = 12 << 20
+        package init() {}
+    }
+
+    package struct Version: Sendable {
+        package var part: RegistryPart
+        package var digest: [UInt8]
+    }
+
+    private struct Entry {
+        /// The newest version is current as long as this mark is unchanged.
+        var mark: [UInt128]
+        var newest: Version
+        var older: [Version] = []
+        /// Differences to the newest version, by the digest of the version that they start from. Nil if the difference
+        /// is too large.
+        var differences: [[UInt8]: [UInt8]?] = [:]
+        var lastUse: UInt64
+        /// How many differences were sent in the newest round that had any, and in the one before.
+        var sent: (round: UInt64, count: Int, before: Int) = (0, 0, 0)
+        /// The topic is busy before this round. That lasts a while, because a server that is slow sends few differences.
+        var quietRound: UInt64 = 0
+
+        var rows: Int { self.older.reduce(self.newest.part.rowCount) { $0 + $1.part.rowCount } }
+    }
+
+    private let settings: Settings
+    private var entries: [ViewTopic: Entry] = [:]
+    package private(set) var rows = 0
+    private var uses: UInt64 = 0
+    private var presentRound: UInt64 = 0
+    /// The state from which busy topics are answered in this round.
+    private var shared: (view: ReadView, taken: Instant)?
+
+    /// In nanoseconds.
+    private static let round: UInt64 = 250_000_000
+
+    package init(settings: Settings = Settings()) { self.settings = settings }
+
+    /// The followers of a busy topic get its changes in rounds. One difference then serves them all, and has many changes.
+    /// - Returns: the time until the next round. Nil if the topic is not busy.
+    package func pause(of topic: ViewTopic, at now: Instant) -> Nanoseconds? {
+        self.advance(to: now)
+        guard self.presentRound < self.entries[topic]?.quietRound ?? 0 else { return nil }
+        return Nanoseconds(Self.round - now.rawValue % Self.round)
+    }
+
+    /// The first state that was offered in this round. With the newest one, each change would make a version, and slow
+    /// followers would soon need all rows.
+    package func stateOfRound(offering view: ReadView, at now: Instant) -> ReadView {
+        self.advance(to: now)
+        var (first, taken): (ReadView, Instant) = self.shared ?? (view, now)
+        self.shared = (first, taken)
+        first.lastContact = first.lastContact + now.since(taken)
+        return first
+    }
+
+    private func advance(to now: Instant) {
+        let round: UInt64 = now.rawValue / Self.round
+        if round > self.presentRound { (self.presentRound, self.shared) = (round, nil) }
+    }
+
+    /// The topic's version in this state or in a later one.
+    package func version(of topic: ViewTopic, in registry: Registry) -> Version {
+        self.uses += 1
+        let mark = registry.mark(of: topic)
+        if var entry = self.entries[topic] {
+            entry.lastUse = self.uses
+            let isBusy: Bool = self.presentRound < entry.quietRound
+            while !isBusy, entry.older.count > self.settings.versionsMax {
+                self.rows -= entry.older.removeFirst().part.rowCount
+            }
+            if entry.newest.part.appliedIndex >= registry.appliedIndex || entry.mark == mark {
+                self.entries[topic] = entry
+                return entry.newest
+            }
+            self.rows -= entry.rows
+            let part = registry.part(topic)
+            let digest = part.digest
+            if digest != entry.newest.digest {
+                // One large topic must not push all others out.
+                let busy: Int = min(self.settings.busyVersionsMax, self.settings.rowsMax / 8 / max(1, part.rowCount))
+                let most: Int = max(isBusy ? busy : 0, self.settings.versionsMax)
+                entry.older.append(entry.newest)
+                entry.older.removeFirst(max(0, entry.older.count - most))
+            }
+            entry.newest = Version(part: part, digest: digest)
+            entry.mark = mark
+            entry.differences = [:]
+            self.keep(entry, topic)
+            return entry.newest
+        }
+        let part = registry.part(topic)
+        let version = Version(part: part, digest: part.digest)
+        self.keep(Entry(mark: mark, newest: version, lastUse: self.uses), topic)
+        return version
+    }
+
+    /// The difference from the rows with this digest to `version`. It contains all rows if the digest is no longer
+    /// known. Nil if it is too large for an agent.
+    package func difference(to version: Version, of topic: ViewTopic, from digest: [UInt8], at now: Instant = .start)
+        -> [UInt8]?
+    {
+        // A new index alone does not count. In the pause there would be another one, and the topic would stay busy.
+        if digest != version.digest, let sent = self.entries[topic]?.sent {
+            let round: UInt64 = now.rawValue / Self.round
+            self.entries[topic]?.sent =
+                round <= sent.round
+                ? (sent.round, sent.count + 1, sent.before) : (round, 1, round == sent.round + 1 ? sent.count : 0)
+            if round <= sent.round + 1, sent.count + sent.before >= 64 { self.entries[topic]?.quietRound = round + 40 }
+        }
+        let entry = self.entries[topic]
+        let isNewest =
+            entry?.newest.digest == version.digest
+            && entry?.newest.part.appliedIndex == version.part.appliedIndex
+        let known = (entry.map { [$0.newest] } ?? []) + (entry?.older ?? [])
+        let older = digest.isEmpty ? nil : known.first { $0.digest == digest }
+        let name = older == nil ? [] : digest
+        if isNewest, let made = entry?.differences[name] { return made }
+        let made = version.part.difference(from: older?.part, bytesMax: self.settings.differenceBytesMax)
+        if isNewest { self.entries[topic]?.differences[name] = .some(made) }
+        return made
+    }
+
+    private func keep(_ entry: Entry, _ topic: ViewTopic) {
+        self.entries[topic] = entry
+        self.rows += entry.rows
+        guard self.rows > self.settings.rowsMax || self.entries.count > self.settings.topicsMax else { return }
+        // An eighth is freed at once, so that the next topics need no search.
+        let (rowsMax, topicsMax): (Int, Int) = (self.settings.rowsMax, self.settings.topicsMax)
+        for (topic, entry) in self.entries.sorted(by: { $0.value.lastUse < $1.value.lastUse })
+        where self.rows > rowsMax - rowsMax / 8 || self.entries.count > topicsMax - topicsMax / 8 {
+            self.entries[topic] = nil
+            self.rows -= entry.rows
+        }
+    }
+}

@@ -1,0 +1,89 @@
+# takes: 70 s
+# needs: consul
+"""The bad days of a migration. There is always one owner."""
+
+import signal
+
+import pytest
+from harness import PRODUCTION, SERAI, eventually, run
+from harness.consuls import ConsulCluster
+
+SETTING = PRODUCTION.sized(servers=3, agents=0)
+
+
+@pytest.fixture(scope="module")
+def consul(cluster):
+    old = ConsulCluster(cluster.folder / "consul", cluster, agents=1)
+    service = {"name": "db", "check": {"id": "daily", "ttl": "24h"}, "token": cluster.operator.secret}
+    old.agents[0].config["service"] = service
+    with old:
+        old.agents[0].put("/v1/agent/check/pass/daily")
+        old.start_migration()
+        old.move(old.agents[0])
+        yield old
+
+
+@pytest.fixture(autouse=True)
+def _refusals(cluster):
+    cluster.expect("the migration can't", "from before the recovery", "refus")
+
+
+def test_a_check_of_the_configuration_keeps_its_report_through_a_crash(consul):
+    machine = consul.agents[0]
+    consul.kill(machine)
+    machine.program = [SERAI]
+    machine.start()
+    assert machine.get("/v1/agent/checks")["daily"]["Status"] == "passing"
+
+
+def test_a_machine_does_not_go_back_to_a_consul_that_would_not_start(consul):
+    machine = consul.agents[0]
+    file = machine.folder / "config.json"
+    before = file.read_text()
+    file.write_text(before.replace("{", '{"ui_config": {"enabled": false},', 1))
+    assert "Consul would refuse the configuration" in consul.move_back(machine, check=False).stderr
+    file.write_text(before)
+    assert machine.get("/v1/agent/self")["Config"]["Revision"] == "serai"
+
+
+def test_a_server_of_consul_without_a_leader_is_passed_over(cluster, consul):
+    alone, server = consul.node("alone", "127.0.3.9", is_server=True), consul.servers[0]
+    alone.config |= {"bootstrap_expect": 3, "retry_join": [], "log_level": "debug"}
+    # Serai goes to the second address when the first one fails.
+    cluster.any_server().serai("migrate", "start", "-consul", server.url, "-consul", alone.url)
+    alone.start(wait=False)
+    try:
+        server.send(signal.SIGSTOP)
+        try:
+            eventually(lambda: alone.logged("url=/v1/status/leader"), what="Serai asks the second server")
+        finally:
+            server.send(signal.SIGCONT)
+        for node in cluster.servers:
+            eventually(lambda node=node: node.put("/v1/kv/elsewhere", "x"))
+    finally:
+        consul.kill(alone)
+    consul.start_migration()
+
+
+def test_consul_stays_the_owner_when_serai_is_recovered(cluster, consul):
+    survivor, machine = cluster.leader(), consul.agents[0]
+    for server in cluster.servers:
+        server.kill()
+    assert "add -force" in consul.move_back(machine, check=False).stderr
+    run(SERAI, "operator", "raft", "recover", "-data-dir", survivor.data, "-allow-data-loss")
+    survivor.start()
+    for node in (survivor, machine):
+        eventually(lambda node=node: node.put("/v1/kv/after", node.name))
+        assert consul.servers[0].ask("/v1/kv/after?raw").text == node.name
+
+
+def test_only_the_operator_ends_a_migration_whose_consul_is_lost(consul):
+    machine, backup = consul.agents[0], consul.backup()
+    consul.kill(consul.servers[0])
+    eventually(lambda: machine.get("/v1/catalog/nodes"), what="the copy answers")
+    assert "add -consul-is-lost" in machine.serai("snapshot", "restore", backup, check=False).stderr
+    eventually(lambda: machine.serai("snapshot", "restore", "-consul-is-lost", backup))
+    eventually(lambda: machine.ask("/v1/kv/after?raw").text, machine.name.__eq__)
+    assert machine.put("/v1/kv/after", "ours") is True
+    checks = {"serfHealth", "daily"}
+    eventually(lambda: {row["CheckID"] for row in machine.get(f"/v1/health/node/{machine}")}, checks.__eq__, seconds=10)
