@@ -183,7 +183,7 @@ let modules: [Module] = [
     Module(
         name: "LocalAgent",
         imports: [
-            "Units", "JSON", "APIModel", "PersistentMap", "Protocol", "Registry", "Storage", "Certificates",
+            "Units", "JSON", "APIModel", "PersistentMap", "Protocol", "Registry",
             "HealthChecks", "AccessPolicy", "Diagnosis", "Threads", "ClusterAPI",
         ],
         products: [logging, protobuf],
@@ -253,7 +253,7 @@ let modules: [Module] = [
     Module(
         name: "ACLRoutes",
         imports: [
-            "Units", "TextFiles", "JSON", "Protocol", "Registry", "AccessPolicy", "Cryptography", "WebClient",
+            "Units", "TextFiles", "JSON", "Protocol", "Registry", "AccessPolicy", "Cryptography",
             "ClusterAPI", "Authentication", "LocalAgent", "HTTPAPI",
         ],
         products: [nioCore, logging], tested: false, optimized: false),
@@ -347,7 +347,7 @@ let modules: [Module] = [
             "HealthChecks", "IdentityProviders", "ClusterAPI", "Audit", "Authentication", "MeshCA", "Cluster",
             "ServerDiscovery", "Diagnosis", "Doctor", "Backups", "Admission",
             "LocalAgent", "Xds", "SnapshotArchive", "HTTPAPI", "AgentRoutes", "MeshRoutes", "OperatorRoutes",
-            "AllRoutes", "DNSServer", "AgentConfig", "VaultCA", "AutoConfig", "RestorePreview", "ConsulGossip",
+            "AllRoutes", "DNSServer", "AgentConfig", "VaultCA", "AutoConfig", "ConsulGossip",
             "ConsulTakeover", "ConsulImport", "Migration",
         ],
         products: [nioCore, nioPosix, nioHTTP1, nioSSL, logging],
@@ -369,16 +369,16 @@ let modules: [Module] = [
             "Units", "JSON", "Processes", "Storage", "Certificates", "APIClient", "ConsulGossip", "ClusterAPI",
             "LocalAgent", "RestorePreview", "ConsulTakeover", "ConsulImport", "Migration", "AgentConfig", "Agent",
             "Terminal",
-        ], products: [arguments, nioPosix, logging], tested: false),
+        ], products: [arguments, nioPosix, logging], tested: false, optimized: false),
     Module(
         name: "serai",
         imports: [
-            "Units", "TextFiles", "JSON", "Pattern", "HCL", "Protocol", "Raft", "Registry", "MeshPolicy",
+            "Units", "TextFiles", "JSON", "Pattern", "HCL", "Protocol", "Raft", "Registry",
             "AccessPolicy", "Replica", "Diagnosis", "Doctor",
             "Transport", "RaftRecovery",
             "AWS", "Backups", "RestorePreview", "Admission",
             "Processes", "Allocator", "Gzip", "Storage", "Certificates", "WebClient", "APIClient", "ClusterAPI",
-            "Audit", "Cluster", "LocalAgent", "SnapshotArchive", "SidecarProxy", "AgentConfig", "Agent", "Terminal",
+            "Audit", "Cluster", "SnapshotArchive", "AgentConfig", "Agent", "Terminal",
             "MeshCommands", "ConsulImport", "MigrationCommands",
         ],
         products: [arguments, nioCore, nioPosix, nioHTTP1, nioSSL, protobuf, logging],
@@ -446,6 +446,11 @@ func settings(of module: Module) -> [SwiftSetting] {
         + (module.optimized ? [] : [unoptimized])
 }
 
+func testSettings(of module: Module) -> [SwiftSetting] {
+    // SwiftPM writes an index of each test module, to find tests of XCTest. That needs no index of the system's modules.
+    settings + [.unsafeFlags(["-index-ignore-system-modules"] + (module.testsCompute ? [] : ["-Onone"]))]
+}
+
 var targets: [Target] = []
 for module in modules where wanted?.contains(module.name) ?? true {
     let below = module.imports.map { Target.Dependency(stringLiteral: $0) } + module.products
@@ -489,7 +494,7 @@ for module in modules where wanted?.contains(module.name) ?? true {
                 dependencies: [own] + more.map { Target.Dependency(stringLiteral: $0) } + module.products
                     + module.testProducts,
                 path: "Tests/\(module.name)Tests", exclude: module.name == "Raft" ? ["README.md", "Scenarios"] : [],
-                swiftSettings: settings + (module.testsCompute ? [] : [.unsafeFlags(["-Onone"])])))
+                swiftSettings: testSettings(of: module)))
     }
 }
 

@@ -149,7 +149,7 @@ def link(build: pathlib.Path, out: pathlib.Path) -> Binary:
         run("strip", binary)
         # Assertions in C contain the paths of source files. Remove the part that belongs to this machine.
         data = binary.read_bytes()
-        for place in {str(build.resolve().parents[1]), str(ROOT)}:
+        for place in {str(objects.resolve().parents[3]), str(ROOT)}:
             data = data.replace(f"{place}/".encode(), b"/" * (len(place.encode()) + 1))
         binary.write_bytes(data)
     return Binary(binary)
