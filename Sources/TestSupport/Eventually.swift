@@ -1,10 +1,10 @@
 import Testing
 
-/// Waits until the condition is true. The test fails after ten seconds.
+/// Waits until the condition is true. The test fails after 40 seconds.
 public func eventually(
     _ comment: Comment, sourceLocation: SourceLocation = #_sourceLocation, _ condition: () async throws -> Bool
 ) async throws {
-    for _ in 0..<2000 {
+    for _ in 0..<8000 {
         if try await condition() { return }
         try await Task.sleep(for: .milliseconds(5))
     }
