@@ -162,7 +162,7 @@ private func position(_ history: UInt64, _ applied: UInt64) -> HistoryPosition {
         link.pass(milliseconds: 2000)
         #expect(link.take() == ["ask b"])
         link.fail("b")
-        #expect(link.take().first == "ask c")
+        #expect(Array(link.take().prefix(2)) == ["close b", "ask c"])
     }
 
     @Test func inALargeClusterAnAgentThatIsCutOffAsksOnceMoreBeforeItsLeaseEnds() {
