@@ -11,9 +11,12 @@ import time
 
 import pytest
 from conftest import new_folder
-from harness import PRODUCTION, SERAI, Cluster, Token, eventually, run, tls_context
+from harness import PRODUCTION, SERAI, Cluster, Node, Token, eventually, run, tls_context
 from identity_provider import IdentityProvider
 from releases import program_at
+
+# Each request checks the certificate that the node has now.
+Node.keeps_connections = False
 
 SETTING = PRODUCTION.sized(servers=3)
 REFUSED = "refused a client agent with a JWT", "could not join yet"

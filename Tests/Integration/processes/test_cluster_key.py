@@ -5,9 +5,12 @@
 import json
 
 import pages
-from harness import ROOT, Load, eventually, request, run, tls_context
+from harness import ROOT, Load, Node, eventually, request, run, tls_context
 from keys import has_only_the_newest_key, key_status, new_join_token, steady_load, web_and_api
 from terminal import Terminal
+
+# Each request checks the certificate that the node has now.
+Node.keeps_connections = False
 
 PAGE = pages.read("docs/guides/cluster-key.md")
 

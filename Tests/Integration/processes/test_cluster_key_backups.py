@@ -8,8 +8,11 @@ import shutil
 import pytest
 from conftest import new_folder
 from folders import files_in
-from harness import PRODUCTION, SERAI, Cluster, eventually, run
+from harness import PRODUCTION, SERAI, Cluster, Node, eventually, run
 from keys import has_only_the_newest_key, key_status, new_join_token
+
+# Each request checks the certificate that the node has now.
+Node.keeps_connections = False
 
 SETTING = PRODUCTION.sized(servers=1)
 SEALED_AGAIN = "stored secrets were sealed with the newest key"

@@ -5,8 +5,11 @@
 import contextlib
 import time
 
-from harness import eventually
+from harness import Node, eventually
 from keys import has_only_the_newest_key, key_status, rotate_in_background, steady_load, web_and_api
+
+# Each request checks the certificate that the node has now.
+Node.keeps_connections = False
 
 
 def block(file):

@@ -1,8 +1,11 @@
 # takes: 60 s
 """Nodes that join or return while the cluster's key is replaced."""
 
-from harness import Cluster, eventually
+from harness import Cluster, Node, eventually
 from keys import has_only_the_newest_key, key_status, rotate_in_background
+
+# Each request checks the certificate that the node has now.
+Node.keeps_connections = False
 
 TOLD = "the cluster's key was replaced without this node"
 

@@ -2,9 +2,12 @@
 """Nodes that are left behind when the cluster's key is replaced."""
 
 import pages
-from harness import Cluster, eventually
+from harness import Cluster, Node, eventually
 from keys import has_only_the_newest_key, new_join_token
 from terminal import Terminal
+
+# Each request checks the certificate that the node has now.
+Node.keeps_connections = False
 
 PAGE = pages.read("docs/guides/cluster-key.md")
 TOLD = "the cluster's key was replaced without this node"

@@ -6,7 +6,10 @@ import time
 
 import doctor
 from backups import into, wait_for_more
-from harness import PRODUCTION, SERAI, Cluster, eventually, run
+from harness import PRODUCTION, SERAI, Cluster, Node, eventually, run
+
+# Each request checks the certificate that the node has now.
+Node.keeps_connections = False
 
 
 def test_a_server_that_needs_long_for_a_snapshot(folder):

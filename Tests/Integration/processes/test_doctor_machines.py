@@ -7,7 +7,10 @@ import struct
 import doctor
 import pytest
 from disks import fill, mount_small_disk
-from harness import PRODUCTION, SERAI, Cluster
+from harness import PRODUCTION, SERAI, Cluster, Node
+
+# Each request checks the certificate that the node has now.
+Node.keeps_connections = False
 
 
 @pytest.fixture(scope="module")

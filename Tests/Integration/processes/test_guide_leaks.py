@@ -8,10 +8,13 @@ import shutil
 
 import pages
 import pytest
-from harness import PRODUCTION, Token, eventually, run
+from harness import PRODUCTION, Node, Token, eventually, run
 from keys import has_only_the_newest_key
 from newcomers import REFUSALS, catalog_id, enter, listed, newcomer, offline_token, token_of
 from terminal import Terminal
+
+# Each request checks the certificate that the node has now.
+Node.keeps_connections = False
 
 LEAKS = pages.read("docs/guides/leaks.md")
 TOKENS = pages.read("docs/guides/join-tokens.md")

@@ -11,6 +11,10 @@ import signal
 
 import pytest
 from harness import SERAI, Cluster, Connection, Load, Setting, Token, eventually, listens, request, run, tls_context
+from harness.nodes import Node
+
+# Each request checks the certificate that the node has now.
+Node.keeps_connections = False
 
 SERVER, AGENT, NEW, CLIENT = "10.77.0.1", "10.77.0.2", "10.77.0.3", "10.77.0.9"
 PUBLISHED = pathlib.Path("/run/serai/ca.pem")

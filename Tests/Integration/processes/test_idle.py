@@ -9,7 +9,10 @@ import pathlib
 import shutil
 import time
 
-from harness import OPEN, SERAI, Cluster
+from harness import OPEN, SERAI, Cluster, Node
+
+# A kept connection would wake the node.
+Node.keeps_connections = False
 
 #: How often the threads of a process may wake up in a second. Raft's heartbeats keep servers busier than agents.
 MOST = {"server": 200, "agent": 60}

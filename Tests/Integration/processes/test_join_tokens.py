@@ -6,8 +6,11 @@ import shutil
 
 import pytest
 from conftest import new_folder
-from harness import PRODUCTION, SERAI, Cluster, Token, eventually, run
+from harness import PRODUCTION, SERAI, Cluster, Node, Token, eventually, run
 from newcomers import REFUSALS, audit_everything, audited, enter, listed, newcomer, offline_token, token_of
+
+# Each request checks the certificate that the node has now.
+Node.keeps_connections = False
 
 SETTING = PRODUCTION.sized(servers=3, agents=1)
 FOREIGN = "another CA|another cluster|not signed by"

@@ -9,10 +9,13 @@ import re
 import socket
 
 import pytest
-from harness import Cluster, Setting
+from harness import Cluster, Node, Setting
 from harness.nodes import Token
 from harness.processes import run
 from harness.web import Connection
+
+# A kept connection would count against the limits.
+Node.keeps_connections = False
 
 ROOT = pathlib.Path(__file__).resolve().parents[3]
 LINES = [line for line in (ROOT / "docs/reference/limits.md").read_text().splitlines() if line.startswith("| ")]

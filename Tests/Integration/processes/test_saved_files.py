@@ -8,7 +8,10 @@ import ssl
 import subprocess
 
 import pytest
-from harness import SERAI, Cluster, Setting, Token, eventually, run, stays
+from harness import SERAI, Cluster, Node, Setting, Token, eventually, run, stays
+
+# Each request checks the certificate that the node has now.
+Node.keeps_connections = False
 
 FORMS = ["utf-8-sig", "utf-16", "utf-16-le", "utf-16-be"]
 RELOADED, REFUSED = "the configuration was reloaded", "the new configuration has an error"

@@ -6,9 +6,12 @@ import time
 
 import pytest
 from conftest import new_folder
-from harness import PRODUCTION, Cluster, eventually, stays
+from harness import PRODUCTION, Cluster, Node, eventually, stays
 from newcomers import REFUSALS, audit_everything, audited, catalog_id, enter, newcomer, node_id, offline_token, token_of
 from releases import program_at
+
+# Each request checks the certificate that the node has now.
+Node.keeps_connections = False
 
 SETTING = PRODUCTION.sized(servers=3, agents=1)
 TOLD = "was shut out of the cluster by an operator"

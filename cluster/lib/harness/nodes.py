@@ -3,18 +3,19 @@
 import contextlib
 import dataclasses
 import json
+import os
 import pathlib
 import shutil
 import signal
 import ssl
 import subprocess
 from collections.abc import Mapping, Sequence
-from typing import Any
+from typing import Any, ClassVar
 
 from .names import Resolution, resolve
 from .processes import SERAI, Process, run
 from .waiting import Failed, eventually
-from .web import Answer, request, tls_context
+from .web import Answer, KeptConnections, request, tls_context
 
 
 @dataclasses.dataclass(frozen=True)
@@ -30,6 +31,10 @@ class Token:
 class Node:
     """Requests and commands have the operator's token, which has all rights, unless they name another one."""
 
+    #: In tests, `ask` keeps its TLS connections, because a handshake costs as much as ten requests. A file that is
+    #: about certificates or connections sets this to False.
+    keeps_connections: ClassVar[bool] = "TEST_DIR" in os.environ
+
     def __init__(self, folder: pathlib.Path, config: dict[str, Any], operator: Token) -> None:
         self.folder, self.operator = folder, operator
         #: A change counts from the next `start` or `reload`.
@@ -40,6 +45,8 @@ class Node:
         self.log, self.data = folder / "log", pathlib.Path(config["data_dir"])
         self.ca_file = self.data / "ca.pem"
         self.tls: ssl.SSLContext | None = None
+        #: Those to the process that `start` has begun, until it gets a signal or reloads.
+        self.kept = KeptConnections()
 
     def __repr__(self) -> str:
         return self.name
@@ -96,7 +103,8 @@ class Node:
     def start(self, *, wait: bool = True) -> None:
         """With `wait`, returns when the node knows a leader."""
         if not self.is_running:
-            self.tls = None
+            self.kept.close()
+            self.tls, self.kept = None, KeptConnections()
             with self.inside():
                 self.process = Process([*self.program, "agent", "-config-file", self.write_config()], self.log)
         if wait:
@@ -129,11 +137,13 @@ class Node:
             raise Failed(f"{self} has stopped; see {self.log}")
 
     def reload(self) -> None:
+        self.kept.close()
         self.write_config()
         self.serai("reload")
 
     def stop(self, *, within: float = 0) -> None:
         """A client agent leaves the cluster when it is stopped so. With `within`, it must end in so many seconds."""
+        self.kept.close()
         if within:
             self.send(signal.SIGTERM)
             eventually(lambda: not self.is_running, what=f"{self} ends after SIGTERM", seconds=within, pause=0.05)
@@ -141,6 +151,7 @@ class Node:
             self.process.stop()
 
     def kill(self) -> None:
+        self.kept.close()
         if self.process:
             self.process.kill()
 
@@ -150,6 +161,7 @@ class Node:
         shutil.rmtree(self.data, ignore_errors=True)
 
     def send(self, number: signal.Signals) -> None:
+        self.kept.close()
         if self.process:
             self.process.send(number)
 
@@ -178,8 +190,20 @@ class Node:
                 return Answer(0, f"{self} has no certificate yet: {error}".encode(), error=error, was_sent=False)
         secret = (token or self.operator).secret
         sent = {**({"X-Consul-Token": secret} if secret else {}), **(headers or {})}
+        tls = self.tls
         with self.inside():
-            return request(self.url + path, method, body, headers=sent, tls=self.tls, timeout=timeout, source=source)
+            if self.keeps_connections and tls and self.is_running and not source:
+                with self.kept.lend(self.url, tls, timeout, self.circumstances()) as connection:
+                    return connection.ask(path or "/", method, body, headers=sent)
+            return request(self.url + path, method, body, headers=sent, tls=tls, timeout=timeout, source=source)
+
+    def circumstances(self) -> list[int]:
+        """Differs when this thread is in another network, or when the node has stored other certificates."""
+        found = [os.stat("/proc/thread-self/ns/net").st_ino]
+        for file in (self.ca_file, self.data / "node.pem"):
+            with contextlib.suppress(OSError):
+                found.append(file.stat().st_mtime_ns)
+        return found
 
     def demand(self, path: str, method: str, body: object, token: Token | None) -> Any:
         """Returns the JSON of the answer, or None if it is empty."""

@@ -1,13 +1,17 @@
 """HTTP requests, with and without TLS."""
 
+import contextlib
 import dataclasses
 import email.message
 import http.client
 import json
+import select
 import ssl
 import tempfile
+import threading
+import time
 import urllib.parse
-from collections.abc import Mapping, Sequence
+from collections.abc import Iterator, Mapping, Sequence
 from typing import Any, Self
 
 #: Pairs can repeat a name.
@@ -82,6 +86,15 @@ class Connection:
                 self.http.sock = self.tls.wrap_socket(self.http.sock, server_hostname=self.server_name)
                 self.certificate = self.http.sock.getpeercert(binary_form=True)
 
+    @property
+    def is_quiet(self) -> bool:
+        """It is open, and the server has neither closed it nor sent anything since its last answer."""
+        if not self.http.sock:
+            return False
+        events = select.poll()
+        events.register(self.http.sock, select.POLLIN)
+        return not events.poll(0)
+
     def follow(self, path: str) -> http.client.HTTPResponse:
         """Returns after the head of the answer. The caller reads the lines of its body as they come."""
         self.open()
@@ -106,6 +119,52 @@ class Connection:
         except (OSError, http.client.HTTPException) as error:
             self.http.close()
             return Answer(0, repr(error).encode(), error=error, was_sent=is_open)
+
+
+class KeptConnections:
+    """Connections to one server between two requests. Each has one user at a time, and no request is sent twice."""
+
+    MOST = 4
+    #: In seconds. A server closes an idle connection much later, so never while a request is on its way.
+    LONGEST_REST = 30
+
+    def __init__(self) -> None:
+        self.lock = threading.Lock()
+        #: Each with its circumstances, and the time of its last answer.
+        self.resting: list[tuple[Connection, object, float]] = []
+        self.is_closed = False
+
+    def take(self, circumstances: object) -> Connection | None:
+        with self.lock:
+            while self.resting:
+                connection, own, since = self.resting.pop()
+                if own == circumstances and time.monotonic() - since < self.LONGEST_REST and connection.is_quiet:
+                    return connection
+                connection.http.close()
+        return None
+
+    @contextlib.contextmanager
+    def lend(self, url: str, tls: ssl.SSLContext, timeout: float, circumstances: object) -> Iterator[Connection]:
+        """A kept connection counts only if it was opened with the same address and TLS, under equal `circumstances`."""
+        circumstances = (url, tls, circumstances)
+        if connection := self.take(circumstances):
+            connection.http.sock.settimeout(timeout)
+        else:
+            connection = Connection(url, tls, timeout=timeout)
+        with contextlib.ExitStack() as closing:
+            closing.enter_context(connection)
+            yield connection
+            with self.lock:
+                if not self.is_closed and len(self.resting) < self.MOST:
+                    self.resting.append((connection, circumstances, time.monotonic()))
+                    closing.pop_all()
+
+    def close(self) -> None:
+        """No connection is kept from now on. Requests that are on their way still get their answers."""
+        with self.lock:
+            self.is_closed = True
+            while self.resting:
+                self.resting.pop()[0].http.close()
 
 
 def request(
