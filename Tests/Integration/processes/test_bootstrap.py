@@ -7,14 +7,15 @@ import time
 
 import pytest
 from harness import OPEN, eventually
+from harness.waiting import SEED
 
 SETTING = OPEN.sized(servers=3)
 
 
-def start_and_pause(server):
+def start_and_pause(server, dice):
     """The next step hits the server at a random point of its start."""
     server.start(wait=False)
-    time.sleep(random.uniform(0, 0.8))
+    time.sleep(dice.uniform(0, 0.8))
 
 
 def wait_for_one_leader(cluster):
@@ -28,17 +29,19 @@ def wait_for_one_leader(cluster):
 
 @pytest.mark.parametrize(("number", "order"), list(enumerate(itertools.permutations(range(3)), 1)))
 def test_servers_create_one_cluster_and_a_wiped_server_creates_no_second(cluster, number, order):
+    print(f"TEST_SEED={SEED}")
+    dice = random.Random(SEED * 100 + number)
     cluster.expect("missing on its disk", "refus")
     first, second, third = (cluster.servers[place] for place in order)
     for server in cluster.servers:
         server.wipe()
-    start_and_pause(first)
+    start_and_pause(first, dice)
     assert not first.known_leader()
-    start_and_pause(second)
+    start_and_pause(second, dice)
     second.kill()
     if number % 2:
         second.wipe()
-    start_and_pause(third)
+    start_and_pause(third, dice)
     assert not third.known_leader()
     second.start(wait=False)
     wait_for_one_leader(cluster)

@@ -1,25 +1,25 @@
 # takes: 50 s
+# needs: judge
 """16 clients use three servers and an agent, while servers are killed.
 
 The leader is killed five times, a follower loses its data and returns, and all servers are killed at once. No
 acknowledged write may be lost, the histories must be linearizable at every address, and all servers must have the same
-state at the end. KILLS=N changes the number of kills, SEED=N repeats the choices of a run.
+state at the end. KILLS=N changes the number of kills, TEST_SEED=N repeats the choices of a run.
 """
 
 import base64
 import json
 import os
-import pathlib
 import random
 import threading
 import time
 
-from harness import OPEN, SERAI, Connection, eventually, run
+from harness import OPEN, Connection, eventually, run
+from harness.waiting import SEED
 
 SETTING = OPEN.sized(servers=3, agents=1)
-JUDGE = pathlib.Path(SERAI).with_name("judge")
+JUDGE = os.environ["JUDGE"]
 KILLS = int(os.environ.get("KILLS", "5"))
-SEED = int(os.environ.get("SEED") or time.time_ns() % 1_000_000)
 
 
 class Client(threading.Thread):
@@ -114,7 +114,7 @@ def break_servers(cluster):
 
 
 def test_no_write_is_lost_and_all_histories_are_linearizable(cluster, folder):
-    print("seed", SEED)
+    print(f"TEST_SEED={SEED}")
     cluster.expect("missing on its disk", "refus")
     over = threading.Event()
     clients = [Client(number, cluster.nodes[number % len(cluster.nodes)], over) for number in range(16)]

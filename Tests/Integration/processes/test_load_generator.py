@@ -1,4 +1,5 @@
 # takes: 8 s
+# needs: load
 """The load generator notices wrong answers: a benchmark that can't fail measures nothing."""
 
 import base64

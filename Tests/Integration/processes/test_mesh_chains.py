@@ -3,16 +3,16 @@
 """A real Envoy and `connect explain` judge alike: random routes, splits, subsets, failover and intentions, and for each
 of them random requests.
 
-Environment: CHAINS is how many are tried (15), SEED where their randomness begins (the clock).
+Environment: CHAINS is how many are tried (15), TEST_SEED where their randomness begins.
 """
 
 import collections
 import json
 import os
 import random
-import time
 
 from harness import Instance, eventually
+from harness.waiting import SEED
 
 ENVOY_VERSION = "1.40.2"
 SERVICES = ("api", "shop")
@@ -22,7 +22,7 @@ EXPRESSIONS = ["/a(/.*)?", ".*[.]json", "/[ab]/?.*", "/b.*"]
 Body = dict[str, object]
 #: The service and version that answer with 200, or "", and the path that they get.
 Outcome = tuple[int, str, str]
-dice = random.Random(seed := int(os.environ.get("SEED", time.time())))
+dice = random.Random(SEED)
 
 
 def chance(share: float) -> bool:
@@ -139,7 +139,7 @@ def explained(web: Instance, names: dict[str, str], path: str, method: str, head
 
 
 def test_each_answer_of_envoy_is_one_that_connect_explain_names(cluster, mesh):
-    print(f"SEED={seed}", flush=True)
+    print(f"TEST_SEED={SEED}", flush=True)
     mesh.use_http()
     names = {}
     for service in SERVICES:

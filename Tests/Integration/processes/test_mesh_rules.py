@@ -2,7 +2,7 @@
 # needs: envoy
 """Intentions with permissions in a real Envoy. Several services send requests to its port exactly as they are written.
 
-Environment: POLICIES is how many random intentions are tried (150), SEED where their randomness begins (the clock).
+Environment: POLICIES is how many random intentions are tried (150), TEST_SEED where their randomness begins.
 """
 
 import collections
@@ -10,11 +10,11 @@ import contextlib
 import json
 import os
 import random
-import time
 import urllib.parse
 
 import pytest
 from harness import Connection, eventually, request
+from harness.waiting import SEED
 
 CALLERS = ["cron", "shop", "web"]
 PATHS = ["/", "/v1", "/v1/", "/v1/admin", "/v2/x.json", "/a b"]
@@ -76,7 +76,7 @@ LINES_OF_ADMINS = [
     [",,admin"],
     ["\xff, admin"],
 ]
-dice = random.Random(seed := int(os.environ.get("SEED", time.time())))
+dice = random.Random(SEED)
 
 
 def permission():
@@ -161,7 +161,7 @@ def test_what_is_denied_is_denied_however_it_is_written(mesh, api, clients):
 
 
 def test_envoy_and_intention_check_decide_alike_on_random_intentions_and_requests(mesh, api, clients):
-    print(f"SEED={seed}", flush=True)
+    print(f"TEST_SEED={SEED}", flush=True)
     counts = collections.Counter()
     with contextlib.ExitStack() as stack:
         agent = stack.enter_context(Connection(api.node.url, api.node.tls))

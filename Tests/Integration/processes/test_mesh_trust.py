@@ -2,6 +2,7 @@
 # needs: envoy
 """A sidecar lets in only callers with a valid certificate of this mesh whose name an intention allows."""
 
+import datetime
 import json
 
 import pytest
@@ -27,6 +28,10 @@ extendedKeyUsage = clientAuth, serverAuth
 NEW_KEY = ["-newkey", "ec", "-pkeyopt", "ec_paramgen_curve:P-256", "-nodes"]
 
 
+def day(number):
+    return (datetime.datetime.now(datetime.UTC) + datetime.timedelta(days=number)).strftime("%Y%m%d%H%M%SZ")
+
+
 class Authority:
     """A root certificate. It also signs leaves that no server would sign."""
 
@@ -38,13 +43,13 @@ class Authority:
             "-days", 30, "-addext", "basicConstraints=critical,CA:TRUE",
             "-addext", "keyUsage=critical,keyCertSign,cRLSign")  # fmt: skip
 
-    def leaf(self, uri, since="20200101000000Z", until="20350101000000Z"):
-        """The certificate and its key."""
+    def leaf(self, uri, since=-700, until=700):
+        """The certificate and its key. `since` and `until` are days from now."""
         key, wish, settings = (self.folder / name for name in ("leaf.key", "leaf.csr", "settings"))
         settings.write_text(SETTINGS.format(self.folder, uri))
         run("openssl", "req", "-new", *NEW_KEY, "-keyout", key, "-subj", "/", "-out", wish)
         made = run("openssl", "ca", "-batch", "-notext", "-config", settings, "-extensions", "leaf", "-cert", self.root,
-                   "-keyfile", self.key, "-in", wish, "-startdate", since, "-enddate", until)  # fmt: skip
+                   "-keyfile", self.key, "-in", wish, "-startdate", day(since), "-enddate", day(until))  # fmt: skip
         return made.stdout + key.read_text()
 
 
@@ -96,8 +101,8 @@ def test_only_a_valid_certificate_with_an_intention_is_let_in(mesh, instances, a
     refused = {
         "without an intention": mesh.identity(instances["cron"]),
         "without a certificate": "",
-        "expired": authority.leaf(web, until="20210101000000Z"),
-        "not yet valid": authority.leaf(web, since="20340101000000Z"),
+        "expired": authority.leaf(web, until=-350),
+        "not yet valid": authority.leaf(web, since=350),
         "under another root": Authority(folder).leaf(web),
         "of another trust domain": authority.leaf(uri(mesh, "web", "other.consul")),
     }

@@ -1,5 +1,6 @@
-"""Waits for conditions, and keeps up a load."""
+"""Waits for conditions, keeps up a load, and has the seed of all random choices."""
 
+import os
 import threading
 import time
 from collections.abc import Callable
@@ -8,6 +9,8 @@ from typing import Protocol, Self, TypeVar
 Value = TypeVar("Value")
 #: Long enough for a machine that is busy with other work.
 SECONDS = 40.0
+#: A test that draws random numbers begins with this one, and prints it. The same seed repeats its choices.
+SEED = int(os.environ.get("TEST_SEED", "1"))
 
 
 class Failed(AssertionError):
