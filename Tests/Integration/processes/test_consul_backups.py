@@ -188,7 +188,8 @@ def test_an_agent_takes_over_the_data_directory_of_consul_and_leaves_its_files(c
     with Terminal(folder) as terminal:
         terminal.start(PAGE.block("serai agent").replacing(own).code)
         eventually(lambda: "serfHealth" in server.ask(f"/v1/health/node/{machine}").text)
-        assert set(machine.get("/v1/agent/services")) == {"web", "web-sidecar-proxy"}
+        services = eventually(lambda: machine.get("/v1/agent/services"), lambda _: True, what="HTTP is open")
+        assert set(services) == {"web", "web-sidecar-proxy"}
         stays(lambda: server.get("/v1/health/service/web?passing"))
         # The stored default token is that of the service.
         assert machine.get("/v1/kv/app/lock", token=Token())[0]["Session"] == old.session

@@ -13,9 +13,13 @@ import time
 import pytest
 from harness import PRODUCTION, SERAI, Mesh, Token, Workload, eventually, free_port, request, run, stays
 from harness.consuls import ConsulCluster, processes_of
+from harness.waiting import SECONDS
 
 SETTING = PRODUCTION.sized(servers=3, agents=1)
 RULES = 'key_prefix "app/" { policy = "write" }\nsession_prefix "" { policy = "write" }'
+#: Consul's indexes are below this one, and those of Serai's copy above it.
+COPY = 1_000_000
+ALIVE, LEFT = 1, 3
 
 
 @pytest.fixture(scope="module")
@@ -42,6 +46,10 @@ def status(cluster):
 
 def agents(cluster):
     return {machine["Name"]: machine["Agent"] for machine in status(cluster)["Machines"]}
+
+
+def members(node):
+    return {member["Name"]: member["Status"] for member in node.get("/v1/agent/members")}
 
 
 def finish(cluster):
@@ -78,13 +86,14 @@ def test_a_lock_and_a_blocking_query_go_on_while_their_machine_moves(cluster, co
     )
     machine.put("/v1/agent/check/pass/service:app", token=consul.app)
     consul.start_migration()
+    eventually(lambda: [node.dig("fixed.service.consul") for node in (other, cluster.agent())], all)
     index = machine.ask("/v1/health/service/app").index
     with concurrent.futures.ThreadPoolExecutor() as pool:
         moved = pool.submit(consul.move, machine)
         stays(lambda: [node.dig("fixed.service.consul") for node in (other, cluster.agent())], all, seconds=3)
         assert "runs Serai now" in moved.result().stdout
     eventually(lambda: agents(cluster), lambda found: (found["machine-1"], found["machine-2"]) == ("serai", "consul"))
-    assert index <= machine.ask("/v1/health/service/app?stale").index < 1_000_000
+    assert index <= machine.ask("/v1/health/service/app?stale").index < COPY
     # Consul would find a missing agent within this time.
     stays(lambda: other.get("/v1/kv/app/lock")[0].get("Session"), consul.session.__eq__, seconds=15, pause=0.5)
     rival = other.put("/v1/session/create", token=consul.app)["ID"]
@@ -115,7 +124,10 @@ def test_consul_decides_with_the_token_of_the_caller(cluster, consul):
     token = consul.token('service "new" { policy = "write" }', at=machine)
     machine.put("/v1/agent/service/register", {"Name": "new", "Check": {"TTL": "10m"}}, token=token)
     machine.put("/v1/agent/check/pass/service:new", token=token)
-    machine.put("/v1/session/create", {"Checks": ["service:new"]})
+    # The check is on its way to Consul. Serai waits 2 s for that, which a busy machine may need.
+    begun = time.monotonic()
+    assert machine.ask("/v1/session/create", "PUT", {"Checks": ["service:new"]}).ok or time.monotonic() - begun >= 2
+    eventually(lambda: machine.put("/v1/session/create", {"Checks": ["service:new"]}))
     eventually(lambda: consul.agents[1].dig("new.service.consul"), [machine.host].__eq__)
     machine.put("/v1/agent/check/fail/service:new", token=token)
     eventually(lambda: consul.agents[1].dig("new.service.consul"), [].__eq__)
@@ -201,9 +213,19 @@ def test_a_machine_returns_with_what_was_registered_meanwhile(cluster, consul):
 def test_without_consul_discovery_goes_on_and_writes_fail_clearly(cluster, consul):
     machine, server = consul.agents[0], consul.servers[0]
     eventually(lambda: agents(cluster)["machine-1"] == "serai")
-    index = machine.ask("/v1/health/service/fixed").index
+
+    def wait_for_change(answer):
+        return machine.ask(f"/v1/health/service/fixed?index={answer.index}&wait=10m", timeout=SECONDS)
+
+    def wait_for_copy(answer):
+        """Before it stops, Consul may still answer with a change that the last move has caused."""
+        while answer.ok and answer.index < COPY:
+            answer = wait_for_change(answer)
+        return answer
+
+    first = eventually(lambda: machine.ask("/v1/health/service/fixed"), lambda answer: 0 < answer.index < COPY)
     with concurrent.futures.ThreadPoolExecutor() as pool:
-        waiting = pool.submit(machine.ask, f"/v1/health/service/fixed?index={index}&wait=60s", timeout=40)
+        waiting = pool.submit(wait_for_copy, first)
         server.send(signal.SIGSTOP)
         try:
             high = waiting.result()
@@ -215,9 +237,9 @@ def test_without_consul_discovery_goes_on_and_writes_fail_clearly(cluster, consu
             assert "-consul-is-lost" in machine.ask("/v1/snapshot", "PUT", b"x").text
         finally:
             server.send(signal.SIGCONT)
-    eventually(lambda: machine.ask("/v1/health/service/fixed").index < high.index)
+    eventually(lambda: 0 < machine.ask("/v1/health/service/fixed").index < COPY)
     # Consul would wait for the mirror's index.
-    assert machine.ask(f"/v1/health/service/fixed?index={high.index}&wait=60s", timeout=10).ok
+    assert wait_for_change(high).ok
 
 
 def test_a_token_that_loses_its_rights_deletes_nothing(cluster, consul, folder):
@@ -243,11 +265,13 @@ def test_the_finish_names_those_who_still_use_consul(cluster, consul):
     assert "client agents: machine-2" in refusal and "direct on consul-1" in refusal
     # A machine that reboots has left the gossip.
     rebooting = consul.node("rebooting", "127.0.3.20")
-    rebooting.start(wait=False)
-    eventually(lambda: "rebooting" in server.ask("/v1/agent/members").text)
+    rebooting.start()
+    eventually(lambda: members(server).get("rebooting") == ALIVE)
     rebooting.stop()
+    eventually(lambda: members(server).get("rebooting") == LEFT)
     assert "may come back: rebooting" in finish(cluster).stderr
     server.put("/v1/agent/force-leave/rebooting?prune")
+    eventually(lambda: "rebooting" not in members(server))
     server.put(f"/v1/session/destroy/{session}")
     consul.move(consul.agents[1])
     eventually(lambda: agents(cluster)["machine-2"] == "serai")

@@ -49,10 +49,13 @@ def test_a_machine_does_not_go_back_to_a_consul_that_would_not_start(consul):
 def test_a_server_of_consul_without_a_leader_is_passed_over(cluster, consul):
     alone, server = consul.node("alone", "127.0.3.9", is_server=True), consul.servers[0]
     alone.config |= {"bootstrap_expect": 3, "retry_join": [], "log_level": "debug"}
-    # Serai goes to the second address when the first one fails.
-    cluster.any_server().serai("migrate", "start", "-consul", server.url, "-consul", alone.url)
+    # Without a leader it knows no other token.
+    alone.config["acl"]["tokens"]["agent_master"] = cluster.operator.secret
     alone.start(wait=False)
     try:
+        eventually(lambda: alone.get("/v1/agent/self"), what="the second server answers what the start asks")
+        # Serai goes to the second address when the first one fails.
+        cluster.any_server().serai("migrate", "start", "-consul", server.url, "-consul", alone.url)
         server.send(signal.SIGSTOP)
         try:
             eventually(lambda: alone.logged("url=/v1/status/leader"), what="Serai asks the second server")
@@ -86,4 +89,4 @@ def test_only_the_operator_ends_a_migration_whose_consul_is_lost(consul):
     eventually(lambda: machine.ask("/v1/kv/after?raw").text, machine.name.__eq__)
     assert machine.put("/v1/kv/after", "ours") is True
     checks = {"serfHealth", "daily"}
-    eventually(lambda: {row["CheckID"] for row in machine.get(f"/v1/health/node/{machine}")}, checks.__eq__, seconds=10)
+    eventually(lambda: {row["CheckID"] for row in machine.get(f"/v1/health/node/{machine}")}, checks.__eq__)

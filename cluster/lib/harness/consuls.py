@@ -8,6 +8,7 @@ Each machine is a `Node`. It stays the same object when Serai takes the place of
 """
 
 import base64
+import contextlib
 import functools
 import os
 import pathlib
@@ -82,7 +83,8 @@ class ConsulCluster:
     def start(self) -> None:
         for server in self.servers:
             server.start(wait=False)
-        self.servers[0].wait_for_leader()
+        for server in self.servers:
+            server.wait_for_leader()
         if self.serai.setting.acl:
             eventually(lambda: self.servers[0].get("/v1/acl/token/self"), what="Consul's management token exists")
             self.token(DNS_RULES, SecretID=self.serai.dns_secret)
@@ -108,7 +110,9 @@ class ConsulCluster:
 
     def kill(self, node: Node) -> None:
         for pid in processes_of(node):
-            os.kill(pid, signal.SIGKILL)
+            # It may have ended since it was found.
+            with contextlib.suppress(ProcessLookupError):
+                os.kill(pid, signal.SIGKILL)
         node.kill()
         eventually(lambda: not processes_of(node), what=f"{node} has ended", pause=0.02)
 
