@@ -10,14 +10,13 @@ from harness import Setting, Token, eventually, stays
 
 SETTING = Setting("bootstrapped", tls=False, bootstrap=True)
 NOBODY, RECOVERY = Token(), Token("5f0d4c53-1d5c-4c0a-9d8e-6a1f0a3c2b11")
-#: How many seconds a change of rights may take to reach every node. Agents that are not told would need 30.
-SPREADING = 5
 REGISTER = "/v1/agent/service/register"
 
 
 @pytest.fixture(scope="module")
 def node_config():
-    return {"acl": {"tokens": {"agent_recovery": RECOVERY.secret}}}
+    """An agent that is not told of a change would keep the old rights for an hour."""
+    return {"acl": {"token_ttl": "1h", "tokens": {"agent_recovery": RECOVERY.secret}}}
 
 
 @pytest.fixture(autouse=True)
@@ -57,7 +56,7 @@ def test_only_the_first_token_may_write(cluster):
 
 def test_a_new_token_works_everywhere_until_it_is_deleted(cluster):
     def wait_for_refusal(node, token):
-        eventually(lambda: node.ask("/v1/catalog/nodes", token=token).status == 403, seconds=SPREADING, pause=0.01)
+        eventually(lambda: node.ask("/v1/catalog/nodes", token=token).status == 403, pause=0.01)
 
     for _ in range(10):
         token = dns_token(cluster)
@@ -99,7 +98,7 @@ def test_dns_needs_a_token_on_each_node(cluster):
         hidden = node.resolve("web.service.consul")
         assert hidden.code >= 0 and hidden.count == 0
         node.put("/v1/agent/token/dns", {"Token": token.secret})
-        eventually(lambda: node.resolve("web.service.consul").count == 2, seconds=SPREADING)
+        eventually(lambda: node.resolve("web.service.consul").count == 2)
 
     token = dns_token(cluster)
     for node in cluster.nodes:

@@ -28,7 +28,7 @@ def node_config():
 def api(folder):
     """The definition of a service that runs."""
     with Workload(free_port(), lambda _: "api") as workload:
-        check = {"tcp": f"127.0.0.1:{workload.port}", "interval": "1s", "timeout": "1s"}
+        check = {"tcp": f"127.0.0.1:{workload.port}", "interval": "1s", "timeout": "5s"}
         file = folder / "api.json"
         file.write_text(json.dumps({"service": {"name": "api", "port": workload.port, "checks": [check]}}))
         yield file
@@ -83,7 +83,12 @@ def names_everybody(cluster):
     }
     for who, rights in expected.items():
         assert rights <= at_server.get(who, set()), who
-    assert any(right.startswith("key:write") and "locks/" in right for right in at_server["http 127.0.1.2"])
+    of_locks = at_server.get("http 127.0.1.2", set())
+    assert "session:write name server-1" in of_locks
+    # With more than ten keys, the plan has a rule for their folder. The record may have the folder already.
+    keys = [right for right in of_locks if right.startswith("key:write") and "locks/" in right]
+    assert len(keys) > 10 or any(right.endswith("locks/") for right in keys)
+    return True
 
 
 def test_a_cluster_in_use_is_closed_without_a_failed_request(cluster, folder, api):
@@ -107,11 +112,10 @@ def test_a_cluster_in_use_is_closed_without_a_failed_request(cluster, folder, ap
     keys, locks = client(uses_keys, "127.0.1.1"), client(holds_lock, "127.0.1.2")
     discovery, names = client(finds_service), client(lambda client, node: client.find(node, "api.service.consul"))
     with contextlib.ExitStack() as running:
-        for name, ask in {"keys": keys, "locks": locks, "discovery": discovery, "names": names}.items():
-            running.enter_context(Load(ask, name, pause=0.04))
+        clients = {"keys": keys, "locks": locks, "discovery": discovery, "names": names}
+        loads = [running.enter_context(Load(ask, name, pause=0.04)) for name, ask in clients.items()]
         # 1. The cluster is open and in use. The plan is made from what happens in this time.
-        time.sleep(10 + REPORTED)
-        names_everybody(cluster)
+        eventually(lambda: names_everybody(cluster), seconds=120, pause=2)
 
         # 2. Create the tokens, and hand them out.
         with Terminal.at(operator, folder) as terminal:
@@ -126,7 +130,7 @@ def test_a_cluster_in_use_is_closed_without_a_failed_request(cluster, folder, ap
         only_dns = {f"dns {node}" for node in cluster.nodes}
         eventually(lambda: set(refused(operator, f"{REPORTED}s")), lambda who: who == only_dns, seconds=90, pause=5)
         apply(operator, folder / "rest", "-anonymous", f"-since={REPORTED}s")
-        assert refused(operator, "10s") == {}
+        eventually(lambda: refused(operator, "10s"), lambda found: found == {}, pause=1)
 
         # 4. Close the cluster, node by node.
         for node in cluster.nodes:
@@ -143,6 +147,8 @@ def test_a_cluster_in_use_is_closed_without_a_failed_request(cluster, folder, ap
             assert node.ask("/v1/kv/other", token=keys.token).status == 403
             assert node.ask("/v1/agent/self", token=keys.token).status == 403
         # The clients go on until all that the nodes remembered of their tokens has expired.
-        time.sleep(3)
+        time.sleep(1)
+        wanted = {load: load.count + 2 * len(cluster.nodes) for load in loads}
+        eventually(lambda: all(load.count > count for load, count in wanted.items()), what="each asks all nodes again")
     status = operator.serai("acl", "status").stdout
     assert "accepts it" in status and "refuses it" not in status

@@ -117,7 +117,7 @@ class Operator:
         defaults = {"Kind": "proxy-defaults", "Name": "global", "Config": {"protocol": "http"}}
         self.cluster.agent(1).put("/v1/config", defaults)
         for name, agent in INSTANCES.items():
-            check = {"tcp": f"127.0.0.1:{API}", "interval": "1s", "timeout": "1s"}
+            check = {"tcp": f"127.0.0.1:{API}", "interval": "1s", "timeout": "5s"}
             sidecar = {"port": SIDECARS + agent}
             self.register(name, name="api", port=API, checks=[check], connect={"sidecar_service": sidecar})
         upstream = {"destination_name": "api", "local_bind_port": CALLS}

@@ -88,7 +88,7 @@ def test_each_request_has_one_line(cluster):
         for _ in range(50):
             assert node.ask("/v1/kv/hidden", token=web).status == 403
             assert node.resolve("web.service.consul").code >= 0
-    eventually(lambda: all(any(line["interface"] == "dns" for line in lines(one)) for one in cluster.nodes), seconds=5)
+    eventually(lambda: all(any(line["interface"] == "dns" for line in lines(one)) for one in cluster.nodes))
 
     for node, other in (cluster.nodes, reversed(cluster.nodes)):
         found = lines(node)
@@ -181,7 +181,7 @@ def test_with_best_effort_a_full_disk_stops_no_change_and_missing_lines_are_coun
     for number in range(40):
         assert write(agent, f"full/{number}").ok
     filler.unlink()
-    eventually(lambda: verify(*files(agent))[1]["Missing"] > 0, seconds=10)
+    eventually(lambda: verify(*files(agent))[1]["Missing"] > 0)
     written = sum(str(line.get("resource")).startswith("full/") for line in lines(agent))
     assert written + intact(agent)["Missing"] == 40
 
@@ -198,5 +198,5 @@ def test_when_enforced_a_full_disk_refuses_changes(cluster):
     assert server.ask("/v1/kv/strict/0").ok
     assert {f"strict/{one}" for one in range(number)} <= resources(server)
     filler.unlink()
-    eventually(lambda: write(server, "room"), lambda answer: answer.ok, seconds=10)
+    eventually(lambda: write(server, "room"), lambda answer: answer.ok)
     intact(server)

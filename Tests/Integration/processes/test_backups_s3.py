@@ -21,6 +21,7 @@ import pages
 import pytest
 from backups import last, metrics, number, schedule, status, wait_for_failure, wait_for_more
 from harness import OPEN, PRODUCTION, SERAI, Cluster, Process, eventually, free_port, request, run
+from harness.waiting import SECONDS
 from terminal import Terminal
 
 PAGE = pages.read("docs/guides/backups.md")
@@ -224,4 +225,4 @@ def test_a_store_that_lies_or_hangs_costs_no_backup_and_no_write(folder, moto, r
         relay.fault = "silent"
         assert relay.waiting.wait(60)
         server.put("/v1/kv/still", "writable")
-        server.stop(within=15)
+        server.stop(within=SECONDS)

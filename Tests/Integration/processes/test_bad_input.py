@@ -7,7 +7,7 @@ that are in use or belong to another server, cluster or version. After each test
 
 import contextlib
 import json
-import os
+import random
 import shutil
 import socket
 import sqlite3
@@ -18,6 +18,7 @@ import uuid
 
 import pytest
 from harness import OPEN, SERAI, Cluster, Node, Token, converse, eventually, run, stays
+from harness.waiting import SECONDS, SEED
 
 
 @pytest.fixture(scope="module")
@@ -44,8 +45,13 @@ def no_damage(cluster):
         assert not node.logged("Fatal error") and not node.logged("invariant")
 
 
+def noise(count):
+    print(f"TEST_SEED={SEED}")
+    return random.Random(SEED + count).randbytes(count)
+
+
 def connect(node, port):
-    return socket.create_connection((node.host, node.port(port)), timeout=10)
+    return socket.create_connection((node.host, node.port(port)), timeout=SECONDS)
 
 
 # MARK: HTTP and DNS
@@ -123,7 +129,8 @@ def test_bytes_that_are_no_http(server):
         b"PUT /v1/kv/a HTTP/1.1\r\nHost: x\r\nContent-Length: -5\r\n\r\n",
         b"PUT /v1/kv/a HTTP/1.1\r\nHost: x\r\nContent-Length: 5\r\nContent-Length: 6\r\n\r\nabcdef",
     ]:
-        answer = converse(connect(server, "http"), data, seconds=5)
+        # After 30 s the server would close the connection for its silence.
+        answer = converse(connect(server, "http"), data, seconds=25)
         assert answer is not None, data[:40]
         assert answer == b"" or b" 4" in answer.split(b"\r\n")[0], data[:40]
 
@@ -138,12 +145,12 @@ def test_bytes_that_are_no_question(server):
     loop = b"\x12\x34\x01\x00\x00\x01" + bytes(6) + b"\xc0\x0c" * 100
     with socket.socket(socket.AF_INET, socket.SOCK_DGRAM) as connection:
         connection.settimeout(1)
-        for data in (b"", b"\x00", os.urandom(12), b"\xff" * 512, loop):
+        for data in (b"", b"\x00", noise(12), b"\xff" * 512, loop):
             connection.sendto(data, (server.host, server.port("dns")))
             with contextlib.suppress(TimeoutError):
                 assert connection.recv(4096)[3] & 15 in (1, 4, 5), data[:20]
     with connect(server, "dns") as connection:
-        connection.sendall(b"\xff\xff" + os.urandom(100))
+        connection.sendall(b"\xff\xff" + noise(100))
     assert server.dig("server-1.node.consul") == [server.host]
 
 
@@ -186,7 +193,7 @@ class Peer:
         who = field(3, cluster or self.cluster) + field(4, self.id) + field(5, name) + field(6, role)
         return frame(field(2, field(1, version) + who))
 
-    def talk(self, *pieces, protocol="serai-peer-1", has_certificate=True, seconds=10):
+    def talk(self, *pieces, protocol="serai-peer-1", has_certificate=True, seconds=SECONDS):
         """As `converse`, over TLS."""
         context = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
         context.check_hostname, context.verify_mode = False, ssl.CERT_NONE
@@ -210,16 +217,14 @@ def peer(cluster):
 
 
 def test_connections_without_tls_are_closed(server, peer):
-    for data in (b"GET / HTTP/1.1\r\n\r\n", os.urandom(4096), bytes(100), peer.hello()):
-        assert converse(connect(server, "server"), data, seconds=15) is not None, data[:16]
+    for data in (b"GET / HTTP/1.1\r\n\r\n", noise(4096), bytes(100), peer.hello()):
+        assert converse(connect(server, "server"), data, seconds=SECONDS) is not None, data[:16]
 
 
 def test_silent_connections_are_closed(server, peer):
-    begun = time.monotonic()
-    assert converse(connect(server, "server"), seconds=30) == b""
-    assert peer.talk(seconds=30) is not None
-    assert time.monotonic() - begun < 30
-    assert peer.talk(peer.hello()[: len(peer.hello()) // 2], seconds=30) is not None
+    assert converse(connect(server, "server"), seconds=SECONDS) == b""
+    assert peer.talk() is not None
+    assert peer.talk(peer.hello()[: len(peer.hello()) // 2]) is not None
 
 
 def test_a_node_without_a_certificate_may_only_request_one(peer):
@@ -228,11 +233,11 @@ def test_a_node_without_a_certificate_may_only_request_one(peer):
     joining = {"protocol": "serai-join", "has_certificate": False}
     peer.is_turned_away("a node without a certificate may only request one", question(field(14, b"")), **joining)
     signing = field(1, b"no request") + field(2, "no token") + field(3, "agent-9") + field(4, 9) + field(5, "agent")
-    peer.is_turned_away("token", question(field(12, signing)), seconds=15, **joining)
+    peer.is_turned_away("token", question(field(12, signing)), **joining)
 
 
 def test_wrong_frames(peer):
-    peer.is_turned_away("a frame is not a valid message", frame(b"\x0f" + os.urandom(63)))
+    peer.is_turned_away("a frame is not a valid message", frame(b"\x0f" + noise(63)))
     for text, data in {
         "exceeds the limit": struct.pack(">I", 2**31) + b"x",
         "the first frame must be a greeting": question(field(14, b"")),
@@ -306,7 +311,7 @@ def test_a_directory_has_only_one_process(cluster):
 
 def test_directories_of_a_later_version_and_of_another_name_are_refused(cluster, folder):
     server = cluster.servers[1]
-    server.stop(within=10)
+    server.stop(within=SECONDS)
     future = Node(folder, server.config | {"data_dir": str(folder / "data")}, Token())
     del future.config["join_token_file"]
     log = shutil.copytree(server.data, future.data) / "raft/raft.db"

@@ -1,5 +1,8 @@
 # takes: 50 s
-"""Outputs of checks that change without a change of status reach every server, but not the log."""
+"""Outputs of checks that change without a change of status reach every server, but not the log.
+
+test_timed_cluster.py measures how soon.
+"""
 
 import time
 
@@ -24,7 +27,7 @@ def report(cluster):
     def report(status, text):
         agent.put("/v1/agent/check/update/beat", {"Status": status, "Output": text}, token=token)
         for server in cluster.servers:
-            eventually(lambda server=server: output(server, agent, "beat"), lambda found: found == text, seconds=10)
+            eventually(lambda server=server: output(server, agent, "beat"), lambda found: found == text)
 
     return report
 
@@ -41,7 +44,7 @@ def elections(cluster):
     return sum(len(server.logged("became the leader")) for server in cluster.servers)
 
 
-def test_new_outputs_are_shown_within_seconds_and_only_a_new_status_is_logged(cluster, report):
+def test_new_outputs_are_shown_and_only_a_new_status_is_logged(cluster, report):
     def index_at_rest():
         before = last_index(cluster)
         time.sleep(6)
@@ -49,13 +52,13 @@ def test_new_outputs_are_shown_within_seconds_and_only_a_new_status_is_logged(cl
 
     def change_outputs():
         for number in range(3):
+            now = int(time.time())
             report("passing", f"two-{number}")
             for server in cluster.servers:
                 for node in cluster.nodes:
                     eventually(
                         lambda server=server, node=node: output(server, node, "clock"),
-                        lambda said: said and time.time() - int(said) <= 7,
-                        seconds=10,
+                        lambda said, now=now: said and int(said) >= now,
                     )
             time.sleep(2)
 

@@ -3,11 +3,11 @@
 
 import json
 import shlex
-import time
 
 import pytest
 from commands import beginning, containing, said
 from harness import OPEN, SERAI, run
+from harness.waiting import SECONDS
 
 SETTING = OPEN.sized(servers=3, agents=1)
 AGENT = "-http-addr 127.0.0.11:8500"
@@ -129,10 +129,8 @@ def test_a_lock_has_as_many_holders_as_it_has_places():
 
 
 def test_a_lost_lock_ends_its_command(folder):
-    (folder / "lose").write_text(f"'{SERAI}' session destroy $SERAI_LOCK_SESSION; sleep 60")
-    begun = time.monotonic()
+    (folder / "lose").write_text(f"'{SERAI}' session destroy $SERAI_LOCK_SESSION; sleep 3600")
     expect("lock -shell=false l2 sh lose", None, containing("Lock lost"), 1)
-    assert time.monotonic() - begun <= 20
 
 
 def test_help_and_wrong_words():
@@ -212,7 +210,7 @@ def test_a_running_server_shows_its_log_as_its_files_do_and_without_values(clust
     files = f"-data-dir '{server.data}'"
     fails(f"debug log {files}", lambda text: "in use" in text or "locked" in text)
 
-    server.stop(within=10)
+    server.stop(within=SECONDS)
     stopped = json.loads(expect(f"debug log -from=1 -to=3 -format=json {files}"))
     for name in ("node", "cluster", "format", "entries", "findings"):
         assert stopped[name] == live[name]

@@ -38,8 +38,8 @@ def test_every_node_finds_a_service_until_it_stops(cluster, web):
         assert node.resolve("nobody.service.consul").code == NO_SUCH_NAME
     web.stop()
     for node in cluster.nodes:
-        eventually(lambda node=node: passing(node, "web", cluster.service_token("web")) == 0, seconds=15)
-        eventually(lambda node=node: node.resolve("web.service.consul").code == NO_SUCH_NAME, seconds=5)
+        eventually(lambda node=node: passing(node, "web", cluster.service_token("web")) == 0)
+        eventually(lambda node=node: node.resolve("web.service.consul").code == NO_SUCH_NAME)
 
 
 def test_the_loss_of_the_leader_makes_no_other_node_critical(cluster, web):

@@ -48,5 +48,5 @@ def test_each_address_answers_for_itself_also_a_new_one(cluster, role, number):
 def test_addresses_of_ipv6_answer_for_themselves(cluster):
     for address in ["fd07::1", "fd07::2", "fd07::3", "fe80::7"]:
         add_address(cluster.agent(), f"{address}/64")
-        eventually(lambda address=address: answers(f"{address}%switch" if "fe80" in address else address), seconds=10)
+        eventually(lambda address=address: answers(f"{address}%switch" if "fe80" in address else address))
     assert answers("fd07::1")

@@ -43,7 +43,7 @@ def test_a_single_server_names_its_disk_answers_reads_survives_a_restart_and_rec
         server.start(wait=False)
         eventually(lambda: write(server, "refused"), names(server))
         filler.unlink()
-        eventually(lambda: write(server, "after"), is_accepted, seconds=10)
+        eventually(lambda: write(server, "after"), is_accepted)
         assert server.get("/v1/kv/before?stale&raw") == 1
 
 
@@ -58,8 +58,8 @@ def test_one_full_disk_of_three_causes_no_errors_and_two_are_both_named(folder):
         assert is_accepted(write(asked, "before"))
         first = cluster.leader()
         limit_files(first, 4096)
-        eventually(lambda: write(first, "one"), is_accepted, seconds=15)
-        second = eventually(cluster.leader, lambda leader: leader is not first, seconds=10)
+        eventually(lambda: write(first, "one"), is_accepted)
+        second = eventually(cluster.leader, lambda leader: leader is not first)
 
         limit_files(second, 4096)
         write(second, "two")
@@ -68,4 +68,4 @@ def test_one_full_disk_of_three_causes_no_errors_and_two_are_both_named(folder):
         for server in (first, second):
             limit_files(server, resource.RLIM_INFINITY)
         eventually(lambda: write(asked, "three"), is_accepted)
-        eventually(lambda: all(server.get("/v1/kv/before?stale&raw") == 1 for server in cluster.servers), seconds=10)
+        eventually(lambda: all(server.get("/v1/kv/before?stale&raw") == 1 for server in cluster.servers))

@@ -18,6 +18,12 @@ METHOD = "nomad-workloads"
 POLICY = "".join(f'{kind}_prefix "" {{ policy = "read" }}\n' for kind in ("service", "node", "key"))
 
 
+@pytest.fixture(scope="module")
+def node_config():
+    """An agent that is not told of a change would keep the old rights for an hour."""
+    return {"acl": {"token_ttl": "1h"}}
+
+
 def set_up(node, keys):
     """`nomad setup consul`"""
     # Otherwise Nomad takes this for Consul Enterprise.
@@ -57,11 +63,11 @@ def nomad(cluster):
 
 
 def log_in(node, jwt, **meta):
-    """Returns when the token answers. Nomad waits ten seconds for that."""
+    """Nomad would wait ten seconds for the token to answer. It answers at once."""
     made = node.post("/v1/acl/login", {"AuthMethod": METHOD, "BearerToken": jwt, "Meta": meta}, token=Token())
     assert made["AuthMethod"] == METHOD and made["Local"]
     token = Token(made["SecretID"])
-    eventually(lambda: node.get("/v1/acl/token/self?stale", token=token), seconds=10)
+    assert node.get("/v1/acl/token/self?stale", token=token)
     return token
 
 
@@ -116,4 +122,4 @@ def test_the_command_line_logs_in_and_the_end_of_a_method_ends_its_tokens(cluste
     said(serai(*words, token=sink))
     deleted = serai("acl", "auth-method", "delete", "-name", METHOD, token=cluster.operator.file)
     said(deleted, f'Auth method "{METHOD}" deleted successfully\n')
-    eventually(lambda: agent.ask("/v1/kv/greeting", token=Token(sink.read_text())).status == 403, seconds=5)
+    eventually(lambda: agent.ask("/v1/kv/greeting", token=Token(sink.read_text())).status == 403)

@@ -1,10 +1,17 @@
 # takes: 15 s
 """Servers and client agents keep long lists. Each client still gets what its token may see now."""
 
+import pytest
 from harness import PRODUCTION, eventually
 
 SETTING = PRODUCTION.sized(servers=3, agents=1)
 PATH = "/v1/health/service/web"
+
+
+@pytest.fixture(scope="module")
+def node_config():
+    """An agent that is not told of a change would keep the old rights for an hour."""
+    return {"acl": {"token_ttl": "1h"}}
 
 
 def register(cluster, number, port=80):
@@ -37,9 +44,9 @@ def test_each_token_gets_its_own_rows_and_every_change(cluster):
 
     policy = agent.get(f"/v1/acl/token/{odd.accessor}")["Policies"][0]
     agent.put(f"/v1/acl/policy/{policy['ID']}", {"Name": policy["Name"], "Rules": rules("even")})
-    eventually(lambda: seen(agent, odd) == ({"even"}, 801, True), seconds=5)
+    eventually(lambda: seen(agent, odd) == ({"even"}, 801, True))
     agent.delete(f"/v1/acl/token/{odd.accessor}")
-    eventually(lambda: agent.ask(PATH, token=odd).status == 403, seconds=5)
+    eventually(lambda: agent.ask(PATH, token=odd).status == 403)
 
 
 def test_dns_at_an_agent_follows_each_of_its_views(cluster):
@@ -48,5 +55,5 @@ def test_dns_at_an_agent_follows_each_of_its_views(cluster):
         for name in ("one", "two"):
             node = {"Node": name, "Address": address if name == "one" else "192.0.2.9", "Service": {"Service": name}}
             cluster.any_server().put("/v1/catalog/register", node)
-        eventually(lambda address=address: agent.dig("one.service.consul") == [address], seconds=5)
-        eventually(lambda: agent.dig("two.service.consul") == ["192.0.2.9"], seconds=5)
+        eventually(lambda address=address: agent.dig("one.service.consul") == [address])
+        eventually(lambda: agent.dig("two.service.consul") == ["192.0.2.9"])

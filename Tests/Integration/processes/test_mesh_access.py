@@ -8,6 +8,12 @@ from harness import Failed, eventually, free_port, request, stays
 PROXIES = pytest.mark.parametrize("is_envoy", [True, False], ids=["envoy", "built-in"])
 
 
+@pytest.fixture(scope="module")
+def node_config():
+    """An agent that is not told of a change would keep the old rights for an hour."""
+    return {"acl": {"token_ttl": "1h"}}
+
+
 @PROXIES
 @pytest.mark.also_open
 def test_a_call_passes_only_while_an_intention_allows_it(cluster, mesh, is_envoy):
@@ -50,7 +56,7 @@ def test_a_deleted_token_ends_the_stream_but_envoy_keeps_its_configuration(clust
     envoy = mesh.sidecar(api, token=token)
     envoy.wait()
     cluster.any_server().delete(f"/v1/acl/token/{token.accessor}")
-    eventually(envoy.stream, lambda stream: stream is None, seconds=15)
+    eventually(envoy.stream, lambda stream: stream is None)
     assert "local_app" in envoy.admin("/clusters").text
 
 

@@ -29,8 +29,8 @@ def test_a_sidecar_needs_only_its_token_and_the_address_for_http(cluster, mesh):
         text = request(f"http://127.0.0.1:{metrics}/metrics").text
         return sum(map(int, re.findall(r"^envoy_http_downstream_rq_time_count\{.*prometheus.*\} (\d+)$", text, re.M)))
 
-    first = eventually(durations, seconds=20, pause=0.5)
-    eventually(durations, lambda count: count > first, seconds=20, pause=0.5)
+    first = eventually(durations, pause=0.5)
+    eventually(durations, lambda count: count > first, pause=0.5)
 
 
 def test_the_address_for_statistics_opens_no_other_part_of_the_admin_interface(mesh):

@@ -133,7 +133,7 @@ def test_a_websocket_and_a_grpc_stream_may_be_quiet(mesh, echo, talk):
         assert say(websocket) == b"?"
 
 
-def test_a_changed_cluster_is_in_use_at_once(mesh):
+def test_a_changed_cluster_is_in_use_without_a_wait_for_endpoints(mesh):
     web = start_web(mesh, serve(mesh, "api", "http"), ["api"])
 
     def change(seconds):
@@ -144,10 +144,12 @@ def test_a_changed_cluster_is_in_use_at_once(mesh):
         active = web.envoy.admin("/config_dump?resource=dynamic_active_clusters").json().get("configs", [])
         return [one["cluster"]["connect_timeout"] for one in active if one["cluster"]["name"].startswith("api.")]
 
-    # Envoy would wait 15 s for endpoints that nobody sends.
     change(7)
-    eventually(timeouts_in_use, lambda found: found == ["7s"], seconds=8)
+    eventually(timeouts_in_use, lambda found: found == ["7s"])
     web.node.kill()
     change(8)
     web.node.start()
-    eventually(timeouts_in_use, lambda found: found == ["8s"], seconds=10)
+    eventually(timeouts_in_use, lambda found: found == ["8s"])
+    # Envoy would wait 15 s for endpoints that nobody sends, and count that here.
+    counts = web.envoy.admin("/stats?filter=^cluster[.]api[.].*init_fetch_timeout$").text.splitlines()
+    assert counts and all(line.endswith(": 0") for line in counts)

@@ -9,15 +9,14 @@ import select
 
 import pytest
 from harness import SERAI, eventually, free_port, run, stays
+from harness.waiting import SECONDS
 
-#: The manual promises that the connections of a denied caller end within so many seconds.
-PROMISED = 5
 KINDS = {True: "envoy", False: "built-in"}
 
 
 def connect(caller):
     """A connection to `api` that is never opened again."""
-    connection = http.client.HTTPConnection("127.0.0.1", caller.upstreams["api"], timeout=10)
+    connection = http.client.HTTPConnection("127.0.0.1", caller.upstreams["api"], timeout=SECONDS)
     connection.auto_open = False
     connection.connect()
     return contextlib.closing(connection)
@@ -40,6 +39,7 @@ def wait_for_refusal(caller):
 @pytest.mark.parametrize("api_has_envoy", KINDS, ids=KINDS.get)
 @pytest.mark.parametrize("callers_have_envoy", KINDS, ids=KINDS.get)
 def test_a_caller_that_loses_its_intention_loses_its_open_connections(cluster, mesh, callers_have_envoy, api_has_envoy):
+    """test_timed_mesh.py measures how soon."""
     mesh.service("api", cluster.agent(2), envoy=api_has_envoy)
     web, cron = (mesh.service(name, upstreams=["api"], envoy=callers_have_envoy) for name in ("web", "cron"))
     for name in ("api", "web", "cron"):
@@ -52,7 +52,7 @@ def test_a_caller_that_loses_its_intention_loses_its_open_connections(cluster, m
     with connect(web) as of_web, connect(cron) as of_cron:
         stays(lambda: ask(of_web) and ask(of_cron))
         web.node.serai("intention", "delete", "web", "api")
-        eventually(lambda: has_ended(of_web), what="the connection of web ends", seconds=PROMISED)
+        eventually(lambda: has_ended(of_web), what="the connection of web ends")
         wait_for_refusal(web)
         cron.reaches("api")
         if not api_has_envoy:

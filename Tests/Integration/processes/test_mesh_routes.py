@@ -8,9 +8,7 @@ The tests share the proxies. The last one kills two of them.
 import collections
 import concurrent.futures
 import dataclasses
-import statistics
 import threading
-import time
 
 import pytest
 from harness import Connection, Load, Mesh, eventually, free_port, request, stays
@@ -141,20 +139,15 @@ def test_a_share_goes_to_a_new_version_and_no_request_fails_when_it_changes(mesh
     all_come_to(callers, "v1")
 
 
-def test_failover_begins_and_ends_within_a_second_of_the_last_instance(instances, callers, failover):
+def test_failover_begins_and_ends_with_the_last_instance(instances, callers, failover):
+    """test_timed_mesh.py measures how soon."""
     report(instances["api-1"], "fail")
     stays(lambda: {caller.ask().text for caller in callers}, lambda found: found == {"v1"}, seconds=1)
     for caller in callers:
         assert caller.count(200) == {"v1": 200}, f"{caller.name}: one of two instances is left"
-    took = []
     for status, wanted in [("fail", "spare"), ("pass", "v1")] * 3:
         report(instances["api-1b"], status)
-        begun = time.monotonic()
         all_come_to(callers, wanted)
-        took.append(time.monotonic() - begun)
-    # A busy machine may delay single steps.
-    assert statistics.median(took) < 1, took
-    assert max(took) < 5, took
 
 
 def test_a_service_that_stands_in_decides_who_may_call_it(cluster, mesh, instances, callers, failover):

@@ -81,7 +81,7 @@ def link(mesh, keys, authority):
 
 def ask_database(port):
     """A result and the version of TLS that the database sees. Empty without an answer."""
-    place = f"host=127.0.0.1 port={port} user=owner dbname=postgres sslmode=require connect_timeout=10"
+    place = f"host=127.0.0.1 port={port} user=owner dbname=postgres sslmode=require connect_timeout=40"
     question = "select 6 * 7, version from pg_stat_ssl where pid = pg_backend_pid()"
     return run("psql", place, "--no-align", "--tuples-only", "--command", question, check=False).stdout.strip()
 

@@ -12,6 +12,7 @@ import http.client
 import pytest
 from harness import Setting, eventually, request, stays
 from harness.machines import OUTSIDE, SERVICE, MachineMesh, Machines
+from harness.waiting import SECONDS
 
 ENVOY_VERSION = "1.38.2"
 PORT, ADMIN_PORT, OUTSIDE_PORT = 9090, 9091, 9999
@@ -95,7 +96,7 @@ def test_names_and_addresses_lead_to_a_service_only_with_an_intention(mesh, web,
 def test_a_new_instance_ends_no_connection_and_can_be_dialed_directly(cluster, mesh, web, first):
     mesh.allow("web", "api")
     hears(mesh, web, VIRTUAL, "first web")
-    with contextlib.closing(http.client.HTTPConnection("api.virtual.consul", timeout=10)) as connection:
+    with contextlib.closing(http.client.HTTPConnection("api.virtual.consul", timeout=SECONDS)) as connection:
         connection.auto_open = False
         with web.node.inside():
             connection.connect()

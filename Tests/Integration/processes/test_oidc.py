@@ -2,7 +2,7 @@
 # needs: chromium
 """Logins with an identity provider: signed tokens, people in a real browser, and service accounts of Kubernetes.
 
-The provider changes its keys, disappears, and has a wrong clock.
+The provider changes its keys, disappears, and has a wrong clock. test_timed_cluster.py measures how long logins wait.
 """
 
 import contextlib
@@ -109,10 +109,9 @@ def test_keys_change_and_the_provider_disappears(server, provider):
     assert login(server, "programs", new).ok
     refused(login(server, "programs", old), "no known key")
     provider.switch_off()
-    begun = time.monotonic()
-    answer, seconds = login(server, "programs", new), time.monotonic() - begun
+    answer = login(server, "programs", new)
     provider.switch_on()
-    assert answer.ok and seconds < 2
+    assert answer.ok
 
 
 class Strange(BaseHTTPRequestHandler):
@@ -121,7 +120,7 @@ class Strange(BaseHTTPRequestHandler):
 
     def do_GET(self) -> None:
         if self.path == "/silent":
-            time.sleep(20)
+            time.sleep(3600)
         elif self.path == "/elsewhere":
             self.send_response(302)
             self.send_header("Location", "http://127.0.0.1:9/")
@@ -144,9 +143,7 @@ def test_strange_providers_are_refused(cluster, server, provider, folder):
             ("unknown", "", "certificate verify failed"),
         ]:
             add(cluster, path, "jwt", {"JWKSURL": f"{strange.url}/{path}", "JWKSCACert": authority})
-            begun = time.monotonic()
             refused(login(server, path, credential), text)
-            assert time.monotonic() - begun < 15
 
 
 # MARK: people

@@ -2,11 +2,10 @@
 """A real client library against a real cluster."""
 
 import threading
-import time
 
 import consul
 import pytest
-from harness import OPEN, eventually
+from harness import OPEN, eventually, stays
 
 SETTING = OPEN.sized(servers=3, agents=1)
 
@@ -35,20 +34,19 @@ def test_keys(agent, servers):
 
 
 def test_a_blocking_query_wakes_only_for_a_change_of_its_own_key(agent, servers):
-    def change():
-        time.sleep(0.5)
-        agent.kv.put("watched/else", "x")
-        time.sleep(0.5)
-        agent.kv.put("watched/name", "woken")
+    def wait():
+        answers.append(servers[2].kv.get("watched/name", index=index, wait="10m"))
 
     agent.kv.put("watched/name", "asleep")
     index, _ = servers[0].kv.get("watched/name")
-    begun, writer = time.monotonic(), threading.Thread(target=change)
-    writer.start()
-    later, row = servers[2].kv.get("watched/name", index=index, wait="60s")
+    answers = []
+    threading.Thread(target=wait, daemon=True).start()
+    stays(lambda: not answers, seconds=0.5)
+    agent.kv.put("watched/else", "x")
+    stays(lambda: not answers, seconds=0.5)
+    agent.kv.put("watched/name", "woken")
+    ((later, row),) = eventually(lambda: answers, what="the query wakes")
     assert row["Value"] == b"woken" and int(later) > int(index)
-    assert 0.7 < time.monotonic() - begun < 30
-    writer.join()
 
 
 def test_sessions_and_locks(agent, servers):
@@ -73,14 +71,13 @@ def test_a_registration_at_the_agent_is_seen_everywhere(agent, servers):
     eventually(
         lambda: [[row["Service"]["Port"] for row in one.health.service("db", passing=True)[1]] for one in servers],
         lambda ports: ports == [[5432]] * 3,
-        seconds=10,
     )
     assert "db" in servers[1].catalog.services()[1]
     assert servers[0].catalog.service("db", tag="primary")[1][0]["ServiceID"] == "db-1"
     agent.agent.check.ttl_fail("service:db-1")
-    eventually(lambda: not servers[2].health.service("db", passing=True)[1], seconds=10)
+    eventually(lambda: not servers[2].health.service("db", passing=True)[1])
     agent.agent.service.deregister("db-1")
-    eventually(lambda: not servers[2].catalog.service("db")[1], seconds=10)
+    eventually(lambda: not servers[2].catalog.service("db")[1])
 
 
 def test_transactions(servers):

@@ -60,7 +60,7 @@ def test_without_a_majority_only_a_server_that_kept_running_answers(cluster, tok
         assert answer.text == "new"
         return answer.headers["X-Consul-KnownLeader"] == "false" and int(answer.headers["X-Consul-LastContact"]) >= 1000
 
-    eventually(lambda: last.ask(STALE, token=token), is_alone, seconds=15)
+    eventually(lambda: last.ask(STALE, token=token), is_alone)
     last.kill()
     last.start(wait=False)
     eventually(lambda: last.ask("/v1/status/leader").status)

@@ -39,4 +39,4 @@ def test_the_new_agent_replaces_the_one_in_the_backup(folder):
         assert server.ask("/v1/snapshot", "PUT", backup.body, timeout=30).ok
         eventually(lambda: places(cluster, "web"), lambda found: found == [new])
         eventually(lambda: places(cluster, "api"), lambda found: found == [new])
-        eventually(lambda: server.get("/v1/health/service/gone"), lambda rows: rows == [], seconds=5)
+        eventually(lambda: server.get("/v1/health/service/gone"), lambda rows: rows == [])

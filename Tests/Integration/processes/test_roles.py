@@ -7,15 +7,16 @@ KNOWN lists the differences that are intended.
 """
 
 import concurrent.futures
+import contextlib
 import fnmatch
 import io
 import pathlib
 import re
 import sys
 import tarfile
-import time
 
-from harness import OPEN, Cluster, eventually
+from harness import OPEN, Cluster, Failed, eventually
+from harness.waiting import SECONDS
 
 TESTS = pathlib.Path(__file__).resolve().parent.parent
 sys.path[:0] = [str(TESTS / "consul-dns/lib")]
@@ -150,15 +151,19 @@ def check_backup(node):
 
 
 def missed(node, other):
-    """Returns the blocking queries of which the answer did not show the write within ten seconds."""
+    """Returns the blocking queries of which the answer did not show the write. Only a change ends their waits."""
     targets = [target + ("&" if "?" in target else "?") + mode for target in WAITS for mode in ("", "stale", "cached")]
 
     def wait(target, index):
-        text, end = "", time.monotonic() + 10
-        while "wait-" not in text and "wait/" not in text and time.monotonic() < end:
-            answer = node.ask(f"{target}&index={index}&wait=10s")
-            text, index = answer.text, answer.index or 1
-        return time.monotonic() < end
+        def shows_write():
+            nonlocal index
+            answer = node.ask(f"{target}&index={index}&wait=10m", timeout=SECONDS)
+            index = answer.index or index
+            return "wait-" in answer.text or "wait/" in answer.text
+
+        with contextlib.suppress(Failed):
+            return eventually(shows_write, pause=0)
+        return False
 
     indexes = [node.ask(target).index or 1 for target in targets]
     with concurrent.futures.ThreadPoolExecutor(len(targets)) as pool:

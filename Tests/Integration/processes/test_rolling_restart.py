@@ -11,6 +11,7 @@ import contextlib
 import random
 
 from harness import OPEN, Connection, Load, eventually
+from harness.waiting import SECONDS, SEED
 
 SETTING = OPEN.sized(servers=3, agents=1)
 CLIENTS = 12
@@ -18,7 +19,7 @@ CLIENTS = 12
 
 class Client:
     def __init__(self, nodes, number):
-        self.nodes, self.key, self.random = nodes, f"/v1/kv/roll/{number}", random.Random(number)
+        self.nodes, self.key, self.random = nodes, f"/v1/kv/roll/{number}", random.Random(SEED * 100 + number)
         self.node = nodes[number % len(nodes)]
         self.connection = Connection(self.node.url)
         self.served, self.written, self.index = collections.Counter(), 0, 1
@@ -60,6 +61,7 @@ class Client:
 
 
 def test_no_request_fails_while_servers_restart(cluster):
+    print(f"TEST_SEED={SEED}")
     clients, watcher = [Client(cluster.nodes, number) for number in range(CLIENTS)], Client(cluster.nodes, CLIENTS)
 
     def served():
@@ -71,7 +73,7 @@ def test_no_request_fails_while_servers_restart(cluster):
 
     def restart(server):
         let_clients_work()
-        server.stop(within=10)
+        server.stop(within=SECONDS)
         server.start(wait=False)
         cluster.wait_until_healthy()
 

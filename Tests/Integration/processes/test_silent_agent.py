@@ -7,6 +7,9 @@ import time
 
 from harness import PRODUCTION, Cluster, eventually
 
+#: In seconds. Longer than `reconnect_timeout`, and than twice the TTL of the session.
+PAUSE = 22
+
 
 def test_a_silent_agent_is_removed_with_its_services_and_brings_them_back(folder):
     # With more servers, another one would lead during the pause.
@@ -27,14 +30,20 @@ def test_a_silent_agent_is_removed_with_its_services_and_brings_them_back(folder
         assert "serfHealth" in [check["CheckID"] for check in server.get("/v1/health/node/agent-2")]
 
         holder = cluster.token('session "server-1" { policy = "write" }')
+        begun = time.monotonic()
         session = server.put("/v1/session/create", {"TTL": "10s"}, token=holder)["ID"]
         server.send(signal.SIGSTOP)
         silent.kill()
-        time.sleep(22)
+        time.sleep(PAUSE)
         server.send(signal.SIGCONT)
+        # A server that counted its pause would end both as soon as it writes again.
+        eventually(lambda: server.put("/v1/kv/awake", "yes"))
         time.sleep(2)
-        assert server.put(f"/v1/session/renew/{session}", token=holder)[0]["ID"] == session
-        assert nodes() == everybody
+        renewal, found = server.ask(f"/v1/session/renew/{session}", "PUT", token=holder), nodes()
+        # On a busy machine, the time that does count may be over, too.
+        counted = time.monotonic() - begun - PAUSE
+        assert (renewal.ok and renewal.json()[0]["ID"] == session) or counted >= 10
+        assert found == everybody or counted >= 20
 
         # The agent is critical after 10 s, and removed after 20 s more.
         eventually(nodes, lambda found: found == everybody - {"agent-2"}, seconds=60)

@@ -3,9 +3,16 @@
 
 import time
 
+import pytest
 from harness import PRODUCTION, eventually
 
 SETTING = PRODUCTION.sized(servers=3, agents=1)
+
+
+@pytest.fixture(scope="module")
+def node_config():
+    """An agent that is not told of a change would keep the old rights for an hour."""
+    return {"acl": {"token_ttl": "1h"}}
 
 
 def calls(agent):
@@ -23,15 +30,15 @@ def test_tokens_of_others_wake_no_agent_and_its_own_end_at_once(cluster):
 
     assert [status(token) for token in own] == [200, 200]
     time.sleep(1)
-    before = calls(agent)
+    begun, before = time.monotonic(), calls(agent)
     for _ in range(40):
         server.delete(f"/v1/acl/token/{server.put('/v1/acl/token', {})['AccessorID']}")
         cluster.token('key "other" { policy = "read" }')
         time.sleep(0.02)
-    assert calls(agent) - before < 15
+    # The agent also renews its lease, less than once a second. One that is woken makes a call for each of 120 changes.
+    assert calls(agent) - before < 13 + (time.monotonic() - begun)
     server.delete(f"/v1/acl/token/{own[1]['AccessorID']}")
-    # Far less than `acl.token_ttl`.
-    eventually(lambda: status(own[1]) == 403, seconds=5)
+    eventually(lambda: status(own[1]) == 403)
     assert status(own[0]) == 200
 
 
@@ -43,7 +50,7 @@ def test_an_agent_hears_of_each_record_that_the_rights_of_its_tokens_come_from(c
     token = cluster.token(Roles=[{"ID": role["ID"]}])
 
     def becomes(status):
-        eventually(lambda: agent.ask("/v1/agent/self", token=token).status == status, seconds=5)
+        eventually(lambda: agent.ask("/v1/agent/self", token=token).status == status)
         # The agent's next wait has begun then.
         time.sleep(0.5)
 

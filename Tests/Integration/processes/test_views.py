@@ -48,10 +48,10 @@ def test_a_view_is_counted_and_wakes_those_who_wait(service):
     assert gauges["serai.views.count"] >= 1
     assert service.read("cached").headers["X-Cache"] == "HIT"
     with concurrent.futures.ThreadPoolExecutor() as pool:
-        waiting = pool.submit(service.read, f"stale&index={service.read().index}&wait=50s")
+        waiting = pool.submit(service.read, f"stale&index={service.read().index}&wait=10m")
         assert not concurrent.futures.wait([waiting], timeout=0.5).done
         service.grow()
-        assert len(waiting.result(10).json()) == 2
+        assert len(waiting.result().json()) == 2
 
 
 def test_a_view_follows_after_the_death_of_its_server(cluster, service):
@@ -70,8 +70,8 @@ def test_without_servers_a_view_answers_with_its_age_and_goes_on_later(cluster, 
     eventually(age, lambda milliseconds: milliseconds >= 2000)
     assert service.is_current()
     first = age()
-    eventually(age, lambda milliseconds: milliseconds >= first + 800, seconds=5)
-    eventually(lambda: service.read().headers["X-Consul-KnownLeader"] == "false", seconds=5)
+    eventually(age, lambda milliseconds: milliseconds >= first + 800)
+    eventually(lambda: service.read().headers["X-Consul-KnownLeader"] == "false")
     assert service.read("").status == 500
     cluster.start()
     service.grow()

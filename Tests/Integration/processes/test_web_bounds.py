@@ -11,6 +11,11 @@ from harness import READER, Interface, Load, Token, eventually, stays
 
 MOST_BYTES = 100_000
 SERVICES = 300
+# The scripts of the other pages come when the browser is idle. This holds them back.
+HOLD = """
+window.held = [], window.whenIdle = requestIdleCallback
+window.requestIdleCallback = call => held.push({ call, time: performance.now() })
+"""
 
 # Each address with the page's headline, and the section that stands in sight.
 ADDRESSES = [
@@ -174,12 +179,18 @@ def test_the_first_page_loads_few_scripts_and_all_pages_are_small(browser, node,
     page = Interface(browser, node, "now", reader)
     page.settle()
     page.ask("Network.clearBrowserCache")
+    page.ask("Page.addScriptToEvaluateOnNewDocument", source=HOLD)
     page.load("now?size")
     page.headline("a is failing")
+    page.until("held.length")
+    page.settle()
+    first = page.evaluate("performance.getEntries().map(one => one.name.split('/').pop())")
+    first = {name for name in first if name.endswith(".js")}
+    page.evaluate("requestIdleCallback = whenIdle, held.forEach(one => one.call())")
     page.has_all_scripts()
     files = page.evaluate("performance.getEntries().filter(one => one.name.includes('/ui/')).map(one => one.toJSON())")
     scripts = {one["name"].rpartition("/")[2]: one for one in files if one["name"].endswith(".js")}
-    first = {name for name, one in scripts.items() if one["startTime"] < scripts["main.js"]["responseEnd"] + 1500}
+    assert page.evaluate("held[0].time") >= scripts["main.js"]["responseEnd"] + 1500, "the others come too early"
     assert len(scripts) >= 25, "one can't go to other pages when nobody answers any more"
     # Only access control needs these two.
     assert 5 < len(first - {"login.js", "tokens.js"}) < 15

@@ -2,7 +2,7 @@
 # needs: chromium
 """Long lists in the web interface cost little. On a wide screen, the chosen row opens beside the list."""
 
-import time
+import math
 
 import pytest
 from harness import READER, Interface, elements, eventually, stays
@@ -28,6 +28,12 @@ new MutationObserver(records => {
 const parse = JSON.parse
 JSON.parse = (text, ...rest) => { if (text.length > 10000) seen.read += 1; return parse(text, ...rest) }
 0
+"""
+# Counts anew, and returns the time in seconds. The page itself ends the count, because the test may look much later.
+REST = """
+seen.touched = seen.read = 0
+window.rest = new Promise(done => setTimeout(() => done({ ...seen }), 22_000))
+Date.now() / 1000
 """
 
 
@@ -63,6 +69,12 @@ def probed(page):
     page.has_all_scripts()
     page.evaluate(PROBE)
     return page
+
+
+def asked(page, since, seconds=math.inf):
+    """The addresses that the page has asked in this time, by its own clock."""
+    sent = page.events("Network.requestWillBeSent")
+    return [one["request"]["url"] for one in sent if since <= one["wallTime"] < since + seconds]
 
 
 def type_letters(page, text):
@@ -149,19 +161,15 @@ def test_a_page_that_is_left_alone_asks_little_and_draws_only_ages(browser, clus
     pages = {path: Interface(browser, node, path, reader) for path, node in places.items()}
     for page in pages.values():
         probed(page)
-    asked = {}
+    begun = {path: page.evaluate(REST) for path, page in pages.items()}
     for path, page in pages.items():
-        page.evaluate("seen.touched = seen.read = 0")
-        asked[path] = len(page.addresses())
-    time.sleep(22)
-    found = {path: (page.evaluate("seen"), page.addresses()[asked[path] :]) for path, page in pages.items()}
-    for path, (seen, later) in found.items():
+        seen, later = page.evaluate("rest"), asked(page, begun[path], 22)
         assert seen["read"] == 0, path
-        # Ages go on changing while a busy machine answers late.
+        # Only ages change.
         assert seen["touched"] <= 20, path
         # Is anybody there, and what do failing checks say.
         assert len(later) <= 10, path
-        eventually(lambda path=path: len(pages[path].addresses()) >= asked[path] + 2, what=path, seconds=15)
+        eventually(lambda page=page, path=path: len(asked(page, begun[path])) >= 2, what=path)
         # The hour before is read once. The page of a service asks every 30 s for what is new.
         assert [one for one in later if "journal" in one and not ("service=" in one and "&after=" in one)] == [], path
 
@@ -173,9 +181,9 @@ def test_a_hidden_tab_asks_nothing_and_goes_on_when_somebody_looks(browser, clus
     page.evaluate(turn % "true")
     # Who only looks at another tab for a moment misses nothing. After 10 s, requests that wait end.
     page.evaluate("new Promise(done => setTimeout(done, 12_000))")
-    asked = len(page.addresses())
+    before = len(page.addresses())
     set_status(cluster, 8, "critical")
-    stays(lambda: page.addresses()[asked:], lambda later: later == [], seconds=12)
+    stays(lambda: page.addresses()[before:], lambda later: later == [], seconds=12)
     page.evaluate(turn % "false")
     page.shows("2", "[data-page=now]")
     set_status(cluster, 8, "passing")

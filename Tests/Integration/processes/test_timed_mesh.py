@@ -1,14 +1,25 @@
-# takes: 15 s
+# takes: 35 s
 # needs: envoy
-"""What a configuration entry says reaches the Envoys beside a server and beside a client agent alike."""
+# alone: it measures the times that the manual promises
+"""How soon proxies follow a config entry, the health of instances, and a denial.
 
+Those beside a server and those beside a client agent are alike.
+"""
+
+import contextlib
+import functools
+import select
+import statistics
 import time
 
-from harness import eventually, free_port
+import pytest
+from harness import Connection, eventually, free_port, request
 
-# A machine that does much else has its own delays, and Envoy shows a listener for 3 s after it was told to close it.
+# Envoy shows a listener for 3 s after it was told to close it.
 # A proxy that is not woken looks again after a minute.
 PROMISED, LONGEST = 1, 20
+#: The connections of a denied caller end within so many seconds. Envoy drains them for 3 s.
+DENIAL = 5
 GATE_PORTS = free_port(), free_port()
 
 
@@ -97,3 +108,57 @@ def test_an_entry_of_each_kind_reaches_envoy_within_a_second_when_written_change
         took[kind, "deleted"] = follow(envoys[proxy], text, f"{kind}, deleted", is_there=False)
     slow = {step: seconds for step, seconds in took.items() if seconds > PROMISED}
     assert len(slow) <= len(took) / 3, slow
+
+
+def test_failover_begins_and_ends_within_a_second_of_the_last_instance(cluster, mesh):
+    def all_come_to(wanted):
+        for ask in callers:
+            eventually(ask, lambda answer: answer.ok and answer.text == wanted, what=wanted, pause=0.01)
+
+    def report(status):
+        api.node.put(f"/v1/agent/check/{status}/service:api", token=api.token)
+
+    port, callers = free_port(), []
+    listener = {"Port": port, "Protocol": "http", "Services": [{"Name": "api"}]}
+    mesh.use_http()
+    mesh.write({"Kind": "service-resolver", "Name": "api", "Failover": {"*": {"Service": "spare"}}})
+    mesh.write({"Kind": "ingress-gateway", "Name": "edge", "Listeners": [listener]})
+    check = {"CheckID": "service:api", "TTL": "30m", "Status": "passing"}
+    api = mesh.service("api", cluster.agent(2), Check=None, Checks=[check])
+    mesh.service("spare", cluster.agent(2))
+    for name in ("api", "spare"):
+        mesh.allow("*", name)
+    for node in (cluster.agent(1), cluster.servers[0]):
+        web = mesh.service("web", node, id=f"web-{node}", upstreams=["api"])
+        mesh.gateway("ingress", "edge", node)
+        callers.append(functools.partial(web.call, "api"))
+        callers.append(functools.partial(request, f"http://{node.host}:{port}", headers={"Host": "api.ingress.consul"}))
+    all_come_to("api")
+    took = []
+    for status, wanted in [("fail", "spare"), ("pass", "api")] * 4:
+        report(status)
+        begun = time.monotonic()
+        all_come_to(wanted)
+        took.append(time.monotonic() - begun)
+    # The first round waits for the start of `spare`.
+    assert statistics.median(took[2:]) < PROMISED, took
+    assert max(took[2:]) < 5, took
+
+
+@pytest.mark.parametrize("api_has_envoy", [True, False], ids=["envoy", "built-in"])
+def test_the_open_connections_of_denied_callers_end_within_five_seconds(cluster, mesh, api_has_envoy):
+    mesh.allow("*", "api")
+    mesh.service("api", cluster.agent(2), envoy=api_has_envoy)
+    callers = [mesh.service(name, upstreams=["api"], envoy=name == "web") for name in ("web", "cron")]
+    with contextlib.ExitStack() as stack:
+        sockets = []
+        for caller in callers:
+            caller.reaches("api")
+            connection = stack.enter_context(Connection(f"http://127.0.0.1:{caller.upstreams['api']}"))
+            assert connection.ask().text == "api"
+            sockets.append(connection.http.sock)
+        # The service speaks only when asked, so the only thing to read is the end.
+        ended = functools.partial(select.select, sockets, [], [], 0)
+        assert ended()[0] == []
+        cluster.agent().serai("intention", "delete", "*", "api")
+        eventually(lambda: len(ended()[0]), lambda count: count == 2, what="both connections end", seconds=DENIAL)
