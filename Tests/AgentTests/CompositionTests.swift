@@ -143,7 +143,7 @@ import Testing
             try await nodes.eventually("it has no leader any more", removed, "/v1/status/leader") { $0.text == "\"\"" }
             let before = (try await nodes.get(leader, "/v1/agent/metrics").json as? [String: Any])?["Gauges"]
             // This is enough time for several elections, if another server answered.
-            try await Task.sleep(nanoseconds: 3_000_000_000)
+            try await Task.sleep(nanoseconds: 7_500_000_000)
             let after = (try await nodes.get(leader, "/v1/agent/metrics").json as? [String: Any])?["Gauges"]
             func term(_ gauges: Any?) -> Double? {
                 (gauges as? [[String: Any]])?.first { $0["Name"] as? String == "serai.raft.term" }?["Value"] as? Double

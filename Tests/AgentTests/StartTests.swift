@@ -117,7 +117,7 @@ import Units
         let text = await self.refusal(nodes, "server-1", lack)
         #expect(text.contains("join_token_file \(missing) does not exist"))
         try await nodes.start("agent-1", lack)
-        for _ in 0..<200 where nodes.fatal.all.isEmpty { try await Task.sleep(nanoseconds: 50_000_000) }
+        for _ in 0..<800 where nodes.fatal.all.isEmpty { try await Task.sleep(nanoseconds: 50_000_000) }
         await nodes.end()
         #expect(nodes.fatal.all == ["no certificate yet, and join_token_file \(missing) does not exist"])
     }

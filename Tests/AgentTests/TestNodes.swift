@@ -79,8 +79,11 @@ final class TestNodes: @unchecked Sendable {
             ? [] : (1...self.expect).map { self.address("server-\($0)") }
         configuration.joinToken = configuration.server ? self.serverToken : self.agentToken
         configuration.replica.raft.heartbeatInterval = .milliseconds(50)
-        configuration.replica.raft.electionTimeoutMin = .milliseconds(400)
-        configuration.replica.raft.electionTimeoutMax = .milliseconds(800)
+        // Several servers keep the times of production. With shorter ones, a busy machine would depose their leader.
+        if self.expect == 1 {
+            configuration.replica.raft.electionTimeoutMin = .milliseconds(400)
+            configuration.replica.raft.electionTimeoutMax = .milliseconds(800)
+        }
         return configuration
     }
 

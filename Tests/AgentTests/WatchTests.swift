@@ -2,6 +2,7 @@ import APIClient
 import Agent
 import AgentConfig
 import Foundation
+import TestSupport
 import Testing
 import Units
 
@@ -219,11 +220,9 @@ struct WatchScriptTests {
         #expect(result.output.utf8.count == WatchScript.outputLimit && result.output.hasSuffix("line 2999\n"))
     }
 
-    @Test("What a script leaves running with its output open is not waited for")
+    @Test("What a script leaves running with its output open is not waited for", .timeLimit(.minutes(1)))
     func whatAScriptLeavesRunningIsNotWaitedFor() async throws {
-        let start = ContinuousClock.now
-        let left = try #require(Int32(try await self.run("sleep 20 & echo $!").output.dropLast()))
-        #expect(ContinuousClock.now - start < .seconds(10))
+        let left = try #require(Int32(try await self.run("sleep 3600 & echo $!").output.dropLast()))
         #expect(kill(left, SIGKILL) == 0)
     }
 
@@ -232,13 +231,13 @@ struct WatchScriptTests {
         #expect(result.failure == "exit status 3" && result.output.utf8.count == WatchScript.outputLimit)
     }
 
-    @Test func cancellingEndsTheScriptAndWhatItHasStarted() async throws {
-        let start = ContinuousClock.now
-        let running = Task { try await self.run("sleep 30 | cat") }
-        try await Task.sleep(nanoseconds: 200_000_000)
+    @Test(.timeLimit(.minutes(1))) func cancellingEndsTheScriptAndWhatItHasStarted() async throws {
+        let mark = FileManager.default.temporaryDirectory.appendingPathComponent("serai-" + UUID().uuidString).path
+        defer { try? FileManager.default.removeItem(atPath: mark) }
+        let running = Task { try await self.run("sleep 3600 | { : > \(mark); cat; }") }
+        try await eventually("the script runs") { FileManager.default.fileExists(atPath: mark) }
         running.cancel()
         #expect(try await running.value.failure == "signal: terminated")
-        #expect(ContinuousClock.now - start < .seconds(10))
     }
 
     @Test func aScriptThatWillNotEndIsKilled() async throws {

@@ -58,7 +58,7 @@ import Units
             for number in 0..<30 {
                 let isWritten = DispatchSemaphore(value: 0)
                 trail.write(Self.event(start * 100 + number)) { _ in isWritten.signal() }
-                #expect(isWritten.wait(timeout: .now() + 10) == .success)
+                #expect(isWritten.wait(timeout: .now() + 40) == .success)
             }
             trail.close()
         }

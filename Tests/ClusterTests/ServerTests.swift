@@ -192,12 +192,13 @@ import Units
             await server.renewCertificateIfDue(&times, now: .now().adding(seconds: 36 * UnixSeconds.day))
             #expect(abs(server.certificateExpiry - before - 36 * UnixSeconds.day) < 60)
             let kept = try #require(try NodeCredentials.load(from: directory))
-            #expect(abs(kept.expiry.rawValue - UnixSeconds.now().rawValue - server.certificateExpiry) <= 1)
+            let (earlier, left, later) = (UnixSeconds.now(), server.certificateExpiry, UnixSeconds.now())
+            #expect(earlier.rawValue + left <= kept.expiry.rawValue && kept.expiry.rawValue <= later.rawValue + left)
             #expect(try await self.value(server, "a") == nil)
         }
     }
 
-    @Test func aStoppedServerAnswersNothingAndHangsNobody() async throws {
+    @Test func aStoppedServerRefusesAllRequestsInTime() async throws {
         try await self.withServer { server in
             _ = try await server.propose(self.put("a", "1"), identity: "", timeout: .seconds(20))
             await server.stop()

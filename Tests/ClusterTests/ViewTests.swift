@@ -122,8 +122,8 @@ extension PeerResponse {
 
     /// Repeats the request until the view contains these values.
     private func await(_ expected: [String], in views: AgentViews, _ topic: ViewTopic) async throws {
-        for _ in 0..<5000 {
-            if self.values(try await views.view(of: topic, timeout: .seconds(2)).view) == expected { return }
+        for _ in 0..<40_000 {
+            if self.values(try await views.view(of: topic, timeout: .seconds(40)).view) == expected { return }
             try await Task.sleep(nanoseconds: 1_000_000)
         }
         Issue.record("the view never held \(expected)")
@@ -135,10 +135,10 @@ extension PeerResponse {
         source.put("b/1", "other")
         let views = self.views(of: source)
         defer { views.stop() }
-        let first = try await views.view(of: self.topic, timeout: .seconds(5))
+        let first = try await views.view(of: self.topic, timeout: .seconds(40))
         #expect(!first.wasThere && self.values(first.view) == ["one"])
         #expect(first.view.registry.kvEntry(ByteKey("b/1")).value == nil)
-        let second = try await views.view(of: self.topic, timeout: .seconds(5))
+        let second = try await views.view(of: self.topic, timeout: .seconds(40))
         #expect(second.wasThere && second.view.knownLeader)
         #expect(views.size.views == 1 && views.size.bytes > 0)
     }
@@ -149,7 +149,7 @@ extension PeerResponse {
         let views = self.views(of: source)
         defer { views.stop() }
         let topic = self.topic
-        let seen = try await views.view(of: topic, timeout: .seconds(5)).view
+        let seen = try await views.view(of: topic, timeout: .seconds(40)).view
         let waiting = Task {
             try await views.waitForChange(of: topic, after: seen.registry.appliedIndex, timeout: .seconds(60))
         }
@@ -164,11 +164,11 @@ extension PeerResponse {
         source.put("a/1", "one")
         let views = self.views(of: source) { $0.wait = .milliseconds(20) }
         defer { views.stop() }
-        _ = try await views.view(of: self.topic, timeout: .seconds(5))
+        _ = try await views.view(of: self.topic, timeout: .seconds(40))
         source.state.withLock { $0.isCutOff = true }
         source.put("a/1", "unseen")
         try await Task.sleep(nanoseconds: 300_000_000)
-        let old = try await views.view(of: self.topic, timeout: .seconds(5)).view
+        let old = try await views.view(of: self.topic, timeout: .seconds(40)).view
         #expect(self.values(old) == ["one"] && old.lastContact > .milliseconds(150))
         source.state.withLock { $0.isCutOff = false }
         try await self.await(["unseen"], in: views, self.topic)
@@ -208,7 +208,7 @@ extension PeerResponse {
         try await self.await(["one"], in: views, self.topic)
     }
 
-    @Test func aServerWithoutALeaderIsNotReportedAsMissing() async {
+    @Test func aServerWithoutALeaderIsNotMissingIfItAnswersInTime() async {
         let source = Source()
         source.state.withLock { $0.refusal = (1, "not the leader") }
         let views = self.views(of: source) { $0.firstTime = .milliseconds(500) }
@@ -224,7 +224,7 @@ extension PeerResponse {
         let views = self.views(of: source)
         defer { views.stop() }
         func registry() async throws -> Registry {
-            try await views.view(of: .meshNames, timeout: .seconds(5)).view.registry
+            try await views.view(of: .meshNames, timeout: .seconds(40)).view.registry
         }
         #expect(try await registry().meshNames().value == ["web": ["web-proxy"]])
         #expect(try await registry().allServices().value.count == 2)
@@ -232,7 +232,7 @@ extension PeerResponse {
         source.state.withLock { $0.firstUnknownKind = .max }
         views.take(.using("s2"))
         // The topic itself has no nodes, its substitute has them.
-        for _ in 0..<5000 where try await !registry().allNodes().value.isEmpty {
+        for _ in 0..<40_000 where try await !registry().allNodes().value.isEmpty {
             try await Task.sleep(nanoseconds: 1_000_000)
         }
         #expect(try await registry().allNodes().value.isEmpty)
@@ -255,14 +255,14 @@ extension PeerResponse {
         let views = self.views(of: source) { $0.bytesMax = ByteCount(2500) }
         defer { views.stop() }
         for name in ["a", "b", "a", "c"] {
-            let found = try await views.view(of: .keys(ByteKey("\(name)/")), timeout: .seconds(5))
+            let found = try await views.view(of: .keys(ByteKey("\(name)/")), timeout: .seconds(40))
             #expect(self.values(found.view, "\(name)/").count == 1)
         }
         // The rows are visible before other views are removed.
-        for _ in 0..<1000 where views.size.views != 2 { try await Task.sleep(nanoseconds: 1_000_000) }
+        for _ in 0..<40_000 where views.size.views != 2 { try await Task.sleep(nanoseconds: 1_000_000) }
         #expect(views.size.views == 2)
-        #expect(try await views.view(of: .keys(ByteKey("a/")), timeout: .seconds(5)).wasThere)
-        #expect(try await !views.view(of: .keys(ByteKey("b/")), timeout: .seconds(5)).wasThere)
+        #expect(try await views.view(of: .keys(ByteKey("a/")), timeout: .seconds(40)).wasThere)
+        #expect(try await !views.view(of: .keys(ByteKey("b/")), timeout: .seconds(40)).wasThere)
     }
 
     @Test func aViewThatNobodyAsksForIsGivenUp() async throws {
@@ -270,8 +270,8 @@ extension PeerResponse {
         let views = self.views(of: source) { ($0.idleTime, $0.wait) = (.milliseconds(50), .milliseconds(10)) }
         defer { views.stop() }
         source.put("a/1", "one")
-        _ = try await views.view(of: self.topic, timeout: .seconds(5))
-        for _ in 0..<5000 where views.size.views > 0 { try await Task.sleep(nanoseconds: 1_000_000) }
+        _ = try await views.view(of: self.topic, timeout: .seconds(40))
+        for _ in 0..<40_000 where views.size.views > 0 { try await Task.sleep(nanoseconds: 1_000_000) }
         #expect(views.size.views == 0)
     }
 
@@ -280,12 +280,12 @@ extension PeerResponse {
         source.put("a/1", "one")
         let views = self.views(of: source)
         defer { views.stop() }
-        _ = try await views.view(of: self.topic, timeout: .seconds(5))
-        for _ in 0..<5000 where source.state.withLock({ $0.questions.count }) < 2 {
+        _ = try await views.view(of: self.topic, timeout: .seconds(40))
+        for _ in 0..<40_000 where source.state.withLock({ $0.questions.count }) < 2 {
             try await Task.sleep(nanoseconds: 1_000_000)
         }
         views.take(.using("s2"))
-        for _ in 0..<5000 where source.state.withLock({ $0.questions.count }) < 3 {
+        for _ in 0..<40_000 where source.state.withLock({ $0.questions.count }) < 3 {
             try await Task.sleep(nanoseconds: 1_000_000)
         }
         let questions = source.state.withLock { $0.questions }

@@ -131,7 +131,8 @@ import Units
     @Test func anIdleConnectionIsClosed() async throws {
         let server = try await self.server(self.cluster()) { $0.idleTimeout = .milliseconds(50) }
         let client = try await StreamClient(port: try #require(server.tcpPort))
-        try await client.send([0])
+        // On a busy machine, the server may have closed it already.
+        try? await client.send([0])
         #expect(await client.next() == nil)
         await server.stop()
     }

@@ -3,6 +3,7 @@ import ClusterAPI
 import DNSCodec
 import DNSServer
 import FakeServer
+import Glibc
 import NIOCore
 import NIOPosix
 import Synchronization
@@ -12,8 +13,12 @@ import Units
 
 /// Tests names outside our domains, with name servers that the test simulates.
 @Suite(.timeLimit(.minutes(1)), .inBothRoles) struct RecursorTests {
+    /// The timeout for a recursor that gives no answer.
+    private let short = Nanoseconds.milliseconds(200)
+
     private func server(
-        _ recursors: [Int], _ change: (inout DNSListenerSettings) -> Void = { _ in }
+        _ recursors: [Int], timeout: Nanoseconds = .seconds(3600),
+        _ change: (inout DNSListenerSettings) -> Void = { _ in }
     ) throws -> DNSServer {
         var catalog = TestCatalog()
         try catalog.node("n1", "10.0.0.1")
@@ -21,12 +26,14 @@ import Units
         try catalog.service("ext", on: "n1", address: "host.example.com", port: 443)
         var listener = DNSListenerSettings(port: 0)
         listener.recursion.recursors = recursors.compactMap { DNSRecursor("127.0.0.1:\($0)") }
-        listener.recursion.timeout = .milliseconds(200)
+        listener.recursion.timeout = timeout
         change(&listener)
+        let seed = getenv("TEST_SEED").flatMap { UInt64(String(cString: $0)) } ?? 1
+        let dice = Mutex(SeededGenerator(seed: seed))
         return DNSServer(
             settings: try DNSSettings(datacenter: "dc1"), listener: listener,
             cluster: try TestCluster.inRole(catalog.registry), logger: quietLogger(),
-            seed: { .random(in: .min ... .max) }, wallTime: { 1 })
+            seed: { dice.withLock { $0.next() } }, wallTime: { 1 })
     }
 
     private func ask(
@@ -72,16 +79,18 @@ import Units
         try await recursor.close()
     }
 
-    @Test func aFailureAndARefusalAreLeftForTheNextAndNoSuchNameIsAnAnswer() async throws {
+    @Test func failingRecursorsAreLeftForTheNextWhoseNoSuchNameArrivesInTime() async throws {
         let broken = try await FakeRecursor { $0.responseCode = .serverFailure }
         let refusing = try await FakeRecursor { $0.responseCode = .refused }
         let silent = try await FakeRecursor(isSilent: true) { _ in }
         let knowing = try await FakeRecursor { $0.responseCode = .nameError }
         let answer = try await self.ask(
-            try self.server([broken.port, refusing.port, silent.port, knowing.port]), "none.example.com.")
+            try self.server([broken.port, refusing.port, silent.port, knowing.port], timeout: self.short),
+            "none.example.com.")
         #expect(answer.responseCode == .nameError)
         #expect([broken.count, refusing.count, silent.count, knowing.count] == [1, 1, 1, 1])
-        let nobody = try await self.ask(try self.server([broken.port, silent.port]), "none.example.com.")
+        let nobody = try await self.ask(
+            try self.server([broken.port, silent.port], timeout: self.short), "none.example.com.")
         #expect(nobody.responseCode == .serverFailure && nobody.recursionAvailable)
         for recursor in [broken, refusing, silent, knowing] { try await recursor.close() }
     }
@@ -95,7 +104,7 @@ import Units
             answer.questions[0].type = .aaaa
             answer.answers = [record("host.example.com.", "203.0.113.67")]
         }
-        let server = try self.server([forger.port, other.port])
+        let server = try self.server([forger.port, other.port], timeout: self.short)
         #expect(try await self.ask(server, "host.example.com.").responseCode == .serverFailure)
         for recursor in [forger, other] { try await recursor.close() }
     }
@@ -110,7 +119,7 @@ import Units
         #expect(location.additionalTexts == ["host.example.com. A 198.51.100.1"])
         try await recursor.close()
         // If no recursor answers, the server still returns what it knows.
-        let silent = try self.server([recursor.port])
+        let silent = try self.server([recursor.port], timeout: self.short)
         #expect(try await self.ask(silent, "named.node.consul.").answerTexts == ["CNAME host.example.com."])
     }
 
@@ -138,15 +147,25 @@ import Units
         try await recursor.close()
     }
 
+    private final class Codes: Sendable {
+        let all = Mutex<[DNSResponseCode?]>([])
+    }
+
     @Test func noMoreQuestionsAreUnderWayThanMayBe() async throws {
         let silent = try await FakeRecursor(isSilent: true) { _ in }
         let server = try self.server([silent.port]) { $0.recursion.maximumPending = 2 }
-        let codes = try await withThrowingTaskGroup(of: DNSResponseCode.self) { group in
-            for _ in 0..<10 { group.addTask { try await self.ask(server, "host.example.com.").responseCode } }
-            return try await group.reduce(into: []) { $0.append($1) }
+        let codes = Codes()
+        for _ in 0..<10 {
+            Task {
+                let code = try? await self.ask(server, "host.example.com.").responseCode
+                codes.all.withLock { $0.append(code) }
+            }
         }
-        #expect(codes.allSatisfy { $0 == .serverFailure })
-        #expect(silent.count <= 2)
+        // Two questions wait for the recursor, and all others fail at once.
+        try await eventually("eight have failed") { codes.all.withLock { $0.count } >= 8 && silent.count >= 2 }
+        let found = codes.all.withLock { $0 }
+        #expect(found.count == 8 && found.allSatisfy { $0 == .serverFailure })
+        #expect(silent.count == 2)
         try await silent.close()
     }
 

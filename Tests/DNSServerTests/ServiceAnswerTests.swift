@@ -299,7 +299,7 @@ struct SizeTests {
             try await catalog.ask("web.service.consul.", type, edns: small) { $0.marksLimitedAnswers = true }.truncated)
     }
 
-    @Test func answersThatAreCutNameAllInstancesInTime() async throws {
+    @Test func answersThatAreCutNameAllInstancesInTurn() async throws {
         let catalog = try self.catalog(40)
         var found: Set<String> = []
         for seed in 0..<60 {

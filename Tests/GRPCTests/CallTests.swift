@@ -97,7 +97,7 @@ import Testing
 
     // MARK: - Timeouts and cancellation
 
-    @Test func aCallEndsForBothWhenItsTimeIsOver() async throws {
+    @Test func aCallWithATimeoutEndsForBothInTime() async throws {
         let ended = Notes<Bool>()
         let sleep: GRPCServer.Handler = { _ throws(GRPCError) in
             ended.add((try? await Task.sleep(for: .seconds(50))) == nil)

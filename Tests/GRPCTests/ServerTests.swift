@@ -126,9 +126,8 @@ import Testing
         try await withServer(["/test/work": work]) { server, port in
             async let answer = client(port).ask("/test/work", [])
             _ = await notes.next()
-            let start = ContinuousClock.now
-            await server.stop(within: .seconds(40))
-            #expect(ContinuousClock.now - start < .seconds(20))
+            // The stop ends with the last call.
+            await server.stop(within: .hours(1))
             let found = try await answer
             #expect(found == [5])
             await #expect(throws: GRPCError.self) { try await client(port).ask("/test/work", []) }

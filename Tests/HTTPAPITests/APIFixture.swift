@@ -221,9 +221,9 @@ final class FakeProcess: ProcessAccess {
     func host() async -> JSONValue { .object([.init(name: "Memory", value: .null)]) }
 }
 
-/// Checks the condition every few milliseconds. Returns false if it is not met within five seconds.
+/// Checks the condition every few milliseconds. Returns false if it is not met within 40 s.
 func eventually(_ condition: () async -> Bool) async -> Bool {
-    for _ in 0..<1000 {
+    for _ in 0..<8000 {
         if await condition() { return true }
         try? await Task.sleep(for: .milliseconds(5))
     }

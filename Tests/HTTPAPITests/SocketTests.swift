@@ -393,7 +393,7 @@ import Units
         }
     }
 
-    @Test func aReaderMayTakeItsTimeAsLongAsItTakesSomething() async throws {
+    @Test func aSlowReaderStaysAsLongAsItTakesSomethingInTime() async throws {
         var settings = HTTPAPISettings()
         settings.kvMaximumValue = .mebibytes(48)
         settings.maximumForwardedBody = settings.kvMaximumValue

@@ -93,7 +93,7 @@ import Units
         }
     }
 
-    @Test func aClientThatDoesNotShakeHandsIsLetGo() async throws {
+    @Test func aClientThatDoesNotShakeHandsIsLetGoInTime() async throws {
         let folder = try Folder()
         var settings = try folder.settings("one")
         settings.handshakeTimeout = .milliseconds(300)

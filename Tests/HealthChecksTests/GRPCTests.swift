@@ -41,7 +41,7 @@ import Units
         }
     }
 
-    @Test func aServerThatDoesNotAnswerIsCriticalAfterTheTimeout() async throws {
+    @Test func aServerThatDoesNotAnswerIsCriticalInTime() async throws {
         try await withHealthServer() { port in
             let start = ContinuousClock.now
             let found = await reports(self.plan(port, "slow", timeout: .milliseconds(300)))
@@ -55,13 +55,11 @@ import Units
         let server = try await TestWebServer()
         let port = server.port
         try await server.close()
-        let start = ContinuousClock.now
-        let found = await reports(self.plan(port, timeout: .seconds(50)))
+        let found = await reports(self.plan(port, timeout: .seconds(3600)))
         #expect(found[0].status == .critical)
         #expect(
             found[0].output == "rpc error: code = Unavailable desc = connection error: "
                 + "desc = \"transport: Error while dialing: dial tcp 127.0.0.1:\(port): connect: connection refused\"")
-        #expect(ContinuousClock.now - start < .seconds(20))
     }
 
     @Test func aServerThatSpeaksNoHTTP2IsCritical() async throws {

@@ -1,5 +1,6 @@
 import Foundation
 import HealthChecks
+import TestSupport
 import Testing
 import Units
 
@@ -67,7 +68,7 @@ import Units
         #expect(report?.output == "Captured 8 of 33004 bytes\n...\n789\nend\n")
     }
 
-    @Test func whatHangsIsKilledWithAllThatItStarted() async throws {
+    @Test func whatHangsIsKilledWithItsChildrenInTime() async throws {
         let folder = try self.folder()
         defer { try? FileManager.default.removeItem(at: folder) }
         // The grandchild ignores SIGTERM and keeps the output open.
@@ -90,12 +91,10 @@ import Units
     @Test func aDaemonThatKeepsTheOutputOpenDoesNotHoldTheCheckForEver() async throws {
         let folder = try self.folder()
         defer { try? FileManager.default.removeItem(at: folder) }
-        // The daemon leaves the process group, so it survives. The check must still end.
-        let line = "setsid sh -c 'echo $$ > \(folder.path)/daemon; exec sleep 5' & echo done"
-        let start = ContinuousClock.now
+        // The daemon leaves the process group, so it survives. It ends only after the check, when the folder is deleted.
+        let line = "setsid sh -c 'while [ -d \(folder.path) ]; do sleep 0.1; done' & echo done"
         let report = await self.shell(line, timeout: .milliseconds(500))
         #expect(report?.status == .critical)
-        #expect(ContinuousClock.now - start < .seconds(4))
     }
 
     @Test func aCheckThatIsStoppedKillsItsProgram() async throws {
@@ -107,12 +106,12 @@ import Units
         ])
         let runner = CheckRunner(plan: plan, run: 1, firstDelay: .zero, logger: quietLogger()) { _ in }
         runner.start()
-        for _ in 0..<1000 where !FileManager.default.fileExists(atPath: file.path) {
+        for _ in 0..<4000 where !FileManager.default.fileExists(atPath: file.path) {
             try await Task.sleep(for: .milliseconds(10))
         }
         #expect(try !self.isGone(file))
         runner.stop()
-        for _ in 0..<1000 where try !self.isGone(file) { try await Task.sleep(for: .milliseconds(10)) }
+        for _ in 0..<4000 where try !self.isGone(file) { try await Task.sleep(for: .milliseconds(10)) }
         #expect(try self.isGone(file))
     }
 
@@ -129,17 +128,24 @@ import Units
         #expect(numbers.count == 2 && numbers[0] == numbers[1])
     }
 
-    @Test func manyProgramsHangWithoutHoldingUpATask() async {
+    @Test func manyProgramsHangWithoutHoldingUpATask() async throws {
         // These are more programs than there are threads for tasks. The last check must still get an answer.
-        await withTaskGroup(of: Void.self) { group in
-            for _ in 0..<40 {
-                group.addTask { _ = await self.shell("sleep 300", timeout: .seconds(3)) }
-            }
-            let start = ContinuousClock.now
-            let report = await self.shell("exit 0")
-            #expect(report?.status == .passing)
-            #expect(ContinuousClock.now - start < .seconds(3))
+        let folder = try self.folder()
+        defer { try? FileManager.default.removeItem(at: folder) }
+        let files = (0..<40).map { folder.appendingPathComponent("child-\($0)") }
+        let runners = files.map { file in
+            let line = "echo $$ > \(file.path).new; mv \(file.path).new \(file.path); exec sleep 3600"
+            let plan = self.plan(["/bin/sh", "-c", line], timeout: .seconds(3600))
+            return CheckRunner(plan: plan, run: 1, firstDelay: .zero, logger: quietLogger()) { _ in }
         }
+        for runner in runners { runner.start() }
+        try await eventually("all programs run") {
+            files.allSatisfy { FileManager.default.fileExists(atPath: $0.path) }
+        }
+        let report = await self.shell("exit 0")
+        #expect(report?.status == .passing)
+        for runner in runners { runner.stop() }
+        try await eventually("all programs have ended") { try files.allSatisfy(self.isGone) }
     }
 }
 

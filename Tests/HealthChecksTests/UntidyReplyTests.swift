@@ -56,7 +56,7 @@ import Units
         #expect(found == (.passing, "HTTP GET URL: 200 OK Output: fine"))
     }
 
-    @Test func aBodyWithoutAnEndIsReadUntilTheTimeIsOver() async throws {
+    @Test func aBodyWithoutAnEndShowsWhatHasArrivedInTime() async throws {
         let found = try await self.report("HTTP/1.1 200 OK\r\n\r\nfine", closes: false, timeout: .seconds(1))
         #expect(found == (.passing, "HTTP GET URL: 200 OK Output: fine"))
     }

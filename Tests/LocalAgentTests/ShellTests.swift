@@ -1,3 +1,4 @@
+import Glibc
 import LocalAgent
 import Protocol
 import TestSupport
@@ -17,7 +18,8 @@ import Testing
                 try await agent.registerService(service("s\(number)"), replaceExistingChecks: false)
             }
         }
-        for caller in callers where Bool.random() { caller.cancel() }
+        var dice = SeededGenerator(seed: getenv("TEST_SEED").flatMap { UInt64(String(cString: $0)) } ?? 1)
+        for caller in callers where dice.chance(50) { caller.cancel() }
         try await eventually("all services are on disk") { self.bench.store.rows(.service).count == 60 }
         async let end: Void = agent.stop()
         for caller in callers { _ = await caller.result }

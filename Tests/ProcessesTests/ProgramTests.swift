@@ -40,7 +40,7 @@ import Units
         #expect(outcome.ending == .code(inherits ? 0 : 1))
     }
 
-    @Test func whatTakesTooLongIsKilledWithAllThatItHasStarted() async throws {
+    @Test func whatTakesTooLongIsKilledWithItsChildrenInTime() async throws {
         let start = ContinuousClock.now
         let outcome = try await self.shell("echo a; sleep 60 | cat").run(
             RunLimits(timeout: .milliseconds(200), waitsForOutput: true))

@@ -227,7 +227,7 @@ struct LockTests {
         #expect(world.registry.kvKeys(prefix: "").value == ["a", "b", "c/1"])
     }
 
-    @Test func theLockDelayHoldsAfterADestroyAndEndsInTime() throws {
+    @Test func theLockDelayHoldsAfterADestroyAndThenEnds() throws {
         var world = try self.world(delaySeconds: 15)
         try world.acquire("k", by: "s1")
         try world.destroy("s1")

@@ -178,7 +178,7 @@ private func chain(
         try await place.end()
     }
 
-    @Test func theConnectTimeoutIncludesTheHandshake() async throws {
+    @Test func theConnectTimeoutEndsAHandshakeInTime() async throws {
         let place = try await Chained(["api", "spare"])
         // Accepts connections and never answers.
         let silent = try await ServerBootstrap(group: group).bind(host: "127.0.0.1", port: 0).get()

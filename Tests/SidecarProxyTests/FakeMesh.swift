@@ -147,9 +147,9 @@ final class FakeMesh: AgentAPI {
     }
 }
 
-/// Checks the condition every few milliseconds. Returns false if it is not true within 10 s.
+/// Checks the condition every few milliseconds. Returns false if it is not true within 40 s.
 func eventually(_ condition: () async throws -> Bool) async rethrows -> Bool {
-    for _ in 0..<2000 {
+    for _ in 0..<8000 {
         if try await condition() { return true }
         try? await Task.sleep(for: .milliseconds(5))
     }

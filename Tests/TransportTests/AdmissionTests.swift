@@ -314,7 +314,7 @@ import Units
         await server.stop()
     }
 
-    @Test func aClientThatNeverGreetsIsCutOff() async throws {
+    @Test func aClientThatNeverGreetsIsCutOffInTime() async throws {
         let cluster = try TestCluster()
         var settings = patient
         settings.handshakeTimeout = .milliseconds(200)

@@ -193,7 +193,7 @@ import Units
         await server.stop()
     }
 
-    @Test func aBootstrapConnectionEndsByItself() async throws {
+    @Test func aBootstrapConnectionEndsByItselfInTime() async throws {
         let cluster = try TestCluster()
         var settings = patient
         settings.joinTimeout = .milliseconds(200)

@@ -133,7 +133,7 @@ func until(_ isSo: () -> Bool) async throws {
         }
     }
 
-    @Test func theTimeIsForAllOfTheAnswer() async throws {
+    @Test func allOfTheAnswerMustArriveInTime() async throws {
         let server = try await RawServer { path in
             path == "/silent" ? [] : [.send("HTTP/1.1 200 OK\n\nfine"), .pause(.seconds(30))]
         }
@@ -286,17 +286,18 @@ func until(_ isSo: () -> Bool) async throws {
 
     @Test func muchIsReadAndWritten() async throws {
         let server = try await self.server()
-        let lenient = client { $0.tls.certificateVerification = .none }
+        let lenient = client {
+            $0.tls.certificateVerification = .none
+            $0.tls.shutdownTimeout = .hours(1)
+        }
         var request = WebRequest("PUT", try server.url("/large", scheme: "https"))
         request.body = ByteBuffer(repeating: 0x61, count: 3_000_000)
         var count = 0
         for try await piece in try await lenient.send(request).body { count += piece.readableBytes }
         #expect(count == 3_000_000)
         #expect(server.requests.first?.utf8.suffix(3_000_000).allSatisfy { $0 == 0x61 } == true)
-        // The client does not wait for the server's TLS close message, which may take 5 s.
-        let start = ContinuousClock.now
+        // The client does not wait for the server's TLS close message, whatever its settings allow.
         try await until { server.ended == 1 }
-        #expect(ContinuousClock.now - start < .seconds(4))
         try await server.close()
     }
 

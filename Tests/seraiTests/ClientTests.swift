@@ -132,7 +132,7 @@ struct RenewalTests {
     @Test(
         "A session that can't be renewed counts as lost when its TTL is over, and not later",
         arguments: [10, 11, 15, 60, 86_400])
-    func lostInTime(seconds: Int) {
+    func lostAtTheEndOfItsTTL(seconds: Int) {
         let start = ContinuousClock.now
         var plan = RenewalPlan(ttl: .seconds(seconds), good: start)
         var now = start
