@@ -1,4 +1,4 @@
-# takes: 35 s
+# takes: 30 s
 # needs: envoy
 # alone: it measures the times that the manual promises
 """How soon proxies follow a config entry, the health of instances, and a denial.
