@@ -167,6 +167,68 @@ struct SessionTests {
         #expect(client.letters == ["clusters -b"])
     }
 
+    @Test func aRouteWaitsForAClusterThatIsBeingRemovedToComeBack() throws {
+        func routed(to cluster: String) throws -> ResourceSet {
+            var set = try resources(cluster)
+            set[.listener] = [:]
+            var route = EnvoyRouteConfiguration()
+            route.name = cluster
+            set[.route] = ["r": try EncodedResource("r", route, clusters: [cluster])]
+            return set
+        }
+        var client = try Client.started(try routed(to: "a"))
+        try client.step(.resources(try routed(to: "b")))
+        try client.answer()
+        try client.answer()
+        #expect(client.letters == ["clusters -a"])
+        try client.step(.resources(try routed(to: "a")))
+        #expect(client.letters == ["clusters -a"])
+        try client.answer()
+        #expect(client.letters == ["clusters a", "endpoints a"])
+        try client.answer()
+        #expect(client.letters == ["endpoints a", "routes r"])
+    }
+
+    @Test func aRefusedListenerIsSentAgainWhenAnotherFreesItsAddress() throws {
+        var client = try Client.started(try resources("a"))
+        try client.step(.resources(try resources("ab")))
+        try client.answer()
+        try client.answer("has duplicate address")
+        #expect(client.letters.isEmpty)
+        try client.step(.resources(try resources("b")))
+        #expect(client.letters == ["listeners -la"])
+        try client.answer()
+        #expect(client.letters == ["listeners lb"])
+    }
+
+    /// Envoy has stored the refused secret, and would make its next TLS context from it.
+    @Test func theGoodSecretIsSentAgainAfterARefusedOne() throws {
+        func set(_ path: String) throws -> ResourceSet {
+            var secret = EnvoySecret()
+            secret.name = path
+            var set = ResourceSet()
+            set.insert(.secret, try EncodedResource("site", secret))
+            return set
+        }
+        var client = Client()
+        try client.step(.resources(try set("good")))
+        try client.ask(.secret, "site")
+        try client.answer()
+        try client.step(.resources(try set("bad")))
+        try client.answer("unable to read file")
+        #expect(client.letters.isEmpty)
+        try client.step(.resources(try set("good")))
+        #expect(client.letters == ["secrets site"])
+    }
+
+    @Test func aRefusedRemovalIsNotRepeatedForEver() throws {
+        var client = try Client.started(try resources("ab"))
+        try client.step(.resources(try resources("a")))
+        #expect(client.letters == ["listeners -lb"])
+        try client.answer("never")
+        #expect(client.letters.isEmpty)
+    }
+
     /// A denial must not wait 15 s for a slow cluster.
     @Test func aChangeOfRulesWaitsForNothing() throws {
         var client = try Client.started(try resources("a"))

@@ -22,16 +22,18 @@ extension AdsSession {
         let nonce = String(self.lastNonce, radix: 16)
         var sent = changed
         if self.variant == .whole, kind.isWildcard { sent = self.whole(kind, changed, without: removed) }
-        self.types[kind.rawValue].nonce = nonce
         self.types[kind.rawValue].owesFirstAnswer = false
         self.types[kind.rawValue].due.subtract(changed.map(\.name) + missing)
+        for name in missing { self.types[kind.rawValue].doubt(name) }
         self.types[kind.rawValue].underway = Underway(
             nonce: nonce, resources: Dictionary(changed.map { ($0.name, $0) }) { $1 },
             plainer: Set(changed.filter { wanted[$0.name]?.version != $0.version }.map(\.name)),
-            removed: removed)
+            removed: Set(removed),
+            needs: changed.count == 1 ? wanted[changed[0].name].flatMap { self.needs(kind, $0) } : nil)
         if kind == .cluster {
             self.withoutEndpoints.subtract(removed)
-            self.sendEndpointsAgain(of: changed)
+            // The variant `whole` repeats the held version of a doubtful cluster, which may be a change for the client.
+            self.sendEndpointsAgain(of: changed + sent.filter { self[kind].doubts[$0.name] != nil })
         }
         return AdsResponse(
             type: kind, nonce: nonce, resources: sent, removed: self.variant == .incremental ? removed + missing : [],
@@ -61,7 +63,7 @@ extension AdsSession {
         func look(_ wanted: EncodedResource) {
             let resource = type.form(of: wanted)
             if !type.due.contains(resource.name) {
-                if type.held[resource.name]?.version == resource.version { return }
+                if type.held[resource.name]?.version == resource.version, type.doubts[resource.name] == nil { return }
                 if type.refusals[resource.name]?.versions.contains(resource.version) == true { return }
             }
             if self.isReady(kind, resource) { changed.append(resource) }
@@ -87,32 +89,41 @@ extension AdsSession {
         kind == .secret || kind == .endpoint && self.target?[.cluster][name] != nil
     }
 
-    /// True if the client has all clusters that the resource uses.
+    /// True if the client has all clusters that the resource uses, and will still have them when the resource arrives.
     private func isReady(_ kind: ResourceType, _ resource: EncodedResource) -> Bool {
-        guard kind == .listener || kind == .route else { return true }
+        guard Self.usingClusters.contains(kind) else { return true }
         let clusters = self[.cluster].held
-        return resource.clusters.allSatisfy { clusters[$0] != nil }
+        let leaving: Set<String> = self[.cluster].underway?.removed ?? []
+        return resource.clusters.allSatisfy { clusters[$0] != nil && !leaving.contains($0) }
     }
 
     /// Types that are requested by name need no removals. The client itself drops what none of its other resources use.
     private func removals(_ kind: ResourceType, _ wanted: [String: EncodedResource]) -> [String] {
         let type = self[kind]
         guard type.wantsAll else { return [] }
-        var gone = type.held.keys.filter { wanted[$0] == nil }
+        var gone = Set(type.held.keys.filter { wanted[$0] == nil } + type.doubts.keys.filter { wanted[$0] == nil })
         if gone.isEmpty || kind != .cluster { return gone.sorted() }
-        for other in [ResourceType.listener, .route] {
-            for (name, held) in self[other].held {
-                // An equal version needs what the newest routes need, even if it was sent when they led elsewhere.
-                let newest = self.target?[other][name].flatMap { $0.version == held.version ? $0 : nil }
-                // If a resource's content is unknown, it may need any cluster.
-                guard let resource = newest ?? held.resource else { return [] }
-                gone.removeAll { resource.clusters.contains($0) }
+        guard !self.isStillReporting else { return [] }
+        for other in Self.usingClusters {
+            for name in Set(self[other].held.keys).union(self[other].doubts.keys) {
+                for held in self[other].versions(of: name) {
+                    // An equal version needs what the newest routes need, even if it was sent when they led elsewhere.
+                    let newest = self.target?[other][name].flatMap { $0.version == held.version ? $0 : nil }
+                    // If a resource's content is unknown, it may need any cluster.
+                    guard let resource = newest ?? held.resource else { return [] }
+                    gone.subtract(resource.clusters)
+                }
             }
-            for resource in self[other].underway?.resources.values ?? [:].values {
-                gone.removeAll { resource.clusters.contains($0) }
-            }
+            for resource in self[other].underway?.resources.values ?? [:].values { gone.subtract(resource.clusters) }
         }
         return gone.sorted()
+    }
+
+    /// After a reconnect, Envoy reports its clusters first. Its listeners and then its routes follow, and may use them.
+    private var isStillReporting: Bool {
+        guard self[.cluster].isResumed else { return false }
+        guard self[.listener].isOpen else { return true }
+        return self[.listener].isResumed && !self[.route].isOpen && self.target?[.route].isEmpty == false
     }
 
     /// The resources that the client has, with the changes. The client would remove everything that is left out.

@@ -5,13 +5,13 @@
 /// with Envoy 1.40:
 /// - A changed cluster waits for its endpoints, and Envoy does not request them again. So they are sent directly after
 ///   the cluster. Envoy accepts the cluster only once it has them, so the session does not wait for that in between.
-/// - A listener or route is sent once all its clusters are accepted. A cluster is removed once no listener or route
-///   that the client may still have uses it. So no request fails in between.
+/// - A listener or route is sent once all its clusters are accepted, and none is being removed. A cluster is removed once
+///   no listener or route that the client may still have uses it. So no request fails in between.
 /// - If only the rules change, all clusters are already there, and nothing has to wait.
 /// - Only one response per type is in flight at a time. Later changes are sent with the next one. So a slow client gets
 ///   the newest state, and no queue grows.
-/// - If a client refuses a response, it keeps what it had. If the response contained several resources, they are sent
-///   again one at a time to find the bad one. That one is not sent again until it changes, or until `retry`.
+/// - If a client refuses a response, it may have applied any part but the bad resource. So the removals are sent again,
+///   and the resources one at a time. The bad one is not sent again until it or its `Needs` change, or until `retry`.
 package struct AdsSession: Sendable {
     package enum Variant: String, Sendable {
         /// Only the differences (`DeltaAggregatedResources`).
@@ -61,10 +61,10 @@ package struct AdsSession: Sendable {
             }
         case .request(let request):
             let slot = request.type.rawValue
-            if self.isLate(request) { return [] }
             if let refused = self.types[slot].settle(request) { directives.append(refused) }
             if !self.types[slot].isOpen { self.types[slot].open(request, self.variant) }
             self.types[slot].subscribe(request, self.variant)
+            self.types[slot].forgetUnrequested()
             if request.type == .endpoint { self.sendEndpointsAskedFor() }
             guard self.types.reduce(0, { $0 + $1.names.count + $1.held.count }) <= Self.namesMax else {
                 throw .badRequest("more than \(Self.namesMax) resources were asked for")
@@ -75,7 +75,31 @@ package struct AdsSession: Sendable {
             self.types[kind.rawValue].recognize(target[kind])
             self.types[kind.rawValue].forgetOldRefusals(target[kind])
         }
+        for kind in Self.usingClusters { self.forgetRefusalsWithOtherNeeds(kind, target[kind]) }
         return directives + self.responses(target)
+    }
+
+    static let usingClusters: [ResourceType] = [.listener, .route]
+
+    /// Nil for the types that rely on nothing.
+    func needs(_ kind: ResourceType, _ resource: EncodedResource) -> Needs? {
+        guard Self.usingClusters.contains(kind) else { return nil }
+        return Needs(
+            clusters: resource.clusters.map { self[.cluster].held[$0]?.version },
+            surroundings: kind == .listener ? self[.secret].acceptedCount + self[.listener].removalCount : 0)
+    }
+
+    private mutating func forgetRefusalsWithOtherNeeds(_ kind: ResourceType, _ wanted: [String: EncodedResource]) {
+        for (name, refusal) in self[kind].refusals {
+            guard let resource = wanted[name], let then = refusal.needs, let now = self.needs(kind, resource) else {
+                continue
+            }
+            // A listener that runs in a plainer form has its address and its secrets.
+            let runs: Bool = resource.plainer.contains { $0.version == self[kind].held[name]?.version }
+            guard then.clusters != now.clusters || !runs && then.surroundings != now.surroundings else { continue }
+            self.types[kind.rawValue].refusals[name] = nil
+            self.types[kind.rawValue].suspects.insert(name)
+        }
     }
 
     private static let retried: [ResourceType] = [.cluster, .secret]
@@ -85,11 +109,5 @@ package struct AdsSession: Sendable {
 
     private func retriable(_ kind: ResourceType) -> [String] {
         self[kind].refusals.keys.filter { self.target?[kind][$0]?.plainer.isEmpty == true }
-    }
-
-    /// In the variant `whole`, ignore a request that refers to an older response than the last one. The next request
-    /// repeats everything.
-    private func isLate(_ request: AdsRequest) -> Bool {
-        self.variant == .whole && !request.nonce.isEmpty && request.nonce != self[request.type].nonce
     }
 }

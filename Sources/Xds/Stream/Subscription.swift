@@ -9,16 +9,21 @@ extension AdsSession {
         var held: [String: Held] = [:]
         /// True if the client has some resources from an earlier stream in versions that are unknown here.
         var hasUnknown = false
+        /// True if the client brought resources from an earlier stream.
+        var isResumed: Bool = false
+        /// Resources whose state at the client is not known, with the versions that it may have instead of the held one.
+        /// They are sent or removed again, which ends the doubt.
+        var doubts: [String: [Held]] = [:]
         /// Names of resources that must be sent even if they have not changed.
         var due: Set<String> = []
         /// The response in flight: sent, but neither accepted nor refused yet.
         var underway: Underway?
-        /// The nonce of the last response.
-        var nonce = ""
         var refusals: [String: Refusal] = [:]
         /// Resources of a refused response. It is not known yet which of them was refused.
         var suspects: Set<String> = []
         var acceptedCount = 0
+        /// The number of accepted responses that removed something.
+        var removalCount: Int = 0
         /// True if the client needs a first response, even an empty one.
         var owesFirstAnswer = false
     }
@@ -34,14 +39,29 @@ extension AdsSession {
         var resources: [String: EncodedResource]
         /// The names of the resources that were sent in their plainer form.
         var plainer: Set<String>
-        var removed: [String]
+        var removed: Set<String>
+        /// The needs of the resource when it was sent. Only a response with a single resource has them.
+        var needs: Needs?
     }
 
-    struct Refusal: Sendable, Equatable {
+    /// The state of all that a listener or route relies on. A refusal holds only while this stays the same.
+    struct Needs: Sendable {
+        /// The versions of its clusters.
+        var clusters: [String?]
+        /// For listeners: it grows with each new secret, and when another listener frees its address.
+        var surroundings: Int
+    }
+
+    struct Refusal: Sendable {
         /// The refused version, followed by the versions of its plainer forms that were refused, too.
         var versions: [String]
         var reason: String
+        var needs: Needs?
     }
+}
+
+extension AdsSession.Held {
+    init(_ resource: EncodedResource) { self.init(version: resource.version, resource: resource) }
 }
 
 extension AdsSession.Subscription {
@@ -57,28 +77,79 @@ extension AdsSession.Subscription {
     mutating func settle(_ request: AdsRequest) -> AdsSession.Directive? {
         guard let underway = self.underway, underway.nonce == request.nonce else { return nil }
         self.underway = nil
-        for name in underway.removed { self.held[name] = nil }
         guard let reason = request.refusal else {
-            self.acceptedCount += 1
-            for (name, resource) in underway.resources {
-                self.held[name] = AdsSession.Held(version: resource.version, resource: resource)
-                // If only the plainer form was accepted, the normal form remains refused.
-                if !underway.plainer.contains(name) { self.refusals[name] = nil }
-                self.suspects.remove(name)
-            }
+            self.accept(underway)
             return nil
         }
-        let names = underway.resources.keys.sorted()
-        if names.count == 1, let resource = underway.resources[names[0]] {
-            let earlier = underway.plainer.isEmpty ? [] : self.refusals[names[0]]?.versions ?? []
-            let refusal = AdsSession.Refusal(versions: earlier + [resource.version], reason: reason)
-            self.suspects.remove(names[0])
-            // The log has this one already.
-            if self.refusals.updateValue(refusal, forKey: names[0]) == refusal { return nil }
-        } else {
-            self.suspects.formUnion(names)
+        let isNews: Bool = self.refuse(underway, request.type, reason)
+        return isNews ? .refused(request.type, names: underway.resources.keys.sorted(), reason: reason) : nil
+    }
+
+    private mutating func accept(_ underway: AdsSession.Underway) {
+        self.acceptedCount += 1
+        if !underway.removed.isEmpty { self.removalCount += 1 }
+        for name in underway.removed { self.forget(name) }
+        for (name, resource) in underway.resources {
+            self.forget(name)
+            self.held[name] = AdsSession.Held(resource)
+            // If only the plainer form was accepted, the normal form remains refused.
+            if !underway.plainer.contains(name) { self.refusals[name] = nil }
         }
-        return .refused(request.type, names: names, reason: reason)
+    }
+
+    /// Envoy applies nothing of a response that it can't decode. Otherwise it applies the removals and the good
+    /// resources, and still refuses the response. The refusal does not say which happened.
+    /// - Returns: False if the log has this refusal already.
+    private mutating func refuse(_ underway: AdsSession.Underway, _ kind: ResourceType, _ reason: String) -> Bool {
+        // The client may still have resources of an earlier stream, which only an accepted response removes.
+        if self.acceptedCount == 0, self.wantsAll, !underway.resources.isEmpty { self.owesFirstAnswer = true }
+        for name in underway.removed {
+            let versions: [AdsSession.Held] = self.versions(of: name)
+            self.forget(name)
+            // A client that refuses bare removals would refuse them for ever.
+            if !underway.resources.isEmpty { self.doubts[name] = versions }
+        }
+        guard underway.resources.count == 1, let (name, resource) = underway.resources.first else {
+            self.suspects.formUnion(underway.resources.keys)
+            for (name, resource) in underway.resources {
+                self.doubts[name, default: []].append(AdsSession.Held(resource))
+            }
+            return true
+        }
+        self.suspects.remove(name)
+        self.doubts[name]?.removeAll { $0.version == resource.version }
+        // Envoy stores a secret before it tries it, so the good one must come again.
+        if kind == .secret { self.doubt(name) }
+        let last: AdsSession.Refusal? = self.refusals[name]
+        let earlier: AdsSession.Refusal? = underway.plainer.isEmpty ? nil : last
+        let refusal = AdsSession.Refusal(
+            versions: (earlier?.versions ?? []) + [resource.version], reason: reason,
+            needs: earlier?.needs ?? underway.needs)
+        self.refusals[name] = refusal
+        return last?.versions != refusal.versions || last?.reason != reason
+    }
+
+    /// All versions of the resource that the client may have, but for the response in flight.
+    func versions(of name: String) -> [AdsSession.Held] {
+        (self.held[name].map { [$0] } ?? []) + (self.doubts[name] ?? [])
+    }
+
+    /// The client may have lost the held version.
+    mutating func doubt(_ name: String) {
+        if self.held[name] != nil, self.doubts[name] == nil { self.doubts[name] = [] }
+    }
+
+    private mutating func forget(_ name: String) {
+        self.held[name] = nil
+        self.doubts[name] = nil
+        self.suspects.remove(name)
+    }
+
+    /// The client drops what it has not requested, also if it arrives later and is accepted.
+    mutating func forgetUnrequested() {
+        guard !self.wantsAll else { return }
+        for name in self.held.keys where !self.names.contains(name) { self.forget(name) }
+        for name in self.doubts.keys where !self.names.contains(name) { self.forget(name) }
     }
 
     /// Forgets the refusals of resources that the client no longer wants, or that have changed or are gone.
@@ -98,6 +169,7 @@ extension AdsSession.Subscription {
         guard variant == .incremental, !request.versions.isEmpty else { return }
         self.held = request.versions.mapValues { AdsSession.Held(version: $0, resource: nil) }
         self.hasUnknown = true
+        self.isResumed = true
     }
 
     mutating func subscribe(_ request: AdsRequest, _ variant: AdsSession.Variant) {
@@ -116,7 +188,7 @@ extension AdsSession.Subscription {
         case .whole:
             let names = Set(request.subscribe)
             self.due.formUnion(names.subtracting(self.names))
-            if !self.wantsAll { self.held = self.held.filter { names.contains($0.key) } }
+            if !self.wantsAll { self.due.formIntersection(names) }
             self.names = names
         }
     }
@@ -125,7 +197,7 @@ extension AdsSession.Subscription {
         if name == "*" { self.wantsAll = false }
         self.names.remove(name)
         self.due.remove(name)
-        if !self.wantsAll { self.held[name] = nil }
+        if !self.wantsAll { self.forget(name) }
     }
 
     /// Recognizes resources that the client already has, by their versions.
