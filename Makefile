@@ -1,12 +1,14 @@
-# `make up` starts a cluster; `make test` is what each change must pass. `make`, `up`, `mesh-demo` and `platform` use a debug
-# build, which is quick to make. All else is optimized, because it measures something or has deadlines.
+# `make up` starts a cluster; CONTRIBUTING.md says which tests to run when. `make`, `up`, `mesh-demo` and `platform`
+# use a debug build, which is quick to make. All else is optimized, because it measures something or has deadlines.
 SHELL := /bin/bash
 .SHELLFLAGS := -eu -o pipefail -c
 .DELETE_ON_ERROR:
+.NOTPARALLEL:
 
 SWIFT ?= $(CURDIR)/.ci/swift
 export SWIFT
 BUILD := .build/release
+PROCESSES := Tests/Integration/processes/run
 SEEDS ?= 20000
 FROM ?= 1
 SERVERS ?= 3
@@ -16,17 +18,24 @@ ACL ?=
 PROXY ?= envoy
 
 .PHONY: debug up down mesh-demo platform platform-down \
-    test test-nomad test-providers test-platform test-migration verify chaos bench bench-agents simulate acceptance lint format pictures package dist \
-    build build-all needs-build needs-test needs-bench needs-chaos clean
+    test test-due test-all test-nomad test-providers test-platform test-migration verify chaos bench bench-agents simulate acceptance lint format pictures package dist \
+    build build-all needs-build needs-test needs-core needs-due needs-all needs-bench needs-chaos clean
 
 debug: needs-build
-	swift build --product serai
+	$(SWIFT) build --product serai
 
 needs-build:
 	@.ci/need git libsqlite3-dev libssl-dev zlib1g-dev libjemalloc-dev
 
 needs-test: needs-build
 	@.ci/need curl bind9-dnsutils openssl python3 python3-venv iproute2 util-linux mount nftables gcc libc6-dev binutils valgrind
+
+# A download that fails should do so before a long build.
+needs-core: needs-test
+	@$(PROCESSES) --fetch
+
+needs-due needs-all: needs-%: needs-test
+	@$(PROCESSES) --fetch --$* >/dev/null
 
 needs-bench: needs-build
 	@.ci/need curl strace wrk iperf3 openssl python3 python3-venv
@@ -41,8 +50,11 @@ build: needs-build
 # test, so this only builds.
 SWIFT_TEST := $(SWIFT) test -c release --disable-testable-imports
 
+# A group of tests counts as passed only if no source is newer than .build/built.
 build-all: needs-build
+	@mkdir -p .build && touch .build/building
 	$(SWIFT_TEST) --filter '^$$'
+	@touch -r .build/building .build/built
 
 up: debug
 	SERAI=.build/debug/serai cluster/local up --servers $(SERVERS) --agents $(AGENTS) $(if $(filter on,$(ACL)),--acl)
@@ -62,15 +74,25 @@ platform: $(if $(SERAI),,debug)
 platform-down:
 	@cluster/platform/run down
 
-# What each change must pass: the Swift tests, and tests with real processes.
-test: needs-test build-all
+# All Swift tests, and the core of the tests with real processes.
+test: needs-core build-all
 	scripts/test-modules
-	Tests/Integration/processes/run
+	$(PROCESSES)
+
+# The other groups of Tests/Integration/processes/groups.toml, if their inputs have changed since they last passed.
+test-due: needs-due build-all
+	$(PROCESSES) --due
+
+# All Swift tests and all groups, with the program of the packages and without second attempts.
+test-all: needs-all build-all
+	packaging/build binary
+	scripts/lint
+	scripts/test-modules --once
+	SERAI=$(CURDIR)/.build/dist/serai $(PROCESSES) --all --once
 
 # A real Nomad runs the jobs of docs/guides/nomad.md. NOMAD=path names it; else micromamba installs it.
 test-nomad: needs-test build
-	@.ci/need containernetworking-plugins iptables
-	Tests/Integration/nomad/run
+	$(PROCESSES) nomad
 
 # Logins with a real Kubernetes and a real Vault. PROVIDERS=folder has their programs; else micromamba installs them.
 test-providers: needs-test build
@@ -86,8 +108,8 @@ test-migration: needs-test build
 	$(SWIFT) build -c release --product judge
 	Tests/Integration/migration/run
 
-# `test`, and slower tests that rarely find anything.
-verify: test needs-chaos
+# `test-all`, and slower tests that rarely find anything.
+verify: test-all needs-chaos
 	@.ci/need protobuf-compiler
 	Tests/Integration/envoy-schemas/run
 	Tests/Integration/fuzzers/run --seconds 10

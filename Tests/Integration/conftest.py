@@ -16,13 +16,20 @@ import pytest
 sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[2] / "cluster/lib"))
 sys.path.insert(0, str(pathlib.Path(__file__).resolve().parent / "processes/lib"))
 sys.path.insert(0, str(pathlib.Path(__file__).resolve().parent / "upgrades/lib"))
-from harness import OPEN, PRODUCTION, Browser, Cluster, Mesh, Node, Setting, find_envoy
+from harness import OPEN, PRODUCTION, Browser, Cluster, Mesh, Node, Setting, find_envoy, harm
 
 NUMBERS = itertools.count(1)
+#: The exit status that forbids a second attempt: see processes/run.
+HARM = 70
 
 
 def pytest_configure(config: pytest.Config) -> None:
     config.addinivalue_line("markers", "also_open: runs in production, and on a single server without tokens and TLS")
+
+
+def pytest_sessionfinish(session: pytest.Session) -> None:
+    if session.testsfailed and harm.was_seen():
+        session.exitstatus = HARM
 
 
 def pytest_generate_tests(metafunc: pytest.Metafunc) -> None:

@@ -1,4 +1,5 @@
 # takes: 40 s
+# alone: it counts wake-ups, and a busy machine adds some
 """Servers and agents that have nothing to do sleep: nobody asks again and again whether something has happened.
 
 They also give back the parts of the program that only their start needed.

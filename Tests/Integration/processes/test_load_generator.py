@@ -1,5 +1,6 @@
 # takes: 8 s
 # needs: load
+# alone: its loads must reach a number of requests in their time
 """The load generator notices wrong answers: a benchmark that can't fail measures nothing."""
 
 import base64

@@ -3,6 +3,8 @@
 import pathlib
 import re
 
+from . import harm
+
 #: A refused connection only means that a process is down.
 TROUBLE = re.compile(
     r"\[ERROR\]|Fatal error|\[WARN\].*((?<![Cc]onnection )refus|[Dd]enied|lacks permission|may not|ACL not found)"
@@ -26,4 +28,6 @@ class LogWatch:
             whole, separator, _ = file.read().rpartition(b"\n")
         self.positions[log] = position + len(whole + separator)
         found = filter(TROUBLE.search, whole.decode(errors="replace").splitlines())
-        return [line for line in found if not any(re.search(pattern, line) for pattern in self.expected)]
+        lines = [line for line in found if not any(re.search(pattern, line) for pattern in self.expected)]
+        harm.surprises.extend(lines)
+        return lines

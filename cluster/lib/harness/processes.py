@@ -9,6 +9,7 @@ import socket
 import subprocess
 from collections.abc import Iterable, Mapping
 
+from . import harm
 from .waiting import Failed
 
 ROOT = pathlib.Path(__file__).resolve().parents[3]
@@ -42,6 +43,7 @@ def run(
     done = subprocess.run(
         command, env=environment(env), input=stdin, capture_output=True, text=True, timeout=timeout, check=False
     )
+    harm.statuses.add(done.returncode)
     if check and done.returncode:
         raise Failed(f"{' '.join(command)}: exit status {done.returncode}: {done.stderr or done.stdout}")
     return done
@@ -77,6 +79,7 @@ class Process:
                 start_new_session=self.session,
                 process_group=None if self.session else 0,
             )
+        harm.children.append(self.child)
 
     @property
     def is_running(self) -> bool:
