@@ -1,4 +1,4 @@
-import EnvoyProtocol
+import SwiftProtobuf
 import TestSupport
 import Testing
 import Xds
@@ -63,7 +63,8 @@ private struct Trial {
     var set = ResourceSet()
     var responses: [AdsResponse] = []
     var meanings: [String: Meaning] = [:]
-    var story: [String] = []
+    /// Its lines are only made for a failure.
+    var story: [() -> String] = []
     /// With the whole state, a new stream does not say what the client has. Its first response removes the rest.
     var mayHaveGaps = false
 
@@ -76,7 +77,7 @@ private struct Trial {
     mutating func step(_ input: AdsSession.Input) throws {
         for case .send(let response) in try self.session.step(input) {
             self.responses.append(response)
-            self.story.append("send \(response.type) \(response.resources.map(\.name)) -\(response.removed)")
+            self.story.append { "send \(response.type) \(response.resources.map(\.name)) -\(response.removed)" }
         }
     }
 
@@ -84,22 +85,21 @@ private struct Trial {
         self.set = ResourceSet()
         for (type, meanings) in self.wish.meanings {
             for (name, meaning) in meanings {
-                var content = EnvoyCluster()
                 let words = [type.name, name, String(meaning.revision), meaning.route ?? ""] + meaning.clusters
                 let flaw = meaning.flaw.flatMap { Meaning.Flaw.allCases.firstIndex(of: $0) } ?? -1
-                content.name = words.joined(separator: " ") + String(flaw)
+                let content = Google_Protobuf_StringValue(words.joined(separator: " ") + String(flaw))
                 let routed = meaning.route.flatMap { self.wish[.route][$0]?.clusters } ?? []
                 let resource = try EncodedResource(name, content, clusters: meaning.clusters + routed)
                 self.meanings[resource.version] = meaning
                 self.set.insert(type, resource)
             }
         }
-        self.story.append("change")
+        self.story.append { "change" }
         try self.step(.resources(self.set))
     }
 
     mutating func reconnect() throws {
-        self.story.append("reconnect")
+        self.story.append { "reconnect" }
         self.mayHaveGaps = self.session.variant == .whole
         self.session = AdsSession(self.session.variant)
         self.responses = []
@@ -119,12 +119,12 @@ private struct Trial {
         switch possible.indices.filter({ possible[$0] }).randomElement(using: &self.random) {
         case 0:
             let response = self.responses.removeFirst()
-            self.story.append("Envoy reads \(response.type)")
+            self.story.append { "Envoy reads \(response.type)" }
             self.envoy.receive(response, self.meanings, &self.random)
         case 1:
             let request = self.envoy.outbox.removeFirst()
             let answer = request.refusal ?? (request.nonce.isEmpty ? "" : "accepted")
-            self.story.append("got \(request.type) \(request.subscribe) -\(request.unsubscribe) \(answer)")
+            self.story.append { "got \(request.type) \(request.subscribe) -\(request.unsubscribe) \(answer)" }
             try self.step(.request(request))
         case 2: self.envoy.answer(answerable[Int.random(in: answerable.indices, using: &self.random)])
         case 3: self.envoy.finishDraining()
@@ -174,7 +174,7 @@ struct SessionPropertyTests {
         for seed in UInt64(601)...900 {
             var trial = Trial(seed: seed, variant)
             if let fault = try trial.run(withFlaws: withFlaws) {
-                Issue.record("seed \(seed): \(fault)\n\(trial.story.suffix(60).joined(separator: "\n"))")
+                Issue.record("seed \(seed): \(fault)\n\(trial.story.suffix(60).map { $0() }.joined(separator: "\n"))")
                 return
             }
             refusals += trial.envoy.refusalCount
