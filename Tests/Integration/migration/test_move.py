@@ -1,5 +1,5 @@
 # takes: 200 s
-# needs: consul, vault
+# needs: consul, vault, judge
 """Follows docs/guides/from-consul.md with three servers and four machines of Consul, while real programs use them.
 
 The fixture `move` takes all steps. The tests judge what the programs have seen.

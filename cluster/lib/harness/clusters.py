@@ -171,7 +171,8 @@ class Cluster:
             if kind is None:
                 self.check_logs()
             elif kind is not KeyboardInterrupt:
-                print(self.report(), file=sys.stderr)
+                # They may be the cause, and then forbid a second attempt.
+                print(*self.unexpected_lines(), self.report(), sep="\n", file=sys.stderr)
         finally:
             Cluster.running.remove(self)
             for process in self.processes:
@@ -190,9 +191,11 @@ class Cluster:
         """Allows errors and refusals that match these regular expressions, until the end of the running test."""
         self.logs.expected += patterns
 
+    def unexpected_lines(self) -> list[str]:
+        return [f"{node}: {line}" for node in self.nodes for line in self.logs.unexpected(node.log)]
+
     def check_logs(self) -> None:
-        lines = [f"{node}: {line}" for node in self.nodes for line in self.logs.unexpected(node.log)]
-        if lines:
+        if lines := self.unexpected_lines():
             raise Failed("\n".join(["nodes have logged what nobody expected (see Cluster.expect):", *lines[:20]]))
 
     def report(self) -> str:

@@ -105,9 +105,9 @@ def seed() -> int:
 
 
 def tests_the_sources() -> bool:
-    """False if the program is not this checkout's, or if a source has changed since its build began."""
+    """False if a program is not the usual one, or if a source has changed since the build began."""
     own = [ROOT / ".build" / folder / "serai" for folder in ("release", "dist")]
-    if PROGRAMS["SERAI"] not in own or not BUILT.exists():
+    if PROGRAMS["SERAI"] not in own or not BUILT.exists() or "ENVOY" in os.environ or "WEB_FILES" in os.environ:
         return False
     begun = BUILT.stat().st_mtime
     if PROGRAMS["SERAI"] == own[1] and own[1].stat().st_mtime < begun:
