@@ -253,7 +253,7 @@ let modules: [Module] = [
     Module(
         name: "ACLRoutes",
         imports: [
-            "Units", "TextFiles", "JSON", "Protocol", "Registry", "AccessPolicy", "Cryptography",
+            "Units", "TextFiles", "JSON", "Protocol", "Registry", "AccessPolicy", "Cryptography", "WebClient",
             "ClusterAPI", "Authentication", "LocalAgent", "HTTPAPI",
         ],
         products: [nioCore, logging], tested: false, optimized: false),

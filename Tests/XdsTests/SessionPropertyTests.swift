@@ -1,3 +1,4 @@
+import Glibc
 import SwiftProtobuf
 import TestSupport
 import Testing
@@ -171,7 +172,9 @@ struct SessionPropertyTests {
     @Test(arguments: [AdsSession.Variant.incremental, .whole], [false, true])
     func afterAnyChangesALateEnvoyHoldsTheLastConfiguration(variant: AdsSession.Variant, withFlaws: Bool) throws {
         var refusals = 0
-        for seed in UInt64(601)...900 {
+        let first = getenv("TEST_SEED").flatMap { UInt64(String(cString: $0)) } ?? 1
+        // In 774, Envoy refuses the first response of a new stream, which is rare.
+        for seed in [774] + (first..<first + 400) {
             var trial = Trial(seed: seed, variant)
             if let fault = try trial.run(withFlaws: withFlaws) {
                 Issue.record("seed \(seed): \(fault)\n\(trial.story.suffix(60).map { $0() }.joined(separator: "\n"))")

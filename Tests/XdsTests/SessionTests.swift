@@ -201,6 +201,30 @@ struct SessionTests {
         #expect(client.letters == ["listeners lb"])
     }
 
+    /// A listener that runs in its plainer form was not refused for its certificate.
+    @Test(arguments: [false, true]) func aRefusedListenerIsSentAgainAfterANewSecret(runsPlainer: Bool) throws {
+        func set(_ leaf: String) throws -> ResourceSet {
+            var (secret, listener, set) = (EnvoySecret(), EnvoyListener(), ResourceSet())
+            secret.name = leaf
+            set.insert(.secret, try EncodedResource("leaf", secret))
+            listener.name = "with a log"
+            set.insert(.listener, try EncodedResource("l", listener))
+            set[.listener]["l"]?.addPlainer(try EncodedResource("l", EnvoyListener()))
+            return set
+        }
+        var client = Client()
+        try client.step(.resources(try set("1")))
+        try client.ask(.secret, "leaf")
+        try client.answer()
+        try client.ask(.listener)
+        try client.answer("no")
+        try client.answer(runsPlainer ? nil : "no")
+        try client.step(.resources(try set("2")))
+        #expect(client.letters == ["secrets leaf"])
+        try client.answer()
+        #expect(client.letters == (runsPlainer ? [] : ["listeners l"]))
+    }
+
     /// Envoy has stored the refused secret, and would make its next TLS context from it.
     @Test func theGoodSecretIsSentAgainAfterARefusedOne() throws {
         func set(_ path: String) throws -> ResourceSet {
