@@ -81,8 +81,23 @@ public final class HTTPListener: Sendable {
             return if case .listening(let channel) = state { channel } else { nil }
         }
         guard let channel else { return }
+        // The kernel resets the connections in the queue of a socket that closes, and their requests are lost. A socket on an
+        // interface that does not exist gets no new ones: the kernel refuses them. An inherited socket may have other users.
+        let bindToInterface = NIOBSDSocket.Option(rawValue: 62)  // SO_BINDTOIFINDEX, open to all users since Linux 5.7
+        if case .host = self.address, let socket = channel as? any SocketOptionProvider,
+            (try? await channel.setOption(.socketOption(bindToInterface), value: SocketOptionValue(CInt.max)).get())
+                != nil
+        {
+            // The first pause lets handshakes end. For a listener, `tcpi_unacked` is the length of its queue.
+            for _ in 0..<50 {
+                try? await Task.sleep(for: .milliseconds(20))
+                if (try? await socket.getTCPInfo().get().tcpi_unacked) ?? 0 == 0 { break }
+            }
+        }
         channel.close(promise: nil)
         try? await channel.closeFuture.get()
+        // An accepted connection may still be on its way to its event loop.
+        for loop in Array(self.group.makeIterator()) { try? await loop.submit {}.get() }
         self.connections.part()
         try await self.connections.ended(on: channel.eventLoop).get()
     }

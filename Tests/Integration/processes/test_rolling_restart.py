@@ -9,6 +9,8 @@ keep their connections open and behave as HTTP clients do. They go on at the nex
 import collections
 import contextlib
 import random
+import socket
+import types
 
 from harness import OPEN, Connection, Load, eventually
 from harness.waiting import SECONDS, SEED
@@ -90,3 +92,24 @@ def test_no_request_fails_while_servers_restart(cluster):
         eventually(served, lambda counts: min(counts.values()) > 200, what="each address has served its share")
     for node in cluster.nodes:
         assert [node.get(f"{client.key}?raw") for client in clients] == [client.written for client in clients]
+
+
+def test_a_new_connection_is_refused_or_answered_while_its_node_stops(cluster):
+    """The kernel resets what is in the queue of a listener that closes."""
+    node = cluster.servers[0]
+
+    def connect_often():
+        with contextlib.ExitStack() as stack:
+            sent = []
+            for _ in range(10):
+                with contextlib.suppress(ConnectionRefusedError):
+                    sent.append(stack.enter_context(socket.create_connection((node.host, 8500), SECONDS)))
+                    sent[-1].sendall(b"GET /v1/status/peers HTTP/1.0\r\n\r\n")
+            answers = [one.recv(12) for one in sent]
+        return types.SimpleNamespace(ok=all(answer.startswith(b"HTTP/1.") for answer in answers), answers=answers)
+
+    for _ in range(3):
+        with Load(connect_often, pause=0.001), Load(connect_often, pause=0.001):
+            node.stop(within=SECONDS)
+        node.start(wait=False)
+        cluster.wait_until_healthy()
