@@ -148,6 +148,7 @@ private struct Trial {
                 self.wish.change(withFlaws: withFlaws, &self.random)
             }
             try self.publish()
+            if Int.random(in: 0..<8, using: &self.random) == 0 { try self.step(.retry) }
             if Int.random(in: 0..<16, using: &self.random) == 0, self.envoy.reportsTruly { try self.reconnect() }
             for _ in 0..<Int.random(in: 0...14, using: &self.random) where try self.advance() {
                 if let fault = self.fault { return fault }
@@ -173,8 +174,7 @@ struct SessionPropertyTests {
     func afterAnyChangesALateEnvoyHoldsTheLastConfiguration(variant: AdsSession.Variant, withFlaws: Bool) throws {
         var refusals = 0
         let first = getenv("TEST_SEED").flatMap { UInt64(String(cString: $0)) } ?? 1
-        // In 774, Envoy refuses the first response of a new stream, which is rare.
-        for seed in [774] + (first..<first + 400) {
+        for seed in first..<first + 400 {
             var trial = Trial(seed: seed, variant)
             if let fault = try trial.run(withFlaws: withFlaws) {
                 Issue.record("seed \(seed): \(fault)\n\(trial.story.suffix(60).map { $0() }.joined(separator: "\n"))")

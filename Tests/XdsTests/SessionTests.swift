@@ -225,6 +225,27 @@ struct SessionTests {
         #expect(client.letters == (runsPlainer ? [] : ["listeners l"]))
     }
 
+    @Test func aListenerWhosePortWasTakenComesInItsNormalFormWhenThePortIsFree() throws {
+        var (listener, set, client) = (EnvoyListener(), ResourceSet(), Client())
+        listener.name = "with a log"
+        let normal = try EncodedResource("l", listener)
+        set.insert(.listener, normal)
+        set[.listener]["l"]?.addPlainer(try EncodedResource("l", EnvoyListener()))
+        try client.step(.resources(set))
+        try client.ask(.listener)
+        try client.answer("Address already in use")
+        for _ in 0..<3 {
+            try client.answer("Address already in use")
+            #expect(client.letters.isEmpty)
+            try client.step(.retry)
+        }
+        #expect(client.refusals.count == 2)
+        try client.answer()
+        #expect(try client.answer().resources.map(\.version) == [normal.version])
+        try client.step(.retry)
+        #expect(client.letters.isEmpty)
+    }
+
     /// Envoy has stored the refused secret, and would make its next TLS context from it.
     @Test func theGoodSecretIsSentAgainAfterARefusedOne() throws {
         func set(_ path: String) throws -> ResourceSet {
@@ -457,6 +478,16 @@ struct SessionTests {
         next[.cluster]["a"] = try resources("a", version: "2")[.cluster]["a"]
         try client.step(.resources(next))
         #expect(client.letters == ["clusters a b", "endpoints a"])
+    }
+
+    /// The client may still have clusters of an earlier stream.
+    @Test func withTheWholeStateARefusedFirstResponseIsFollowedByAnother() throws {
+        var client = Client(.whole)
+        try client.step(.resources(try resources("a")))
+        try client.ask(.cluster)
+        try client.answer("no")
+        try client.step(.resources(ResourceSet()))
+        #expect(client.letters == ["clusters"])
     }
 
     @Test func withTheWholeStateALateAnswerSaysNothing() throws {

@@ -23,7 +23,7 @@ package struct AdsSession: Sendable {
     package enum Input: Sendable {
         case request(AdsRequest)
         case resources(ResourceSet)
-        /// Send the refused clusters and secrets again. A file that they name may exist by now.
+        /// Send the refused clusters, secrets and listeners again. A file may exist by now, or a port be free.
         case retry
     }
 
@@ -95,19 +95,22 @@ package struct AdsSession: Sendable {
                 continue
             }
             // A listener that runs in a plainer form has its address and its secrets.
-            let runs: Bool = resource.plainer.contains { $0.version == self[kind].held[name]?.version }
+            let runs: Bool = self[kind].holdsPlainerForm(of: resource)
             guard then.clusters != now.clusters || !runs && then.surroundings != now.surroundings else { continue }
             self.types[kind.rawValue].refusals[name] = nil
             self.types[kind.rawValue].suspects.insert(name)
         }
     }
 
-    private static let retried: [ResourceType] = [.cluster, .secret]
+    private static let retried: [ResourceType] = [.cluster, .secret, .listener]
 
     /// True if `retry` would send something.
     var needsRetry: Bool { Self.retried.contains { !self.retriable($0).isEmpty } }
 
     private func retriable(_ kind: ResourceType) -> [String] {
-        self[kind].refusals.keys.filter { self.target?[kind][$0]?.plainer.isEmpty == true }
+        self[kind].refusals.keys.filter { name in
+            guard let resource = self.target?[kind][name] else { return false }
+            return kind == .listener ? !self[kind].holdsPlainerForm(of: resource) : resource.plainer.isEmpty
+        }
     }
 }

@@ -73,6 +73,10 @@ extension AdsSession.Subscription {
         return resource.plainer.first { !refused.contains($0.version) } ?? last
     }
 
+    func holdsPlainerForm(of resource: EncodedResource) -> Bool {
+        resource.plainer.contains { $0.version == self.held[resource.name]?.version }
+    }
+
     /// Handles the client's acceptance or refusal of the response in flight.
     mutating func settle(_ request: AdsRequest) -> AdsSession.Directive? {
         guard let underway = self.underway, underway.nonce == request.nonce else { return nil }
@@ -92,8 +96,10 @@ extension AdsSession.Subscription {
         for (name, resource) in underway.resources {
             self.forget(name)
             self.held[name] = AdsSession.Held(resource)
-            // If only the plainer form was accepted, the normal form remains refused.
-            if !underway.plainer.contains(name) { self.refusals[name] = nil }
+            // If only the plainer form was accepted, the normal form remains refused. But if that form had been refused, too,
+            // the cause has gone.
+            let wasRefused: Bool = self.refusals[name]?.versions.contains(resource.version) == true
+            if wasRefused || !underway.plainer.contains(name) { self.refusals[name] = nil }
         }
     }
 
@@ -123,7 +129,7 @@ extension AdsSession.Subscription {
         let last: AdsSession.Refusal? = self.refusals[name]
         let earlier: AdsSession.Refusal? = underway.plainer.isEmpty ? nil : last
         let refusal = AdsSession.Refusal(
-            versions: (earlier?.versions ?? []) + [resource.version], reason: reason,
+            versions: (earlier?.versions ?? []).filter { $0 != resource.version } + [resource.version], reason: reason,
             needs: earlier?.needs ?? underway.needs)
         self.refusals[name] = refusal
         return last?.versions != refusal.versions || last?.reason != reason
