@@ -127,6 +127,11 @@ def test_repeats_have_seeds_of_their_own(project):
     assert len(set(project.seeds("first"))) == 3
 
 
+def test_a_misspelt_key_is_refused(project):
+    (project.tests / "groups.toml").write_text(PLAN.replace("sources", "source", 1))
+    assert "the group mesh has no key source" in project.run("--due").stderr
+
+
 def test_nothing_starts_if_a_program_or_a_group_is_missing(project):
     project.write("Tests/Integration/processes/test-writes", "# needs: judge")
     assert "test-writes needs the program" in project.run().stderr

@@ -18,6 +18,8 @@ PYTEST = ["--quiet", "--tb=short", "--durations=3", "-p", "no:cacheprovider", f"
 FAILED = 1
 #: The exit status of a test that saw the product do harm, which luck never explains.
 HARM = 70
+#: The exit status of pytest if no test matches `-k`.
+NO_MATCH = 5
 #: Swift's runtime writes this. It also shows the crash of a program that a test did not start itself.
 CRASH = re.compile(r"Fatal error: |Program crashed: ")
 #: More failures than these are no chance.
@@ -39,6 +41,7 @@ class Attempt:
     seed: int
     #: Tells the folders and logs of several attempts apart.
     suffix: str = ""
+    #: None if it has not run any test.
     status: int | None = None
     begun: float = 0.0
 
@@ -93,11 +96,14 @@ class Attempt:
                 start_new_session=not self.test.is_runner,
             )
 
-    def finish(self, status: int, cpu: float) -> None:
+    def finish(self, status: int, cpu: float, setting: Setting) -> None:
         """Prints the result. `cpu` is the time of all its processes, in seconds."""
         self.status, seconds = status, round(time.monotonic() - self.begun)
-        if status == 0:
+        if setting.only and status == NO_MATCH:
+            self.status = None
+        elif status == 0:
             print(f"ok      {self.label} ({seconds} s, {cpu:.0f} s of CPU)", flush=True)
+        if not self.status:
             shutil.rmtree(self.folder, ignore_errors=True)
             self.log.unlink()
             return
@@ -135,7 +141,7 @@ def side_by_side(attempts: list[Attempt], jobs: int, setting: Setting) -> None:
                     status = process.wait()
                 if status is not None:
                     running.remove((attempt, process))
-                    attempt.finish(status, cpu_of_ended_tests() - before)
+                    attempt.finish(status, cpu_of_ended_tests() - before, setting)
     finally:
         # After an interrupt. A test ends completely with the first process of its namespace.
         for _, process in running:
@@ -158,7 +164,7 @@ def try_again(failed: list[Attempt], once: frozenset[str], setting: Setting) -> 
         return []
     for first in failed:
         if first.test.name in once or not first.may_be_chance:
-            why = "it looks for lost writes" if first.test.name in once else "it saw a crash, a hang or other harm"
+            why = "it looks for lost writes" if first.test.name in once else "it saw harm, hung, or could not run"
             print(f"No second attempt: {first.label} has failed, and {why}.")
             return []
     unsteady = []

@@ -55,6 +55,16 @@ def existing(paths: Iterable[str]) -> list[pathlib.Path]:
     return [ROOT / path for path in paths]
 
 
+def check_lists(table: dict[str, object], place: str, needed: set[str], allowed: set[str]) -> None:
+    """A misspelt key would drop inputs, and the group would never be due."""
+    for key in sorted(needed | set(table)):
+        if key not in needed | allowed:
+            known = ", ".join(sorted(needed | allowed))
+            raise Refused(f"{TESTS / 'groups.toml'}: {place} has no key {key}; the keys are {known}")
+        if not isinstance(table.get(key), list):
+            raise Refused(f"{TESTS / 'groups.toml'}: {place} needs {key} = [a list of names]")
+
+
 def read_plan() -> Plan:
     path = TESTS / "groups.toml"
     if not path.exists():
@@ -63,7 +73,11 @@ def read_plan() -> Plan:
         plan = tomllib.loads(path.read_text())
     except tomllib.TOMLDecodeError as error:
         raise Refused(f"{path}: {error}") from error
-    tables, harness = plan["groups"], existing(plan["harness"])
+    tables = plan.pop("groups", {})
+    check_lists(plan, "the top", {"harness", "once"}, set())
+    for name, table in tables.items():
+        check_lists(table, f"the group {name}", {"files"}, {"sources", "also"})
+    harness = existing(plan["harness"])
     names = [*all_names(), *(os.path.relpath(path, TESTS) for path in TESTS.glob("../nomad/run"))]
     folders = {folder.name for folder in (ROOT / "Sources").iterdir()}
     named = {one for table in tables.values() for one in table.get("sources", []) if one != OTHERS}

@@ -47,7 +47,7 @@ def check_machine() -> None:
 def check_programs(tests: list[Test]) -> None:
     for variable, path in PROGRAMS.items():
         users = [test.name for test in tests if variable == "SERAI" or variable.lower() in test.needs]
-        if users and not os.access(path, os.X_OK):
+        if users and not (path.is_file() and os.access(path, os.X_OK)):
             raise Refused(f"{users[0]} needs the program {path}; run `make build-all`, or name it in {variable}")
 
 
@@ -71,4 +71,7 @@ def fetch(tests: list[Test]) -> pathlib.Path:
         elif name.upper() not in PROGRAMS:
             raise Refused(f"a test needs '{what}': neither a known program nor a Python package with its version")
     failure = "the tests' Python packages can't be downloaded, see above"
-    return pathlib.Path(output(failure, ROOT / "scripts/fetch-pypi", "tests", *packages)) / "bin/python"
+    folder = pathlib.Path(output(failure, ROOT / "scripts/fetch-pypi", "tests", *packages))
+    if not (folder / "bin/python").exists() or not any(folder.glob("lib/python*/site-packages/pytest")):
+        raise Refused(f"{folder} is damaged; delete it, and the next run downloads it again")
+    return folder / "bin/python"
