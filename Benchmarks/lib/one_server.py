@@ -100,10 +100,16 @@ class Server:
         subprocess.run(words, check=True, capture_output=True, timeout=120)
 
     @contextlib.contextmanager
+    def holding(self, part: str) -> Iterator[None]:
+        """Keeps `journal` or `timers` asleep during the block. Benchmarks/counted.c obeys."""
+        with open(self.folder / f"hold-{part}", "wb") as file:
+            fcntl.flock(file, fcntl.LOCK_EX)
+            yield
+
+    @contextlib.contextmanager
     def journal_in_one_batch(self) -> Iterator[None]:
         """The journal writes the first change of the block at once, and all others at its end."""
-        with open(self.folder / "pause", "wb") as file:
-            fcntl.flock(file, fcntl.LOCK_EX)
+        with self.holding("journal"):
             yield
         # The answer waits for all changes before it.
         self.ask("GET", "/v1/operator/journal?limit=1")
