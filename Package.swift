@@ -448,7 +448,9 @@ func settings(of module: Module) -> [SwiftSetting] {
 
 func testSettings(of module: Module) -> [SwiftSetting] {
     // SwiftPM writes an index of each test module, to find tests of XCTest. That needs no index of the system's modules.
-    settings + [.unsafeFlags(["-index-ignore-system-modules"] + (module.testsCompute ? [] : ["-Onone"]))]
+    // SwiftPM looks for tests in their index. `.ci/swift` has no other module indexed.
+    let index: [String] = Context.environment["SERAI_TEST_INDEX"].map { ["-index-store-path", $0] } ?? []
+    return settings + [.unsafeFlags(index + ["-index-ignore-system-modules"] + (module.testsCompute ? [] : ["-Onone"]))]
 }
 
 var targets: [Target] = []
