@@ -10,7 +10,7 @@ import time
 
 from .files import HERE, PROGRAMS, ROOT, WORK, Test
 
-SECONDS = int(os.environ.get("TEST_SECONDS", "600"))
+SECONDS = os.environ.get("TEST_SECONDS", "600")
 #: Seconds that `isolated` has beyond the time of its test. Then it is killed, too.
 MARGIN = 60
 PYTEST = ["--quiet", "--tb=short", "--durations=3", "-p", "no:cacheprovider", f"--confcutdir={ROOT / 'Tests'}"]
@@ -68,7 +68,7 @@ class Attempt:
             return [path, "--once", *only]
         as_root = ["unshare", "--map-root-user", "--map-auto"] if self.test.root and os.geteuid() else []
         pytest = [str(setting.python), "-B", "-m", "pytest", *PYTEST, *only] if path.endswith(".py") else []
-        return [*as_root, str(HERE / "isolated"), "--seconds", str(SECONDS), *pytest, path]
+        return [*as_root, str(HERE / "isolated"), "--seconds", SECONDS, *pytest, path]
 
     def start(self, setting: Setting) -> subprocess.Popen[bytes]:
         shutil.rmtree(self.folder, ignore_errors=True)
@@ -136,7 +136,7 @@ def side_by_side(attempts: list[Attempt], jobs: int, setting: Setting) -> None:
             for attempt, process in list(running):
                 before = cpu_of_ended_tests()
                 status = process.poll()
-                if status is None and time.monotonic() - attempt.begun > SECONDS + MARGIN:
+                if status is None and time.monotonic() - attempt.begun > int(SECONDS) + MARGIN:
                     process.kill()
                     status = process.wait()
                 if status is not None:
