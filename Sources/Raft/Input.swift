@@ -18,7 +18,7 @@ public enum Input: Sendable, Equatable {
     case applied(LogIndex)
     /// The entries that `.fetchEntries` requested; empty when they are no longer in the log.
     case entriesFetched(peer: NodeID, from: LogIndex, entries: [Entry])
-    /// The chunk of the snapshot file that `.readSnapshotChunk` requested. `data` is nil when the file no longer exists.
+    /// The chunk of the snapshot file that `.readSnapshotChunk` requested. `data` is nil when the file is gone or damaged.
     case snapshotChunkRead(
         peer: NodeID, meta: SnapshotMeta, offset: UInt64, data: [UInt8]?, checksum: UInt32, isLast: Bool)
     /// A received chunk has been stored; the file now has `nextOffset` bytes.

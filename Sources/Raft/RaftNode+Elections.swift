@@ -63,6 +63,7 @@ extension RaftNode {
         leader.uncommittedBytes = self.log.commandBytes(above: self.commitIndex, through: self.log.lastIndex)
         self.state = .leader(leader)
         self.lastLeaderContact = now
+        self.failedElections = 0
         self.note(leader: self.id)
         self.trace(.becameLeader(term: self.term))
         self.append(Entry(term: self.term, index: first, payload: .noop))
@@ -77,6 +78,11 @@ extension RaftNode {
         // A server that may not campaign, such as a learner, has lost its leader, too.
         self.note(leader: nil)
         self.refuseReads(.notLeader(nil))
+        // The last election is not over: this server's request or vote still waits for the disk.
+        if self.isWritingHardState {
+            self.electionDeadline = now + self.settings.splitVoteRetryMin
+            return
+        }
         guard self.mayCampaign(at: now) else { return }
         var candidate = CandidateState()
         candidate.votes = [(self.id, true)]
@@ -102,7 +108,7 @@ extension RaftNode {
         self.set(term: self.term.next, vote: self.id)
         self.note(leader: nil)
         self.state = .candidate(CandidateState(votes: [], isTransfer: transfer, ownVoteBatch: self.nextBatch))
-        self.electionDeadline = now + self.randomElectionTimeout()
+        self.electionDeadline = now + self.waitForResult()
         self.trace(.becameCandidate(term: self.term))
         self.requestVotes(term: self.term, pre: false, transfer: transfer)
     }
@@ -172,8 +178,8 @@ extension RaftNode {
             self.send(.voteResponse(granted: false, pre: false), to: peer, after: .hardState)
             return
         }
+        if self.hardState.vote == nil { self.electionDeadline = now + self.waitForResult() }
         self.set(term: term, vote: peer)
-        self.electionDeadline = now + self.randomElectionTimeout()
         self.send(.voteResponse(granted: true, pre: false), to: peer, after: .hardState)
     }
 

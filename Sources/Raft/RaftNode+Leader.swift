@@ -85,7 +85,7 @@ extension RaftNode {
             self.becomeFollower(term: term, leader: nil, at: now)
             return
         }
-        if self.isStalled(at: now) || self.isDiskFull {
+        if self.hasFasterVoter(at: now) || self.isDiskFull {
             self.handOver(because: self.isDiskFull ? "disk full" : "the disk does not respond", at: now)
             return
         }

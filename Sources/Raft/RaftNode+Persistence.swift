@@ -22,6 +22,8 @@ extension RaftNode {
         var truncateFrom: LogIndex?
         var hasHardState: Bool
         var sentAt: Instant
+        /// On a leader: the first other voter that had these entries on its disk, and how long that took.
+        var firstCopy: (peer: NodeID, took: Nanoseconds)?
     }
 
     struct HeldMessage: Sendable {
@@ -126,6 +128,7 @@ extension RaftNode {
     mutating func persisted(_ id: UInt64, at now: Instant) {
         while let batch = self.batches.first, batch.id <= id {
             self.batches.removeFirst()
+            if batch.hasHardState { self.prolongElection(afterWriting: now.since(batch.sentAt), at: now) }
             // If a later leader has rewritten the entry, that leader's batch makes it durable.
             if self.log.term(at: batch.lastIndex) == batch.lastTerm {
                 self.durableIndex = max(self.durableIndex, min(batch.lastIndex, self.undisturbedIndex))
@@ -153,11 +156,7 @@ extension RaftNode {
         self.held = waiting
     }
 
-    /// True when the disk has not answered for too long. Such a server neither leads nor starts elections.
-    func isStalled(at now: Instant) -> Bool {
-        guard let oldest = self.batches.first else { return false }
-        return now.since(oldest.sentAt) > self.settings.storageStallMax
-    }
+    var isWritingHardState: Bool { self.batch(for: .hardState) != nil }
 
     mutating func diskFull(_ full: Bool, at now: Instant) {
         self.isDiskFull = full

@@ -195,7 +195,7 @@ extension RaftNode {
         let verified = previous.advanced(by: entries.count)
         if let conflict = entries.firstIndex(where: { self.log.term(at: $0.index) != $0.term }) {
             if self.isDiskFull {
-                self.answerWithoutRoom(append, from: peer)
+                self.showLife(after: append, to: peer)
                 return
             }
             if entries[conflict].index <= self.log.lastIndex { self.truncate(from: entries[conflict].index) }
@@ -204,6 +204,7 @@ extension RaftNode {
         self.commit(through: min(append.commit, verified))
         self.liftQuarantineIfHealed()
         guard append.sequence > 0 else { return }
+        if self.owesSignOfLife(at: now) { self.showLife(after: append, to: peer) }
         self.send(
             .appendResponse(
                 Message.AppendResponse(
@@ -213,9 +214,9 @@ extension RaftNode {
             to: peer, after: .log)
     }
 
-    /// Answers when the disk has no room for the entries. Sequence 0 says nothing about the log. The answer only shows that
-    /// this server is alive and follows the leader, so the leader keeps its quorum and retries at the next heartbeat.
-    private mutating func answerWithoutRoom(_ append: Message.Append, from peer: NodeID) {
+    /// Answers when the disk is full or slow. Sequence 0 says nothing about the log. The answer only shows that this server
+    /// is alive and follows the leader, so the leader keeps its quorum.
+    private mutating func showLife(after append: Message.Append, to peer: NodeID) {
         self.send(
             .appendResponse(
                 Message.AppendResponse(
@@ -242,6 +243,7 @@ extension RaftNode {
             self.becomeFollower(term: self.term, leader: leader, at: now)
         }
         self.lastLeaderContact = now
+        self.failedElections = 0
         self.electionDeadline = now + self.randomElectionTimeout()
     }
 
@@ -292,6 +294,7 @@ extension RaftNode {
         if response.rejected {
             self.repair(peer, response)
         } else {
+            if !response.quarantined { self.noteCopy(on: peer, through: response.matchIndex, at: now) }
             self.accepted(response, by: peer)
         }
         self.confirmReads()

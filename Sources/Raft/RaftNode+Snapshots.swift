@@ -2,9 +2,10 @@ import Units
 
 // Snapshots (dissertation §5) are sent in chunks. The receiver asks for the next offset, so an interrupted transfer resumes.
 extension RaftNode {
-    /// This server has written a snapshot, so the log up to `compactedTo` can be dropped.
+    /// This server has written a snapshot, so the log up to `compactedTo` can be dropped. One with the index of the newest
+    /// replaces a damaged file.
     mutating func snapshotTaken(_ meta: SnapshotMeta, compactedTo: LogIndex) {
-        guard meta.index > self.snapshot?.index ?? .zero else { return }
+        guard meta.index >= self.snapshot?.index ?? .zero else { return }
         invariant(meta.index <= self.handedIndex, "snapshot of \(meta.index), applied up to \(self.handedIndex)")
         invariant(compactedTo <= meta.index, "compaction to \(compactedTo) beyond the snapshot \(meta.index)")
         self.snapshot = meta
@@ -43,8 +44,8 @@ extension RaftNode {
             send.offset == offset
         else { return }
         guard let data else {
-            // A newer snapshot has replaced the file. Start again with that one.
-            self.withProgress(of: peer) { $0.becomeProbe(nextIndex: $0.matchIndex.next) }
+            // Start again with the snapshot that has replaced the file. Until there is one, `resendChunkIfLost` asks again.
+            if meta != self.snapshot { self.withProgress(of: peer) { $0.becomeProbe(nextIndex: $0.matchIndex.next) } }
             return
         }
         self.setAsked(of: peer, offset: offset, at: now)

@@ -70,6 +70,8 @@ public struct RaftNode: Sendable {
     var held: [HeldMessage] = []
 
     var electionDeadline: Instant
+    /// The elections in which this server has voted since it last knew a leader.
+    var failedElections: Int = 0
     public internal(set) var lastLeaderContact: Instant
     /// The last moment of which this server has all commits, as far as a leader has told. A follower can hear its leader and
     /// still fall behind, for example with a full disk. Not kept up while this server leads.
@@ -163,6 +165,12 @@ public struct RaftNode: Sendable {
     public func configuration(at index: LogIndex) -> (Configuration, LogIndex) {
         let entry = self.configurations.at(index)
         return (entry.configuration, entry.index)
+    }
+
+    /// The entries that the state machine has not applied. Nil if some of them are only on disk.
+    public func entries(after applied: LogIndex) -> [Entry]? {
+        guard applied == self.log.lastIndex || self.log.isCached(applied.next) else { return nil }
+        return self.log.entries(from: applied.next, through: self.log.lastIndex, maxCount: .max, maxBytes: .max)
     }
 
     /// The time at which the next tick is needed.

@@ -20,7 +20,7 @@ public struct RaftSettings: Sendable, Equatable {
     public var cachedBytes: ByteCount = .mebibytes(16)
     /// The same in entries. Small ones would otherwise stay for so long that each new one needs fresh memory.
     public var cachedEntriesMax: Int = 8192
-    /// When a disk write takes longer than this, a leader hands over and steps down, and other servers start no elections.
+    /// When a disk write takes longer than this, a leader hands over to a faster voter, and other servers start no elections.
     public var storageStallMax: Nanoseconds = .milliseconds(1500)
     /// The largest number of entries that a learner may lag behind to be promoted.
     public var promotionLagMax: Int = 1024
@@ -63,6 +63,12 @@ public struct RestoredState: Sendable {
     /// Set when the disk holds less than it once acknowledged: the highest index that it held. This server may not vote
     /// until it has caught up.
     public var quarantinedUntil: LogIndex?
+
+    public var lastTerm: Term { self.termRuns.last?.term ?? self.termBeforeFirst }
+    /// Nil if neither the log nor the snapshot has one.
+    public var newestConfiguration: Configuration? {
+        self.configurations.last?.configuration ?? self.snapshot?.configuration
+    }
 
     public struct TermRun: Sendable, Equatable {
         public var first: LogIndex

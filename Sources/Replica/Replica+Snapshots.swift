@@ -16,7 +16,9 @@ extension Replica {
 
     /// Starts a snapshot unless one is under way. The snapshot uses a copy of the state, so writes continue meanwhile.
     mutating func takeSnapshot(into directives: inout [ReplicaDirective]) {
-        guard !self.snapshotInProgress, self.registry.appliedIndex > self.snapshotIndex else { return }
+        let written: LogIndex = self.mustRewriteSnapshot ? .zero : self.snapshotIndex
+        guard !self.snapshotInProgress, self.registry.appliedIndex > written else { return }
+        self.mustRewriteSnapshot = false
         self.passChanges(into: &directives)
         self.snapshotInProgress = true
         self.bytesSinceSnapshot = 0
@@ -31,13 +33,14 @@ extension Replica {
 
     mutating func snapshotWritten(_ meta: SnapshotMeta?, at now: Instant, into directives: inout [ReplicaDirective]) {
         self.snapshotInProgress = false
+        defer { if self.mustRewriteSnapshot { self.takeSnapshot(into: &directives) } }
         if meta == nil {
             // The disk may be too full. Wait for more entries before the next attempt, instead of filling the disk
             // after each entry.
             self.snapshotRetryAt = self.registry.appliedIndex.advanced(by: max(1, self.settings.snapshotThreshold / 16))
         }
         // If the leader has sent a newer snapshot meanwhile, this server's own is useless.
-        guard let meta, meta.index > self.snapshotIndex else { return }
+        guard let meta, meta.index >= self.snapshotIndex else { return }
         self.snapshotIndex = meta.index
         self.snapshotBytes = meta.totalBytes
         let trailing = UInt64(self.settings.trailingLogs)

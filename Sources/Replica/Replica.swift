@@ -23,6 +23,8 @@ public struct Replica: Sendable {
     package var foreseen: ForeseenState?
     package var reads = Deque<PendingRead>()
     package var snapshotInProgress = false
+    /// True from `.rewriteSnapshot` until that snapshot begins.
+    package var mustRewriteSnapshot: Bool = false
     /// A snapshot removes the entries up to here, whatever `trailingLogs` is.
     package var droppedThrough = LogIndex.zero
     /// After a failed snapshot: the index from which the next attempt is allowed.
@@ -146,6 +148,9 @@ public struct Replica: Sendable {
             self.raftStep(.transferLeadership(token: token, to: to), at: now, into: &directives)
         case .dropLog(let through):
             self.droppedThrough = through
+            self.takeSnapshot(into: &directives)
+        case .rewriteSnapshot:
+            self.mustRewriteSnapshot = true
             self.takeSnapshot(into: &directives)
         case .snapshotNow:
             self.takeSnapshot(into: &directives)

@@ -41,6 +41,8 @@ public enum ReplicaInput: Sendable {
     case transferLeadership(token: UInt64, to: NodeID?)
     /// Write a snapshot now, regardless of the thresholds.
     case snapshotNow
+    /// The same, even if nothing was applied since the last snapshot, because its file may be damaged.
+    case rewriteSnapshot
     /// Like `snapshotNow`, and the entries up to this index are not kept for slow followers.
     case dropLog(through: LogIndex)
 }

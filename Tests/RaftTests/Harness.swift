@@ -31,6 +31,8 @@ final class Harness {
         var snapshotState: UInt64 = 0
         var first: LogIndex { self.entries.first?.index ?? LogIndex((self.snapshot?.index.rawValue ?? 0) + 1) }
         var waiting: [(at: UInt64, batch: PersistBatch)] = []
+        /// When the last transaction of a slow disk begins.
+        var lastBegins: UInt64 = 0
         var applied = LogIndex.zero
         var state: UInt64 = 0
         var received: (meta: SnapshotMeta, state: UInt64)?
@@ -51,6 +53,10 @@ final class Harness {
     var order: UInt64 = 0
     var settings = RaftSettings()
     var token: UInt64 = 0
+    /// In milliseconds.
+    var clientPause: UInt64 = 7
+    /// How long each sync takes on these servers, in milliseconds.
+    var syncTimes: [NodeID: UInt64] = [:]
     // The data for checking the invariants.
     var leaders: [UInt64: NodeID] = [:]
     var appliedAt: [UInt64: Payload] = [:]
@@ -66,13 +72,15 @@ final class Harness {
     var nextID: UInt64 = 10
     var violations: [String] = []
 
-    init(seed: UInt64, servers count: Int, faults: Faults) {
+    /// - Parameter settings: nil for small windows and caches, which the seed chooses.
+    init(seed: UInt64, servers count: Int, faults: Faults, settings: RaftSettings? = nil) {
         self.random = Dice(seed: seed)
         self.faults = faults
         self.settings.appendEntriesMax = 1 + Int(self.random.below(20))
         self.settings.inflightMessagesMax = 1 + Int(self.random.below(8))
         self.settings.snapshotChunkBytes = ByteCount(16)
         if self.random.below(2) == 0 { self.settings.cachedBytes = ByteCount(64) }
+        if let settings { self.settings = settings }
         let members = (1...count).map { Member(id: NodeID(UInt64($0)), name: "s\($0)") }
         for member in members {
             var disk = Disk()
@@ -128,7 +136,7 @@ final class Harness {
                 self.finishWrites(id)
                 if self.now % 10 == 0 { self.step(id, [.tick]) }
             }
-            if self.now % 7 == 0 { self.client() }
+            if self.now % self.clientPause == 0 { self.client() }
             self.misbehave()
         }
     }
@@ -182,12 +190,22 @@ final class Harness {
         if self.random.below(100) < UInt64(self.faults.duplicate) { self.send(message) }
     }
 
+    /// As on a server: batches that wait share a transaction, and the promise is synced after each. A vote waits for both.
+    private func slowEnd(of batch: PersistBatch, _ id: NodeID) -> UInt64? {
+        guard let sync = self.syncTimes[id], let disk = self.servers[id]?.disk else { return nil }
+        let begins = disk.lastBegins > self.now ? disk.lastBegins : max(self.now, disk.lastBegins + 2 * sync)
+        self.servers[id]?.disk.lastBegins = begins
+        return max(disk.waiting.last?.at ?? 0, begins + (batch.hardState == nil ? sync : 2 * sync))
+    }
+
     private func obey(_ directives: [Directive], _ id: NodeID) {
         for directive in directives {
             switch directive {
             case .persist(let batch):
                 let earliest = self.servers[id]?.disk.waiting.last?.at ?? 0
-                let at = max(earliest, self.now + self.random.below(self.faults.persistMax + 1))
+                let at =
+                    self.slowEnd(of: batch, id)
+                    ?? max(earliest, self.now + self.random.below(self.faults.persistMax + 1))
                 self.servers[id]?.disk.waiting.append((at, batch))
             case .send(let message): self.send(message)
             case .apply(let entries): self.apply(entries, id)

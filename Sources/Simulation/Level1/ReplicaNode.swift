@@ -250,7 +250,7 @@ final class ReplicaNode: SimulatedNode {
         }
     }
 
-    func snapshotNow() { if self.isUp { self.take(.snapshotNow) } }
+    func snapshotNow() { if self.isUp { self.take(.rewriteSnapshot) } }
     func later(_ work: Int) { self.time?.run(work) }
 
     func wake() {
