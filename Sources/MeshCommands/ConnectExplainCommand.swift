@@ -113,6 +113,7 @@ private struct ExplainingAgent {
             var Address: String
             var Port: Int
             var Proxy: ProxyBlock?
+            var Weights: CallWeights?
         }
         struct Check: Decodable { var Status: String }
         var Node: Node
@@ -122,7 +123,8 @@ private struct ExplainingAgent {
         var isGateway: Bool { self.Service.Kind == "terminating-gateway" }
 
         func isHealthy(_ onlyPassing: Bool) -> Bool {
-            !self.Checks.contains { $0.Status == "critical" || (onlyPassing && $0.Status == "warning") }
+            (self.Service.Weights ?? CallWeights()).weight(checks: self.Checks.map(\.Status), onlyPassing: onlyPassing)
+                > 0
         }
 
         var instance: ConnectionReport.Instance {
@@ -172,7 +174,7 @@ private struct ExplainingAgent {
         found.Instances = fitting.filter { $0.isHealthy(target.Subset?.OnlyPassing ?? false) }.map(\.instance)
         var problems: [String] = []
         if !fitting.isEmpty {
-            problems.append("none of \(fitting.count) instances is healthy")
+            problems.append("none of \(fitting.count) instances is healthy" + Self.weights(of: fitting))
         } else if !inMesh.isEmpty {
             problems.append(
                 "none of \(inMesh.count) instances fits the filter, which sees the tags and metadata of sidecars")
@@ -188,6 +190,13 @@ private struct ExplainingAgent {
         }
         if found.Instances.isEmpty { found.Problem = problems.joined(separator: "; ") }
         return found
+    }
+
+    private static func weights(of rows: [Row]) -> String {
+        let isByWeight: Bool = rows.contains { row in
+            !row.isHealthy(false) && !row.Checks.contains { $0.Status == "critical" }
+        }
+        return isByWeight ? " and has a weight above 0" : ""
     }
 
     /// Adds the instances behind terminating gateways. Returns why none is reached.

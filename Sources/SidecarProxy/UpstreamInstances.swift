@@ -1,4 +1,5 @@
 import APIModel
+import MeshPolicy
 import Synchronization
 import Units
 
@@ -11,6 +12,7 @@ struct AgentInstance: Decodable, Sendable {
         /// Those of an instance that needs no proxy.
         var Ports: [ProxyBlock.NamedPort]?
         var Proxy: Proxy?
+        var Weights: CallWeights?
     }
     /// Not the whole `ProxyBlock`, which would be decoded for each instance at each change.
     struct Proxy: Decodable, Sendable {
@@ -40,6 +42,11 @@ struct AgentInstance: Decodable, Sendable {
         return reached
     }
 
+    func getsCalls(onlyPassing: Bool) -> Bool {
+        (self.Service.Weights ?? CallWeights()).weight(
+            checks: self.Checks?.map(\.Status) ?? [], onlyPassing: onlyPassing) > 0
+    }
+
     func has(_ status: String) -> Bool { self.Checks?.contains { $0.Status == status } ?? false }
 }
 
@@ -60,9 +67,9 @@ final class UpstreamInstances: Sendable {
 
     /// Instances with warnings are used only if no other is healthy.
     func take(_ instances: [AgentInstance]) {
-        let healthy = instances.filter { !$0.has("critical") }
+        let healthy = instances.filter { $0.getsCalls(onlyPassing: self.takesOnlyPassing) }
         let passing = healthy.filter { !$0.has("warning") }
-        let usable = passing.isEmpty && !self.takesOnlyPassing ? healthy : passing
+        let usable = passing.isEmpty ? healthy : passing
         self.state.withLock { state in
             state.addresses = usable.map(\.address)
             state.isKnown = true

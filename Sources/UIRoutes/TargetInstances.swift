@@ -51,7 +51,7 @@ struct ServiceEndpoints {
             var instances = registry.health(ofService: name).value
             if instances.removeHidden(from: reader) { self.isReduced = true }
             if reader.permits(.read(.service, name)) { self.gateways.append(name) }
-            if instances.contains(where: { $0.status != .critical }) { self.hasHealthyGateway = true }
+            if instances.contains(where: { $0.getsCalls() }) { self.hasHealthyGateway = true }
         }
         guard self.mesh.isEmpty || !self.gateways.isEmpty else { return }
         self.plain = registry.health(ofService: service).value
@@ -90,15 +90,5 @@ extension InstanceGroup {
             return { _ in false }
         }
         return filter.admits
-    }
-}
-
-extension ServiceHealth {
-    fileprivate func getsCalls(onlyPassing: Bool) -> Bool {
-        switch self.status {
-        case .passing: self.service.weightPassing > 0
-        case .warning: !onlyPassing && self.service.weightWarning > 0
-        case .critical: false
-        }
     }
 }

@@ -31,13 +31,15 @@ import Units
         }
 
         mutating func register(
-            _ name: String, version: String = "1", status: String = "passing", kind: String = "", proxy: String = ""
+            _ name: String, version: String = "1", status: String = "passing", kind: String = "", proxy: String = "",
+            warningWeight: UInt32 = 1
         ) throws {
             try self.apply { command in
                 (command.register.node.name, command.register.node.address) = ("n1", "10.0.0.1")
                 var service = LogService()
                 (service.id, service.name, service.kind) = (name + version, name, kind)
                 (service.meta, service.proxyJson) = (["version": version], .init(proxy.utf8))
+                (service.weightPassing, service.weightWarning) = (1, warningWeight)
                 var check = LogCheck()
                 (check.node, check.id, check.serviceID, check.status) = ("n1", service.id, service.id, status)
                 (command.register.service, command.register.checks) = (service, [check])
@@ -76,6 +78,24 @@ import Units
         #expect(catalog.dead == [text])
         try catalog.mesh("api", version: "2", status: "warning")
         #expect(catalog.dead == [])
+    }
+
+    @Test func aSplitBehindARouterNamesTheSplitter() throws {
+        var catalog = try Catalog()
+        try catalog.mesh("api")
+        try catalog.split(5)
+        let route = #"{"Match":{"HTTP":{"PathPrefix":"/old"}},"Destination":{"ServiceSubset":"v1"}}"#
+        try catalog.write(#"{"Kind":"service-router","Name":"api","Routes":[\#(route)]}"#)
+        #expect(catalog.facts.deadRoutes.map(\.entry) == ["service-splitter"])
+    }
+
+    @Test func aSidecarThatWarnsAndHasNoWeightThenGetsNoCalls() throws {
+        var catalog = try Catalog()
+        try catalog.mesh("web", calls: "api")
+        try catalog.register(
+            "api-proxy", status: "warning", kind: "connect-proxy", proxy: #"{"DestinationServiceName":"api"}"#,
+            warningWeight: 0)
+        #expect(catalog.dead == ["calls from web to api find no healthy instance in the mesh"])
     }
 
     @Test func aSplitWithoutWeightOrWithAFailoverIsNotDead() throws {

@@ -95,11 +95,11 @@ private struct Search {
     }
 
     mutating func deadEnds(of service: String, caller: String?) -> [DeadRoute] {
-        let entry: String? = Self.kinds.first { self.registry.configEntry($0, service).value != nil }?.rawValue
+        let kinds: [ConfigEntry.Kind] = Self.kinds.filter { self.registry.configEntry($0, service).value != nil }
         // Entries are checked when they are written, so each chain can be built.
         guard case .success(let chain) = self.chains.chain(of: service).value else { return [] }
         let isRegistered: Bool = !self.registry.instances(ofService: service).value.isEmpty
-        return self.resolvers(of: chain, from: chain.start, takesRest: isRegistered).compactMap { resolver in
+        return self.resolvers(of: chain, from: chain.start, takesRest: isRegistered).compactMap { resolver, isSplit in
             guard let target = chain.targets[resolver.target] else { return nil }
             let targets: [DiscoveryChain.Target] = [target] + resolver.failover.compactMap { chain.targets[$0] }
             if targets.contains(where: { self.isServed($0, needsMesh: caller != nil) }) { return nil }
@@ -112,8 +112,10 @@ private struct Search {
                 isItself && target.subset.isEmpty
                 ? "\(calls) find no healthy instance in the mesh"
                 : "\(calls) go to \(end), which has no healthy instance in the mesh"
+            let entry: ConfigEntry.Kind? = isSplit && kinds.contains(.serviceSplitter) ? .serviceSplitter : kinds.first
             return DeadRoute(
-                name: service, text: text, entry: entry, services: [service, target.service, caller ?? service])
+                name: service, text: text, entry: entry?.rawValue,
+                services: [service, target.service, caller ?? service])
         }
     }
 
@@ -122,24 +124,25 @@ private struct Search {
         return chain.targets[resolver.target]?.service.asciiLowercased == chain.service.asciiLowercased
     }
 
-    /// Those that get some calls, each once.
+    /// Those that get some calls, each once, and whether a split leads to it.
     /// - Parameter takesRest: false to skip the route that a router has for all other requests, unless it is split or redirected.
     ///   A name that only exists for its router has no instances for it.
     private func resolvers(
-        of chain: DiscoveryChain, from name: DiscoveryChain.NodeName, takesRest: Bool
-    ) -> [DiscoveryChain.Resolver] {
+        of chain: DiscoveryChain, from name: DiscoveryChain.NodeName, takesRest: Bool, isSplit: Bool = false
+    ) -> [(resolver: DiscoveryChain.Resolver, isSplit: Bool)] {
         let next: [DiscoveryChain.NodeName]
+        var isSplit: Bool = isSplit
         switch chain.nodes[name] {
-        case .resolver(let resolver): return [resolver]
+        case .resolver(let resolver): return [(resolver, isSplit)]
         case .router(let routes):
             next = routes.filter { takesRest || $0.definition != nil || !Self.endsAtItself($0.next, in: chain) }
                 .map(\.next)
-        case .splitter(let splits): next = splits.filter { $0.weight > 0 }.map(\.next)
+        case .splitter(let splits): (next, isSplit) = (splits.filter { $0.weight > 0 }.map(\.next), true)
         case nil: next = []
         }
         var targets: Set<String> = []
-        return next.flatMap { self.resolvers(of: chain, from: $0, takesRest: takesRest) }
-            .filter { targets.insert($0.target).inserted }
+        return next.flatMap { self.resolvers(of: chain, from: $0, takesRest: takesRest, isSplit: isSplit) }
+            .filter { targets.insert($0.resolver.target).inserted }
     }
 
     /// - Parameter needsMesh: false if nobody is known to call the target. Then its sidecars may be still to come.
@@ -148,7 +151,7 @@ private struct Search {
         guard target.datacenter.asciiLowercased == self.datacenter.asciiLowercased else { return false }
         let filter: RowFilter<ServiceHealth>? = try? FilterSchema.health.filter(FilterExpression(target.filter))
         func fits(_ instance: ServiceHealth) -> Bool {
-            (target.takesOnlyPassing ? instance.status == .passing : instance.status != .critical)
+            instance.getsCalls(onlyPassing: target.takesOnlyPassing)
                 && (target.filter.isEmpty || filter?.admits(instance) == true)
         }
         func isGateway(_ instance: ServiceHealth) -> Bool {
@@ -156,7 +159,7 @@ private struct Search {
         }
         let endpoints: [ServiceHealth] = self.registry.meshEndpoints(of: target.service).value
         if endpoints.contains(where: { !isGateway($0) && fits($0) }) { return true }
-        let hasGateway: Bool = endpoints.contains { isGateway($0) && $0.status != .critical }
+        let hasGateway: Bool = endpoints.contains { isGateway($0) && $0.getsCalls() }
         guard hasGateway || !needsMesh && endpoints.isEmpty else { return false }
         return self.registry.health(ofService: target.service).value.contains(where: fits)
             || self.registry.serviceSettings(target.service).value.destination != nil

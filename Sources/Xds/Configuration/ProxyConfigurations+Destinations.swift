@@ -184,7 +184,7 @@ extension ProxyConfigurations {
         let service = target.service.service
         func fitting(_ endpointKind: CatalogService.EndpointKind) -> [MeshInstance] {
             instances.filter { $0.endpointKind == endpointKind }.compactMap { $0.reaching(port: target.port) }
-                .filter { !(target.takesOnlyPassing && $0.health.status != .passing) && filter.admits($0.health) }
+                .filter { $0.health.getsCalls(onlyPassing: target.takesOnlyPassing) && filter.admits($0.health) }
                 .map(\.instance)
         }
         if target.isOutside { return (fitting(.plain(service)), []) }

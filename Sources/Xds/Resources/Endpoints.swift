@@ -1,4 +1,5 @@
 import EnvoyProtocol
+import MeshPolicy
 import Registry
 import SwiftProtobuf
 import Units
@@ -28,11 +29,7 @@ public struct MeshInstance: Sendable, Hashable {
     /// The same for an instance outside of the mesh, whose address may be a host name.
     package init?(outside health: ServiceHealth) {
         let service = health.service
-        switch health.status {
-        case .passing: self.weight = service.weightPassing
-        case .warning: self.weight = service.weightWarning
-        case .critical: return nil
-        }
+        self.weight = health.callWeight()
         self.address = service.address.isEmpty ? health.node.address : service.address
         self.port = Int(service.port)
         guard self.weight > 0, (1...65_535).contains(self.port), !self.address.isEmpty else { return nil }
