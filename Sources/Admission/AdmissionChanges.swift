@@ -55,6 +55,7 @@ package struct AdmissionChanges: Sendable {
     package func makeToken(
         role: NodeRole, lifetime: Int64?, limits: JoinToken.Limits, secret: ClusterSecret
     ) async throws(ClusterError) -> ListedToken {
+        try await self.cluster.compareClocks().demandOwn()
         if limits != .none { try await self.prepareServers() }
         // The clock of the server that has revoked all tokens may be ahead of this one's.
         let time = max(self.now, (try await self.ledger().cutoff ?? 0) + 1)
@@ -95,6 +96,7 @@ package struct AdmissionChanges: Sendable {
     }
 
     package func revokeAll() async throws(ClusterError) -> ListedTokens {
+        try await self.cluster.compareClocks().demandOwn()
         try await self.prepareServers()
         let ledger = try await self.ledger()
         let time = max(self.now, (ledger.cutoff ?? 0) + 1)

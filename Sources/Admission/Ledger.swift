@@ -41,7 +41,7 @@ package struct Ledger: Sendable {
     /// Without those that were undone.
     package var shutOuts: [ShutOut] { self.all(ShutOut.self).filter { !$0.isLifted } }
 
-    func shutOut(_ id: NodeID) -> ShutOut? {
+    package func shutOut(_ id: NodeID) -> ShutOut? {
         ShutOut(self.document(ShutOut.self, id.uuid)).flatMap { $0.isLifted ? nil : $0 }
     }
 

@@ -31,7 +31,7 @@ package struct AccessTokenFile: Sendable {
         }
     }
 
-    private let path: String
+    let path: String
 
     package init(in directory: String) { self.path = "\(directory)/acl-tokens.json" }
 

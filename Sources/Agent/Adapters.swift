@@ -1,7 +1,9 @@
 import Cluster
 import ClusterAPI
+import Diagnosis
 import HTTPAPI
 import LocalAgent
+import Logging
 import OperatorRoutes
 import Protocol
 import Registry
@@ -28,11 +30,31 @@ final class LocalStore: LocalStateStore {
     }
 
     /// - Parameter node: the node's name for the error message when the disk is full.
-    static func open(directory: String, node: String) async throws -> LocalStore {
+    static func open(directory: String, node: String, _ logger: Logger) async throws -> LocalStore {
         let thread = BlockingThread(name: "serai-local")
         let box = Box()
-        try await thread.run { box.storage = try AgentStorage(directory: directory) }
+        try await thread.run { box.storage = try Self.checked(in: directory, logger) }
         return LocalStore(thread, box, FullDisk(node: node, folder: directory))
+    }
+
+    /// An empty file would take the node's services out of the catalog, so the operator decides about a damaged one.
+    private static func checked(in directory: String, _ logger: Logger) throws -> AgentStorage {
+        let (path, files): (String, PosixFileSystem) = ("\(directory)/local.db", PosixFileSystem())
+        if try files.size(path) ?? 0 == 0, try files.size("\(directory)/local.lock") != nil {
+            logger.warning(
+                "\(path) is missing or empty: services and checks that came over the API must be registered again")
+        }
+        do {
+            let storage: AgentStorage = try AgentStorage(directory: directory)
+            _ = try storage.rows()
+            return storage
+        } catch {
+            guard case .corrupt(let text) = error else { throw error }
+            let paths: [String] = try [path, "\(path)-wal"].filter { try files.size($0) != nil }
+            throw AgentFailure(
+                "\(path) is damaged (\(text)). Move it aside. Services and checks that came over the API must then be "
+                    + "registered again:\n  \(Words.setAside(paths))")
+        }
     }
 
     /// Closes the file. Later changes are not stored.

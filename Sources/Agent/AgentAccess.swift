@@ -3,6 +3,7 @@ import AgentConfig
 import Authentication
 import Cluster
 import ClusterAPI
+import Diagnosis
 import LocalAgent
 import Logging
 import Synchronization
@@ -89,6 +90,10 @@ final class AgentAccess: Sendable {
             let slots = AccessTokenSlots(configuration.accessTokens, stored: stored, save: { try file.write($0) })
             Self.warn(of: slots, logger)
             return slots
+        } catch is DecodingError {
+            throw AgentFailure(
+                "\(file.path) is damaged. Move it aside, and set its tokens again with serai acl set-agent-token:\n  "
+                    + Words.setAside([file.path]))
         } catch {
             throw AgentFailure("acl.enable_token_persistence: the stored tokens can't be read: \(error)")
         }

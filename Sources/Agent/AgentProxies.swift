@@ -168,6 +168,7 @@ private struct ProxyDisk: ProxyStore {
         let directory = self.directory
         return try await NIOThreadPool.singleton.runIfActive {
             try Self.make(directory)
+            if let damage = try NodeKey.setAsideIfDamaged(in: directory) { throw damage }
             return try MeshFile(in: directory).read()
         }
     }

@@ -300,9 +300,9 @@ package enum MemberText {
         switch error {
         case .invalidAddress: "Failed to parse \(name): it is not host, host:port or [address]:port"
         case .unknownHost(let host, let reason): "Failed to resolve \(name): lookup \(host): \(reason)"
-        case .unreachable(let place, let reason):
+        case .unreachable(let place, let reason, _):
             "Failed to join \(Self.host(place)): dial tcp \(place): connect: \(reason)"
-        case .refused(let place, let reason): "Failed to join \(Self.host(place)): \(reason)"
+        case .refused(let place, let reason, _): "Failed to join \(Self.host(place)): \(reason)"
         case .timedOut: "Failed to join \(name): i/o timeout"
         case .joinRefused, .thisNode, .invalidSetting, .overloaded, .requestTooLarge, .shutDown, .cancelled,
             .connectionLost, .tls, .bind:

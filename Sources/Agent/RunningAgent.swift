@@ -124,7 +124,7 @@ package final class RunningAgent: Sendable {
         let credentials = try Self.probeCredentials(configuration)
         let facilities = Facilities(role, configuration)
         let store = try await LocalStore.open(
-            directory: configuration.dataDirectory, node: role.cluster.identity.nodeName)
+            directory: configuration.dataDirectory, node: role.cluster.identity.nodeName, logger)
         let succession = try ConsulSuccession(role, configuration, logger: logger)
         self.succession = succession
         let hasTakenOver = try await succession.takeOver(into: store, configuration)
@@ -138,7 +138,9 @@ package final class RunningAgent: Sendable {
         case .server(let server):
             catalog = ServerCatalog(server: server)
             let scheduler = ServerBackups.scheduler(server, configuration, logger)
-            (snapshots, backups) = (ServerSnapshots(server: server, scheduler: scheduler, logger: logger), scheduler)
+            let former: FormerStates = FormerStates(server, in: configuration.dataDirectory)
+            snapshots = ServerSnapshots(server: server, scheduler: scheduler, formerStates: former, logger: logger)
+            backups = scheduler
             debug = ServerDebug(server: server)
             entries = BootstrapEntries(server: server, logger: logger)
             identities = IdentityVerifier(sealer: server.sealer, logger: logger)

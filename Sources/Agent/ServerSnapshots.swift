@@ -14,6 +14,7 @@ import SnapshotArchive
 struct ServerSnapshots: SnapshotAccess {
     let server: Server
     let scheduler: BackupScheduler
+    let formerStates: FormerStates
     let logger: Logger
 
     var scheduled: BackupStatus { self.scheduler.status }
@@ -25,7 +26,8 @@ struct ServerSnapshots: SnapshotAccess {
 
     func read(_ archive: BodyStream) async throws(ClusterError) -> ReadBackup { try await self.open(archive).backup }
 
-    func restore(_ archive: BodyStream) async throws(ClusterError) {
+    func restore(_ archive: BodyStream) async throws(ClusterError) -> String {
+        var former: String = ""
         try await self.server.restore { () async throws(ClusterError) in
             let (backup, floor) = try await self.open(archive)
             for note in backup.imported?.leftOut ?? [] {
@@ -33,8 +35,11 @@ struct ServerSnapshots: SnapshotAccess {
                     "the restore leaves out a part of Consul's backup",
                     metadata: ["what": "\(note.text)", "names": "\(note.names.first.joined(separator: ","))"])
             }
+            former = try await self.formerStates.keepPresent()
+            self.logger.notice("the state from before the restore is kept", metadata: ["file": "\(former)"])
             return (backup.state, floor)
         }
+        return former
     }
 
     private func open(_ archive: BodyStream) async throws(ClusterError) -> (backup: ReadBackup, indexFloor: UInt64) {

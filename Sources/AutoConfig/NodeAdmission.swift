@@ -91,7 +91,7 @@ public final class NodeAdmission: Sendable {
 
     private func check(_ introduction: Introduction, of node: NodeIdentity) async throws(Refusal) {
         guard let rules else {
-            throw Refusal(text: "this server takes no JWT: set auto_config.authorization on all servers")
+            throw Refusal(status: 501, text: "this server takes no JWT: set auto_config.authorization on all servers")
         }
         let identity: ProvenIdentity
         do throws(LoginFailure) {

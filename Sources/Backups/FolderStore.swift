@@ -71,11 +71,7 @@ struct FolderStore: BackupStore {
         }
         try await self.call { files in
             try files.sync(file)
-            // The verification must read the disk, not the kernel's copy.
-            let descriptor = open(file, O_RDONLY | O_CLOEXEC)
-            if descriptor < 0 { return }
-            posix_fadvise(descriptor, 0, 0, POSIX_FADV_DONTNEED)
-            close(descriptor)
+            files.dropFromCache(file)
         }
     }
 

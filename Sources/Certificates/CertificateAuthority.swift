@@ -85,6 +85,8 @@ public struct CertificateAuthority: Sendable {
 
     /// All CAs of a cluster have the same name, and each may sign its successor. Versions up to 0.3.0 allow no CA below the
     /// first one. One of the same name does not count there (RFC 5280 §4.2.1.9), but Go counts it all the same.
+    ///
+    /// It is valid from 1970 on, because the clock may have been ahead when the secret was made.
     private static func certificate(
         of secret: ClusterSecret, _ key: PublicKey, signer: PrivateKey
     ) throws(CertificatesError) -> Certificate {
@@ -96,7 +98,7 @@ public struct CertificateAuthority: Sendable {
         return try rethrowing({ .malformedCertificate($0) }) {
             try Certificate(
                 subject: name, publicKey: key, serialNumber: isRoot ? number : nil,
-                notBefore: secret.createdAt.adding(seconds: -UnixSeconds.day).rawValue,
+                notBefore: 0,
                 notAfter: secret.createdAt.adding(seconds: Self.lifetime).rawValue,
                 extensions: [
                     .authority(pathLength: nil),

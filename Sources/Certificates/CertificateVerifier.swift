@@ -70,9 +70,10 @@ public struct CertificateVerifier: Sendable {
         let leaf = try Self.parse(leafDER)
         let authority = try self.authority(of: leaf, in: chainDER)
         try self.checkAuthority(authority, now)
-        try self.checkTime(leaf, now)
         try Self.checkUse(leaf)
         let identity = try Self.identity(of: leaf)
+        // A client agent may have got its certificate while the clocks were ahead. Only a connection brings it another one.
+        try self.checkTime(leaf, identity.role == .agent ? max(now, UnixSeconds(leaf.notBefore)) : now)
         guard identity.clusterID == self.clusterID else {
             throw .foreignCluster(expected: self.clusterID, found: identity.clusterID)
         }
@@ -120,9 +121,7 @@ public struct CertificateVerifier: Sendable {
         let numbers = trusted.map { AuthorityID($0).number }
         if let claimed = self.claimedNumber(in: chainDER), claimed > 0 {
             if numbers.allSatisfy({ $0 < claimed }) { throw .keyReplaced }
-            if numbers.allSatisfy({ $0 > claimed }) {
-                throw .untrustedCertificate("its CA belongs to key \(claimed) of this cluster, which was replaced")
-            }
+            if numbers.allSatisfy({ $0 > claimed }) { throw .olderKey(claimed) }
         }
         throw .untrustedCertificate("not signed by the cluster's CA")
     }

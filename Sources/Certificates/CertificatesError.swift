@@ -22,6 +22,8 @@ public enum CertificatesError: Error, Equatable, Sendable, CustomStringConvertib
     case untrustedCertificate(String)
     /// The other side says that the cluster has a newer CA than those that this side trusts.
     case keyReplaced
+    /// The other side has the CA of the key with this number, which this side has replaced.
+    case olderKey(UInt32)
     case certificateExpired(notAfter: UnixSeconds, now: UnixSeconds)
     case certificateNotYetValid(notBefore: UnixSeconds, now: UnixSeconds)
     case malformedIdentity(String)
@@ -48,6 +50,8 @@ public enum CertificatesError: Error, Equatable, Sendable, CustomStringConvertib
         case .malformedCertificate(let reason): "malformed certificate: \(reason)"
         case .untrustedCertificate(let reason): "certificate not trusted: \(reason)"
         case .keyReplaced: "certificate not trusted: the cluster's key and its CA were replaced"
+        case .olderKey(let number):
+            "certificate not trusted: its CA belongs to key \(number) of this cluster, which was replaced"
         case .certificateExpired(let notAfter, let now):
             "certificate expired at \(notAfter) (now \(now), unix seconds): renew it, or check the clock"
         case .certificateNotYetValid(let notBefore, let now):

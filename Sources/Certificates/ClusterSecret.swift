@@ -8,7 +8,7 @@ import Cryptography
 public struct ClusterSecret: Sendable, Equatable {
     /// A lower-case UUID.
     public let clusterID: String
-    /// When the secret was created. The validity of the CA certificate starts from it, so every server builds the same one.
+    /// When the secret was created. The end of the CA certificate follows from it, so every server builds the same one.
     public let createdAt: UnixSeconds
     /// 32 random bytes.
     let secret: [UInt8]

@@ -306,7 +306,8 @@ public struct MeshAuthority: Sendable {
     public typealias Changes = [String]
 
     /// Performs the periodic work. It removes old roots, renews the intermediate after half of its life, and replaces a root of
-    /// the CA's own making when a tenth of its life is left. An empty result means that there is nothing to store.
+    /// the CA's own making when a tenth of its life is left. It also replaces what it has made while the clock was ahead.
+    /// An empty result means that there is nothing to store.
     public mutating func maintain(at index: UInt64, now: UnixSeconds) throws(CertificatesError) -> Changes {
         var next = self
         var changes: Changes = []
@@ -320,12 +321,23 @@ public struct MeshAuthority: Sendable {
         }
         if let root = try next.openRoot() {
             let signer = try MeshCertificate(pem: next.state.signer.certificates[0])
-            if next.state.given == MeshAuthorityState.Given(), Self.part(of: root.certificate, now) >= 0.9 {
+            let isRootEarly: Bool = Self.isEarly(root.certificate, now, byDays: 30)
+            if next.state.given == MeshAuthorityState.Given(),
+                isRootEarly || Self.part(of: root.certificate, now) >= 0.9
+            {
                 try next.rotate(
                     to: GivenAuthority(kind: .nothing(nil), mark: next.state.given), withoutCrossSigning: false,
                     now: now)
-                changes.append("a new root was created, because the old one expires soon")
-            } else if Self.part(of: signer, now) >= 0.5, signer.notAfter < root.certificate.notAfter {
+                // This clock may be the wrong one. The old root must then outlast its correction.
+                if isRootEarly {
+                    next.state.roots[1].keptUntil =
+                        root.certificate.notBefore.adding(seconds: 2 * next.state.roots[1].longestLeaf).rawValue
+                }
+                changes.append(
+                    "a new root was created, because the old one \(isRootEarly ? "is not valid yet" : "expires soon")")
+            } else if Self.isEarly(signer, now, byDays: 365) && root.certificate.notBefore <= now
+                || Self.part(of: signer, now) >= 0.5 && signer.notAfter < root.certificate.notAfter
+            {
                 let renewed = try root.intermediate(
                     trustDomain: next.state.trustDomain, life: next.state.settings.intermediateLife, now: now)
                 next.state.signer = try Self.seal(renewed, between: [], next.sealer)
@@ -337,6 +349,11 @@ public struct MeshAuthority: Sendable {
             self = next
         }
         return changes
+    }
+
+    /// True if the certificate is not valid yet. If more than so many days are missing, this clock was more likely reset.
+    private static func isEarly(_ certificate: MeshCertificate, _ now: UnixSeconds, byDays days: Int64) -> Bool {
+        now < certificate.notBefore && certificate.notBefore < now.adding(seconds: days * UnixSeconds.day)
     }
 
     /// The elapsed share of the life of a certificate that was made here: 0 at its issue, 1 at its end, and more afterwards.

@@ -21,6 +21,8 @@ public struct MeshFile: Sendable {
             return try self.sealer.open(sealed, context: Self.context)
         } catch .fileMissing {
             return nil
+        } catch .sealBroken(let reason) {
+            throw .sealBroken("\(self.path): \(reason)")
         }
     }
 

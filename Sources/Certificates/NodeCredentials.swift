@@ -40,6 +40,26 @@ public struct NodeKey: Sendable {
         }
     }
 
+    /// Sets the file in `directory` aside if it holds no usable key, so that `loadOrCreate` makes another one. Blocks.
+    /// - Returns: what was wrong with it.
+    package static func setAsideIfDamaged(in directory: String) throws(CertificatesError) -> CertificatesError? {
+        let path: String = "\(directory)/\(Self.fileName)"
+        do throws(CertificatesError) {
+            // The file has both halves of the key. Only a signature shows that they belong together.
+            let request: [UInt8] = try NodeKey(pem: try SecretFile.text(path, secret: true)).certificateRequest(
+                name: "test")
+            if (try? CertificateRequest(der: request))?.isSigned == true { return nil }
+        } catch {
+            switch error {
+            case .fileMissing: return nil
+            case .file, .filePermissions: throw error
+            default: break
+            }
+        }
+        try SecretFile.setAside(path)
+        return .fileDamaged(path: path, reason: "it holds no usable key")
+    }
+
     /// A PKCS #10 request whose common name is `name`.
     /// - Parameter wishes: where clients reach the node's HTTP API. The signer decides which of them it grants.
     public func certificateRequest(name: String, wishes: ServedNames = .none) throws(CertificatesError) -> [UInt8] {
@@ -118,6 +138,12 @@ public struct NodeCredentials: Sendable {
             crossCertificatesDER: answer.crossDer.prefix(KeyHistory.crossCertificatesMax).map { Array($0) })
     }
 
+    /// Throws if the certificate is not valid by this clock. The clock of its issuer, or this one, is then wrong.
+    public func checkDates(at now: UnixSeconds) throws(CertificatesError) {
+        if now < self.notBefore { throw .certificateNotYetValid(notBefore: self.notBefore, now: now) }
+        if now > self.expiry { throw .certificateExpired(notAfter: self.expiry, now: now) }
+    }
+
     /// The number of the cluster's key whose CA has signed the certificate.
     public var keyNumber: UInt32 { self.authorities[0].number }
 
@@ -179,6 +205,25 @@ public struct NodeCredentials: Sendable {
         return try NodeCredentials(
             certificateDER: certificate.der, key: try NodeKey(pem: keyText), caDER: issuer.der,
             otherCAsDER: trusted.map(\.der), crossCertificatesDER: cross.map(\.der))
+    }
+
+    /// Like `load`, for a node that can get another certificate. Damage is no error then. Blocks.
+    /// - Returns: the credentials, or why there are none. Neither for a node that has never had any.
+    package static func loadUnlessDamaged(
+        from directory: String
+    ) throws(CertificatesError) -> (credentials: NodeCredentials?, damage: String?) {
+        let files: String =
+            "\(Self.certificateFileName), \(NodeKey.fileName) or \(Self.authorityFileName) in \(directory)"
+        do throws(CertificatesError) {
+            if let credentials = try Self.load(from: directory) { return (credentials, nil) }
+        } catch {
+            switch error {
+            case .file, .filePermissions: throw error
+            default: return (nil, "\(files) is damaged (\(error))")
+            }
+        }
+        let hadOne: Bool = (try? Self.readPEM("\(directory)/\(Self.authorityFileName)")) != nil
+        return (nil, hadOne ? "\(directory)/\(Self.certificateFileName) is missing" : nil)
     }
 
     /// The certificates of the trusted CAs, which are no secret.

@@ -18,14 +18,14 @@ public struct RenewalTimes: Sendable {
 
     public init() {}
 
-    /// Returns true once a minute after half of the certificate's life.
+    /// Returns true once a minute after half of the certificate's life, and while the certificate is not valid yet.
     ///
-    /// Before that, it returns true while the certificate lacks some of the `names`, with growing pauses. Servers don't grant a
+    /// In between, it returns true while the certificate lacks some of the `names`, with growing pauses. Servers don't grant a
     /// name while another node has it, and versions up to 0.2.0 grant none. A name that is no longer wanted counts, too.
     public mutating func attemptIsDue(
         _ credentials: NodeCredentials, names: ServedNames = .none, now: UnixSeconds
     ) -> Bool {
-        let isOld = now >= credentials.renewAt
+        let isOld = now >= credentials.renewAt || now < credentials.notBefore
         let hasNames = names == .none || credentials.names.contains(names) && names.contains(credentials.names)
         guard isOld || !hasNames else {
             self.lastAttempt = nil

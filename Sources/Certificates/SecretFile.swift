@@ -78,6 +78,11 @@ package enum SecretFile {
     /// Also returns true when there is nothing to write: the file system is read-only or does not support sync.
     private static func sync(_ file: Int32) -> Bool { fsync(file) == 0 || errno == EROFS || errno == EINVAL }
 
+    /// Adds `.damaged` to the name, which replaces an earlier such file. Does nothing if the file is missing.
+    package static func setAside(_ path: String) throws(CertificatesError) {
+        if rename(path, path + ".damaged") != 0, errno != ENOENT { throw Self.failure(path, "rename") }
+    }
+
     static func makeDirectory(_ path: String) throws(CertificatesError) {
         if mkdir(path, 0o700) != 0, errno != EEXIST { throw Self.failure(path, "create directory") }
         try Self.syncDirectory(of: path)

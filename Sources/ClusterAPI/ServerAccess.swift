@@ -61,6 +61,8 @@ public protocol ServerAccess: ClusterAccess, AnyObject {
 
     /// Sends a request to each other server of the cluster, at the same time.
     func askOthers(_ request: PeerHTTPRequest, timeout: Nanoseconds) async -> [OtherServer]
+    /// Asks the other servers for their time. It takes 2 s if one does not answer.
+    func compareClocks() async -> ClockComparison
     /// Nil if this process has none.
     func figures() async -> ServerFigures?
     /// Sends a request to one other server, which checks the rights of the request's token. Nil if there is no answer

@@ -67,12 +67,19 @@ package enum Words {
         return String(host.hasPrefix("[") ? host.dropFirst().dropLast() : host)
     }
 
+    /// A line that renames damaged files, and replaces none.
+    package static func setAside(_ paths: [String]) -> String {
+        paths.map { "mv --backup=numbered \(self.quoted($0)) \(self.quoted($0 + ".damaged"))" }.joined(
+            separator: " && ")
+    }
+
     package static func rejoin(in folder: String) -> String {
         "sudo serai operator raft rejoin -data-dir \(self.quoted(folder))"
     }
 
     static let start: String = "sudo systemctl start serai"
     static let restart: String = "sudo systemctl restart serai"
+    static let setClock: String = "sudo timedatectl set-ntp true"
     static let showLog: String = "sudo journalctl -u serai -n 50"
 }
 

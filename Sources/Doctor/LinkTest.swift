@@ -45,7 +45,8 @@ struct LinkTest {
                 let rest: UInt64 = (began + Self.longestTime).since(sent).inMilliseconds
                 let response: PeerResponse = try await connection.call(request, timeout: .milliseconds(rest))
                 if let other = connection.remote?.identity, other.nodeID.uuid != self.member.id {
-                    link.failure = CallFailure("another server with the name \(other.name) has its address")
+                    link.failure = CallFailure(
+                        "another server with the name \(other.name) has its address", mismatch: .replaced)
                     return
                 }
                 let time: UInt64 = SystemClock.now().since(sent).inMilliseconds

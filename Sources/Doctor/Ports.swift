@@ -65,25 +65,26 @@ package enum DoctorQuestions {
 }
 
 extension CallFailure {
-    /// Between nodes, a refusal is only a text. `GenerationGate`, `Ledger` and `TransportSecurity` write these.
     init(_ error: TransportError, of caller: LocalIdentity) {
         self.init(error)
-        guard case .refused = error else { return }
-        // The caller's own refusal of a server has the same texts, with that server's name.
-        let node: String = "node \(caller.nodeName) (\(NodeID(uuid: caller.nodeUUID) ?? .none))"
-        let oldKey: Refusal = .oldKey(role: caller.role.rawValue)
-        let signs: [(text: String, refusal: Refusal)] = [
-            ("server \(caller.nodeName) is from before", .beforeRecovery),
-            ("\(node) was shut out", .shutOut(id: caller.nodeUUID)), ("\(node) was removed", .removed),
-            ("key was replaced without this node", oldKey), ("key was replaced, and \(caller.nodeName) has", oldKey),
-        ]
-        self.refusal = signs.first { self.reason.contains($0.text) }?.refusal
+        guard case .refused(_, _, let code) = error else { return }
+        self.refusal =
+            switch code {
+            case .beforeRecovery: .beforeRecovery
+            case .shutOut: .shutOut(id: caller.nodeUUID)
+            case .removed: .removed
+            case .oldKey: .oldKey(role: caller.role.rawValue)
+            case .other, .serverBeforeRecovery, .serverOldKey, .distrusted, .dates, .unable: nil
+            }
     }
 
     init(_ error: TransportError) {
         switch error {
-        case .unreachable(_, let reason): self.init(reason, isClosed: reason == "connection refused")
-        case .refused(_, let reason), .connectionLost(let reason, _): self.init(reason)
+        case .unreachable(_, let reason, let reached): self.init(reason, isClosed: reached == .machine)
+        case .refused(_, let reason, let code):
+            let mismatches: [RefusalCode: Mismatch] = [.serverOldKey: .oldKey, .dates: .dates, .distrusted: .distrust]
+            self.init(reason, mismatch: mismatches[code])
+        case .connectionLost(let reason, _): self.init(reason)
         case .timedOut, .cancelled: self.init("no answer in time")
         case .invalidAddress, .invalidSetting, .unknownHost, .thisNode, .overloaded, .requestTooLarge, .shutDown, .tls,
             .bind, .joinRefused:

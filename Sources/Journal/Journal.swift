@@ -177,7 +177,8 @@ package final class Journal: @unchecked Sendable {
         if "\(error)" == self.lastProblem { return }
         self.lastProblem = "\(error)"
         self.logger.warning(
-            "can't write the journal of changes: changes are missing in it", metadata: ["reason": "\(error)"])
+            "can't write the journal of changes: changes are missing in it",
+            metadata: ["file": "\(self.path)", "reason": "\(error)"])
     }
 
     private static func context(_ id: UInt64) -> String { "journal/\(id)" }

@@ -271,6 +271,8 @@ package struct KeyRotation: Sendable {
         }
         let isNew = order.number > secret.finalNumber
         if isNew {
+            // Each server dates the certificates of the new CA by its own clock.
+            try await self.ports.compareClocks().demandAgreement()
             try await DocumentStore(self.ports).prepareServers(for: KeyProgress.level)
             _ = try await self.ports.view(.default, timeout: Self.answerTime)
         }

@@ -35,7 +35,8 @@ package protocol SnapshotAccess: Sendable {
     /// `stale` means this server's own state, without asking the leader.
     func save(stale: Bool) async throws(ClusterError) -> SavedSnapshot
     /// Returns when this server uses the restored state. A damaged archive is refused with status 400.
-    func restore(_ archive: BodyStream) async throws(ClusterError)
+    /// - Returns: the path of a backup of the state from before, on this server.
+    func restore(_ archive: BodyStream) async throws(ClusterError) -> String
     /// Nothing changes.
     func read(_ archive: BodyStream) async throws(ClusterError) -> ReadBackup
 }
@@ -45,7 +46,7 @@ package struct NoSnapshots: SnapshotAccess {
 
     package var scheduled: BackupStatus { BackupStatus() }
     package func save(stale: Bool) async throws(ClusterError) -> SavedSnapshot { throw .notAServer }
-    package func restore(_ archive: BodyStream) async throws(ClusterError) { throw .notAServer }
+    package func restore(_ archive: BodyStream) async throws(ClusterError) -> String { throw .notAServer }
     package func read(_ archive: BodyStream) async throws(ClusterError) -> ReadBackup {
         throw .notAServer
     }

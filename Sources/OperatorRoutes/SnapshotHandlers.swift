@@ -35,15 +35,19 @@ struct SnapshotHandlers {
     func restore(_ api: HTTPAPI, _ request: APIRequest) async throws(APIError) -> APIResponse {
         let authority = self.authority()
         let root = authority?.activeRoot
+        let former: String
         do throws(ClusterError) {
-            try await self.snapshot.restore(request.stream ?? BodyStream(whole: request.body))
+            former = try await self.snapshot.restore(request.stream ?? BodyStream(whole: request.body))
         } catch {
             var refusal = APIError(error)
             // The rest of the archive was not read.
             refusal.closes = true
             throw refusal
         }
-        return await self.report(authority, root, api)
+        var response: APIResponse = await self.report(authority, root, api)
+        response.headers.append(
+            ("X-Serai-Former-State", PercentEncoding.of("\(api.cluster.identity.nodeName):\(former)", keeping: ":/")))
+        return response
     }
 
     /// Says what a restore of the body would change.

@@ -61,8 +61,8 @@ package struct RecoveryPlan: Sendable {
         if self.chosen.damage != nil {
             risks.append(
                 """
-                The log in \(self.chosen.place) is damaged, or acknowledged entries are missing. Only the undamaged part can be \
-                kept. serai debug log -data-dir \(self.chosen.place) shows the damage.
+                The log in \(self.chosen.place) is damaged, or acknowledged entries are missing. Only the entries up to \
+                \(self.chosen.lastIndex) can be kept. serai debug log -data-dir \(self.chosen.place) shows the damage.
                 """)
         }
         return risks

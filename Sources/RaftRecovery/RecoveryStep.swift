@@ -1,5 +1,4 @@
 import Certificates
-import Protocol
 import Raft
 import Registry
 import Storage
@@ -8,7 +7,7 @@ import Units
 
 /// Makes a server the only one of its cluster, in a new generation. Its log must be closed. All calls block.
 ///
-/// The step applies the whole log, and writes the result as a snapshot with this server as the only voter. The snapshot's
+/// The step first keeps a `LogCopy`. It then applies the whole log, and writes the result as a snapshot with this server as the only voter. The snapshot's
 /// description decides: before it is durable, the server has its old state. After that, the next start drops the log as it does
 /// for any snapshot beyond the log's end, and calls `finish`.
 package struct RecoveryStep: Sendable {
@@ -39,24 +38,41 @@ package struct RecoveryStep: Sendable {
     ///   - credentials: those of this server.
     ///   - invited: the other servers that may join again by themselves.
     ///   - now: nanoseconds since 1970.
-    /// - Returns: the last entry that is kept.
-    package func run(as credentials: NodeCredentials, inviting invited: [NodeID], now: UInt64) throws -> LogIndex {
-        let kept = try self.write(as: credentials, inviting: invited, now: now)
-        let (log, _, found) = try self.open()
-        try self.finish(log, found)
-        return kept
+    ///   - memory: the state of a server that ran until now. Nil to take that of the disk.
+    ///   - shown: the last entry that the operator was told of. The step fails if it would keep less.
+    /// - Returns: the last entry that is kept, and the path of the copy.
+    package func run(
+        as credentials: NodeCredentials, inviting invited: [NodeID], now: UInt64, from memory: HeldState? = nil,
+        keeping shown: LogIndex = .zero
+    ) throws -> (kept: LogIndex, copy: String) {
+        let copy: String = try LogCopy(in: self.directory, fileSystem: self.fileSystem).make()
+        do {
+            let kept = try self.write(as: credentials, inviting: invited, now: now, from: memory, keeping: shown)
+            let (log, _, found) = try self.open()
+            try self.finish(log, found)
+            return (kept, copy)
+        } catch {
+            throw StorageError.invalid("\(error). The log from before this attempt is in \(copy)")
+        }
     }
 
-    private func write(as credentials: NodeCredentials, inviting invited: [NodeID], now: UInt64) throws -> LogIndex {
+    private func write(
+        as credentials: NodeCredentials, inviting invited: [NodeID], now: UInt64, from memory: HeldState?,
+        keeping shown: LogIndex
+    ) throws -> LogIndex {
         let (log, snapshots, found) = try self.open()
         defer { withExtendedLifetime(log) {} }
         try self.finish(log, found)
-        let (restored, identity) = (found.restored, credentials.identity)
+        let (held, identity): (HeldState, NodeIdentity) = (memory ?? HeldState(found), credentials.identity)
         guard log.identity == Identity(node: identity.nodeID.uuid, cluster: identity.clusterID) else {
             throw StorageError.invalid("the log and the certificate in \(self.directory) belong to different servers")
         }
-        guard let configuration = restored.configurations.last?.configuration ?? restored.snapshot?.configuration else {
+        guard let configuration = held.configuration else {
             throw StorageError.invalid("nothing of the log in \(self.directory) can be read")
+        }
+        guard held.lastIndex >= shown else {
+            throw StorageError.invalid(
+                "the log now ends with entry \(held.lastIndex), not \(shown): run the command again")
         }
         let me = configuration.member(identity.nodeID) ?? Member(id: identity.nodeID, name: identity.name)
         let known = try [.log, .newest].compactMap { try self.files.read($0, of: identity.clusterID) }
@@ -65,14 +81,14 @@ package struct RecoveryStep: Sendable {
         where member.id != me.id && !former.contains(where: { $0.id == member.id }) {
             former.append(member)
         }
-        let highest = ([log.lastIndex] + known.map(\.index)).max() ?? .zero
+        let highest = ([log.lastIndex, held.lastIndex] + known.map(\.index)).max() ?? .zero
         let index = LogIndex(highest.rawValue + Self.indexGap)
         let generation = try Generation(
             signedWith: credentials, address: me.address, time: max(now, (known.map(\.time).max() ?? 0) + 1),
             index: index, former: former, invited: invited)
 
-        let term = max(restored.hardState.term, log.lastTerm).next
-        var registry = try Self.replay(found)
+        let term = max(held.term, found.restored.hardState.term).next
+        var registry = try held.applyingAll()
         // Such a document counts only if it is newer than the history. Without it, there would be a second owner of the data.
         let owners = registry.documents("migration").value.filter { $0.modifyIndex > registry.restoreIndex }
         registry.beginHistory(
@@ -87,21 +103,7 @@ package struct RecoveryStep: Sendable {
             registry, index: index, term: term, configuration: Configuration(voters: [me]), configurationIndex: index,
             chain: withUnsafeBytes(of: (generation.time, me.id.rawValue)) { Array($0) },
             journal: self.fileSystem.vfsName == nil ? "\(self.logDirectory)/journal.db" : nil)
-        return log.lastIndex
-    }
-
-    /// Entries that are not known to be committed count, too: a lost leader may have acknowledged them.
-    private static func replay(_ found: Recovery) throws -> Registry {
-        var registry = found.registry ?? Registry()
-        for entry in found.restored.tail where entry.index > registry.appliedIndex {
-            switch entry.payload {
-            case .noop, .configuration: registry.applyEmpty(at: entry.index, term: entry.term)
-            case .command(let bytes):
-                let envelope = try bytes.withUnsafeBytes { try LogEnvelope(wire: $0) }
-                _ = try registry.apply(envelope, at: entry.index, term: entry.term)
-            }
-        }
-        return registry
+        return held.lastIndex
     }
 
     /// Completes a step whose snapshot is durable, and forgets any other. Call it after each opening of the log.

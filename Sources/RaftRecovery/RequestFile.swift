@@ -12,7 +12,8 @@ package enum OperatorRequest: Codable, Sendable {
 
 package enum OperatorAnswer: Codable, Sendable {
     case situation(Situation, ticket: UInt64)
-    case recovered(kept: UInt64)
+    /// Older versions keep no copy of the log.
+    case recovered(kept: UInt64, copy: String?)
     case putAside(path: String)
     case failed(String)
 }

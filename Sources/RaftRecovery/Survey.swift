@@ -1,6 +1,7 @@
 import Protocol
 import Raft
 import Replica
+import Storage
 import Transport
 import Units
 
@@ -22,6 +23,8 @@ package struct Survivor: Codable, Sendable {
     package var lastIndex: UInt64
     /// What is wrong with its log; nil if nothing is.
     package var damage: String?
+    /// Set if a missing or damaged snapshot costs the entries up to this one.
+    package var lostWithSnapshot: UInt64?
     /// The leader that it knows; 0 for none.
     package var leader: UInt64 = 0
     /// Its configuration. `quorums` has the voters, and during a change also the former voters.
@@ -46,9 +49,22 @@ package struct Survivor: Codable, Sendable {
     package init(_ status: PeerRaftStatus, id: NodeID, place: String, cluster: String) {
         self.init(
             id: id, place: place, cluster: cluster, configuration: status.configuration.configuration,
-            lastTerm: status.lastTerm == 0 ? nil : Term(status.lastTerm), lastIndex: LogIndex(status.lastIndex),
+            lastTerm: status.lastTerm == 0 && status.lastIndex > 0 ? nil : Term(status.lastTerm),
+            lastIndex: LogIndex(status.lastIndex),
             damage: status.quarantined ? "it has lost entries and has not caught up" : nil)
         self.leader = status.leader
+    }
+
+    /// A stopped server, as its next start would find it.
+    package init(_ found: Recovery, id: NodeID, place: String, cluster: String) {
+        let restored: RestoredState = found.restored
+        self.init(
+            id: id, place: place, cluster: cluster, configuration: restored.newestConfiguration ?? .empty,
+            lastTerm: restored.lastTerm, lastIndex: restored.lastIndex,
+            damage: restored.quarantinedUntil.map {
+                "damaged: " + (found.findings.first ?? "it lost entries before and has not caught up (entry \($0))")
+            })
+        if found.lacksSnapshot { self.lostWithSnapshot = restored.quarantinedUntil?.rawValue }
     }
 
     /// Compares logs by Raft's election rule (Raft dissertation §3.6.1).
@@ -64,7 +80,7 @@ package struct Survey: Codable, Sendable {
     package var servers: [Survivor] = []
     /// True if a server says that the one who asks was removed from the cluster.
     package var isRemoved = false
-    /// The addresses at which a server refuses the one who asks.
+    /// The addresses at which a server runs, but refuses the one who asks or is refused by it.
     package var refusing: [String] = []
     /// The addresses at which a server is from before a recovery, or has a key that was replaced.
     package var outdated: [String] = []
@@ -90,18 +106,20 @@ package struct Survey: Codable, Sendable {
         do throws(TransportError) {
             let connection = try pool.connection(to: address)
             let response = try await connection.call(request, timeout: .seconds(3))
-            if case .raftStatus(let status) = response.kind, !status.configuration.voters.isEmpty,
+            if case .raftStatus(let status) = response.kind, !status.configuration.voters.isEmpty || status.quarantined,
                 let identity = connection.remote?.identity
             {
                 survey.servers = [Survivor(status, id: identity.nodeID, place: address, cluster: identity.clusterID)]
+                // A server that has lost its whole log finds no name in it.
+                survey.servers[0].name = identity.name
             }
         } catch {
-            if case .refused(_, let reason) = error {
+            if case .refused(_, _, let code) = error {
                 survey.refusing = [address]
-                survey.isRemoved = reason.contains("was removed from the cluster")
-                if reason.contains("is from before") { survey.outdated = [address] }
-            } else if case .unreachable(_, let reason) = error, reason.contains("of this cluster, which was replaced") {
-                survey.outdated = [address]
+                survey.isRemoved = code == .removed
+                if code == .serverBeforeRecovery || code == .serverOldKey { survey.outdated = [address] }
+            } else if case .unreachable(_, _, .node) = error {
+                survey.refusing = [address]
             }
         }
         return survey

@@ -184,7 +184,7 @@ public final class AgentStorage {
 
     static func error(_ failure: SQLiteFailure, _ action: String) -> StorageError {
         if failure.isFull { return .diskFull }
-        if failure.isDamage { return .corrupt("local.db, \(action): \(failure.text)") }
+        if failure.isDamage || failure.isForeignSchema { return .corrupt("local.db, \(action): \(failure.text)") }
         return .fatal("\(action): \(failure.text)")
     }
 }

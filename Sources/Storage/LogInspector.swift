@@ -49,21 +49,7 @@ public final class LogInspector {
         guard try files.size("\(directory)/raft.db") != nil else {
             throw .invalid("there is no raft.db in \(directory)")
         }
-        let held: (any FileLock)?
-        do { held = try files.lock("\(directory)/lock") } catch {
-            if case .locked = error { throw error }
-            // A read-only copy can't be locked, and no server can write to it.
-            held = nil
-        }
-        try files.createDirectory(scratch)
-        var copies: [String] = []
-        for name in ["raft.db", "raft.db-wal"] {
-            guard let size = try files.size("\(directory)/\(name)") else { continue }
-            let copy = "\(scratch)/\(name)"
-            try Self.copy("\(directory)/\(name)", to: copy, size, files)
-            copies.append(copy)
-        }
-        withExtendedLifetime(held) {}
+        let copies: [String] = try files.copy(["raft.db", "raft.db-wal"], ofLog: directory, to: scratch)
         self.walVerdict = try WALCheck("\(scratch)/raft.db-wal", files).verdict()
         self.promise = try PromiseFile(path: "\(directory)/promise", fileSystem: files).read()
         do {
@@ -78,19 +64,6 @@ public final class LogInspector {
 
     deinit {
         for path in self.scratchFiles { try? self.fileSystem.remove(path) }
-    }
-
-    private static func copy(_ from: String, to: String, _ size: UInt64, _ files: PosixFileSystem) throws(StorageError)
-    {
-        var offset: UInt64 = 0
-        try files.remove(to)
-        try files.write(to, at: 0, [])
-        while offset < size {
-            let piece = try files.read(from, at: offset, count: 1 << 20)
-            if piece.isEmpty { break }
-            try files.write(to, at: offset, piece)
-            offset += UInt64(piece.count)
-        }
     }
 
     /// Reads the whole log and checks every link of the hash chain.

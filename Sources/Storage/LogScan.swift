@@ -50,6 +50,8 @@ struct LogScan {
     private(set) var mustRewrite: Bool
     /// True when the structure of the database itself is damaged, so that rows can't be deleted one by one.
     private(set) var pagesDamaged = false
+    /// True when the log was given up because no usable snapshot reaches its beginning.
+    var lacksSnapshot: Bool = false
     /// False after the first error.
     private(set) var isSound = true
 

@@ -9,9 +9,26 @@ public struct Recovery: Sendable {
     public var registry: Registry?
     /// One sentence for each problem, for the operator's log; empty when everything was intact.
     public var findings: [String]
+    /// True if entries were lost only now, because the snapshot before them is missing or damaged.
+    public var lacksSnapshot: Bool = false
 }
 
 extension LogStorage {
+    /// What a start on `directory` would find and keep. It works on a copy of the log, so it changes nothing.
+    /// - Parameter scratch: an empty directory. The caller removes it afterwards.
+    /// - Throws: `.locked` while a server uses the directory.
+    public static func rehearseStart(
+        in directory: String, scratch: String
+    ) throws(StorageError) -> (found: Recovery, identity: Identity?) {
+        let files: PosixFileSystem = PosixFileSystem()
+        _ = try files.copy(["raft.db", "raft.db-wal", "promise"], ofLog: directory, to: scratch)
+        var settings: StorageSettings = StorageSettings()
+        settings.reserveBytes = ByteCount(0)
+        let log: LogStorage = try LogStorage(directory: scratch, settings: settings)
+        let folder: String = try files.size("\(directory)/snapshots") == nil ? scratch : directory
+        return (try log.recover(snapshots: SnapshotStore(directory: "\(folder)/snapshots")), log.identity)
+    }
+
     /// Recovers from the log and the newest snapshot that can be loaded (see `recover(snapshot:)`). The findings name
     /// each unusable snapshot; the one before it is used instead.
     public func recover(snapshots: SnapshotStore) throws(StorageError) -> Recovery {
@@ -59,7 +76,8 @@ extension LogStorage {
         if self.mustQuarantine, !scan.pagesDamaged { try self.emptyWriteAheadLog() }
         self.isRecovered = true
         return Recovery(
-            restored: self.restoredState(scan, snapshot: snapshot), registry: nil, findings: scan.findings)
+            restored: self.restoredState(scan, snapshot: snapshot), registry: nil, findings: scan.findings,
+            lacksSnapshot: scan.lacksSnapshot)
     }
 
     /// Ends the quarantine, so this server may vote again. The server must first have every entry that was committed
@@ -136,6 +154,7 @@ extension LogStorage {
     /// contains the snapshot's last entry, it stays. Otherwise it starts again after the snapshot.
     private func reconcile(_ scan: inout LogScan, with snapshot: SnapshotMeta?) {
         let before = scan.position.first.previous
+        if before > snapshot?.index ?? .zero { scan.lacksSnapshot = true }
         guard let snapshot, let chain = Chain(snapshot.chain) else {
             if before > .zero {
                 scan.begin(LogPosition())

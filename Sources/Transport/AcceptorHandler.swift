@@ -117,7 +117,7 @@ final class AcceptorHandler: ChannelInboundHandler {
 
     func errorCaught(context: ChannelHandlerContext, error: any Error) {
         if !self.isClosed {
-            let reason = self.verified.failure ?? Self.text(error)
+            let reason = self.verified.refusal?.text ?? Self.text(error)
             let isNew = self.surroundings.logThrottle.isNew(reason, of: context.remoteAddress?.ipAddress ?? "")
             self.logger.log(level: isNew ? .info : .debug, "connection failed", metadata: ["reason": "\(reason)"])
         }
@@ -203,9 +203,10 @@ final class AcceptorHandler: ChannelInboundHandler {
         let security = self.surroundings.security
         let own = security.identity
         guard self.acceptsGeneration(of: hello, identity, context) else { return }
-        if let reason = Greeting.complaint(about: hello, certified: identity, own: own, security: security) {
+        if let refusal = Greeting.complaint(about: hello, certified: identity, own: own, security: security) {
             // A node that is refused tries again each second.
-            self.turnAway(reason, context, isRepeated: !self.surroundings.logThrottle.isNew(reason, of: "\(identity)"))
+            let isNew: Bool = self.surroundings.logThrottle.isNew(refusal.text, of: "\(identity)")
+            self.turnAway(refusal.text, refusal.code, context, isRepeated: !isNew)
             return
         }
         // If this node has connected to itself, the other end detects it by the node id in this greeting.
@@ -238,10 +239,11 @@ final class AcceptorHandler: ChannelInboundHandler {
         let version = gate.version
         guard self.accepted?.version != version, let claim = self.accepted?.claim else { return true }
         self.accepted?.version = version
-        guard let reason = gate.complaint(about: peer, claim, own: self.surroundings.security.identity) else {
+        guard let refusal = gate.complaint(about: peer, claim, own: self.surroundings.security.identity) else {
             return true
         }
-        self.turnAway(reason, context, isRepeated: !self.surroundings.logThrottle.isNew(reason, of: peer.name))
+        let isNew: Bool = self.surroundings.logThrottle.isNew(refusal.text, of: peer.name)
+        self.turnAway(refusal.text, refusal.code, context, isRepeated: !isNew)
         return false
     }
 
@@ -264,8 +266,8 @@ final class AcceptorHandler: ChannelInboundHandler {
     private func isAccepted(_ context: ChannelHandlerContext) -> Bool {
         guard case .ready(let peer) = self.phase, NIODeadline.now() >= self.acceptedUntil else { return !self.isClosed }
         self.acceptedUntil = self.liveness.nextCheck()
-        if let reason = self.surroundings.security.complaint(about: self.verified, peer) {
-            self.turnAway(reason, context)
+        if let refusal = self.surroundings.security.complaint(about: self.verified, peer) {
+            self.turnAway(refusal.text, refusal.code, context)
         } else if self.keepsGeneration(peer.identity, context),
             self.surroundings.security.hasChangedAuthority(since: self.verified)
         {
@@ -314,7 +316,7 @@ final class AcceptorHandler: ChannelInboundHandler {
     }
 
     private func putOff(_ reason: String) {
-        if let context = self.context { self.turnAway(reason, context, isRepeated: true) }
+        if let context = self.context { self.turnAway(reason, .unable, context, isRepeated: true) }
     }
 
     // MARK: From a known peer
@@ -451,8 +453,14 @@ final class AcceptorHandler: ChannelInboundHandler {
         self.liveness.write(buffer, to: context, promise: promise)
     }
 
-    /// Tells the peer the reason and closes the connection. Later frames from the peer are ignored.
     private func turnAway(_ reason: String, _ context: ChannelHandlerContext, isRepeated: Bool = false) {
+        self.turnAway(reason, .other, context, isRepeated: isRepeated)
+    }
+
+    /// Tells the peer the reason and closes the connection. Later frames from the peer are ignored.
+    private func turnAway(
+        _ reason: String, _ code: RefusalCode, _ context: ChannelHandlerContext, isRepeated: Bool = false
+    ) {
         if self.isClosed { return }
         self.logger.log(
             level: isRepeated ? .debug : .warning, "connection closed by this side", metadata: ["reason": "\(reason)"])
@@ -464,7 +472,7 @@ final class AcceptorHandler: ChannelInboundHandler {
         self.ended()
         let written = context.eventLoop.makePromise(of: Void.self)
         written.futureResult.assumeIsolated().whenComplete { _ in context.close(promise: nil) }
-        var refusal = Greeting.refusal(reason)
+        var refusal = Greeting.refusal(NodeRefusal(code, reason))
         if self.accepted != nil { refusal = self.surroundings.local.generations.refusal(refusal) }
         self.write(hello: refusal, context, promise: written)
         // Give the peer this much time to read the text. One that does not read must not keep the connection open.

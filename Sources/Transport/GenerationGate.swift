@@ -97,7 +97,7 @@ public final class GenerationGate: Sendable {
         {
             let survivor = try? NodeIdentity(
                 clusterID: own.clusterID, role: .server, name: heard.survivor.name, nodeID: heard.survivor.id)
-            let isRevoked = [peer, survivor ?? peer].contains { security.refusalText(for: $0, level: .max) != nil }
+            let isRevoked = [peer, survivor ?? peer].contains { security.refusal(of: $0, level: .max) != nil }
             if !isRevoked { self.learn(heard) }
         }
         return Claim(generation: heard, historyBegan: hello.historyBeganNs)
@@ -115,19 +115,20 @@ public final class GenerationGate: Sendable {
     }
 
     /// Why the peer is refused; nil when it is accepted. Both sides log this text.
-    func complaint(about peer: NodeIdentity, _ claim: Claim, own: NodeIdentity) -> String? {
+    func complaint(about peer: NodeIdentity, _ claim: Claim, own: NodeIdentity) -> NodeRefusal? {
         let (generation, newest) = self.state.withLock { ($0.own, $0.newest) }
         guard let newest else {
-            return claim.generation == nil || peer.role == .agent ? nil : "\(peer.name) names an unusable recovery"
+            if claim.generation == nil || peer.role == .agent { return nil }
+            return NodeRefusal(.other, "\(peer.name) names an unusable recovery")
         }
-        if generation != newest { return Self.advice(for: own.name, newest) }
+        if generation != newest { return NodeRefusal(.serverBeforeRecovery, Self.advice(for: own.name, newest)) }
         if peer.role == .agent || claim.generation == newest { return nil }
         // All servers were lost after the recovery, and new ones were started with the same key.
         if own.role == .agent, claim.generation == nil, claim.historyBegan > newest.time, !newest.replaces(peer.nodeID)
         {
             return nil
         }
-        return Self.advice(for: peer.name, newest)
+        return NodeRefusal(.beforeRecovery, Self.advice(for: peer.name, newest))
     }
 
     private static func advice(for server: String, _ newest: Generation) -> String {

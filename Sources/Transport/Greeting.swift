@@ -19,17 +19,23 @@ enum Greeting {
         return local.generations.greeting(hello)
     }
 
-    static func refusal(_ reason: String) -> PeerHello {
+    static func refusal(_ refusal: NodeRefusal) -> PeerHello {
         var hello = PeerHello()
         hello.version = Self.version
-        hello.refusal = String(reason.prefix(1000))
+        hello.refusal = String(refusal.text.prefix(1000))
+        hello.refusalCode = refusal.code.rawValue
         return hello
     }
 
     /// Why the other side is rejected; nil when it is accepted. Both sides log this text, so it names the nodes.
     static func complaint(
         about hello: PeerHello, certified peer: NodeIdentity, own: NodeIdentity, security: TransportSecurity
-    ) -> String? {
+    ) -> NodeRefusal? {
+        self.mismatch(in: hello, certified: peer, own: own).map { NodeRefusal(.other, $0) }
+            ?? security.refusal(of: peer, level: hello.featureLevel)
+    }
+
+    private static func mismatch(in hello: PeerHello, certified peer: NodeIdentity, own: NodeIdentity) -> String? {
         if hello.version != Self.version {
             return "\(peer.name) uses protocol version \(hello.version), but \(own.name) uses version \(Self.version)"
         }
@@ -48,7 +54,7 @@ enum Greeting {
         if hello.rpcAddress.utf8.count > 300 || hello.datacenter.utf8.count > 128 {
             return "rpc address or datacenter is too long"
         }
-        return security.refusalText(for: peer, level: hello.featureLevel)
+        return nil
     }
 
     static func remote(_ hello: PeerHello, _ identity: NodeIdentity, connection: UInt64) -> RemotePeer {

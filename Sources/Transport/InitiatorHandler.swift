@@ -90,14 +90,25 @@ final class InitiatorHandler: ChannelInboundHandler {
 
     func errorCaught(context: ChannelHandlerContext, error: any Error) {
         let security = self.connection.surroundings.security
-        if let advice = security.noteFailure(with: self.verified, isDistrusted: SocketFailure.isDistrust(error)) {
-            return self.fail(.refused(address: self.connection.address, reason: advice), context)
+        if let refusal = security.noteFailure(with: self.verified, error) {
+            return self.fail(refusal.text, refusal.code, context)
         }
-        self.fail(self.verified.failure ?? SocketFailure.text(error), context)
+        self.fail(SocketFailure.text(error), context)
+    }
+
+    private func unreachable(_ reason: String) -> TransportError {
+        let isNode: Bool = self.verified.identity != nil || self.verified.refusal != nil
+        return .unreachable(
+            address: self.connection.address, reason: self.verified.refusal?.text ?? reason,
+            reached: isNode ? .node : .nothing)
     }
 
     private func fail(_ reason: String, _ context: ChannelHandlerContext) {
-        self.fail(.unreachable(address: self.connection.address, reason: reason), context)
+        self.fail(self.unreachable(reason), context)
+    }
+
+    private func fail(_ reason: String, _ code: RefusalCode, _ context: ChannelHandlerContext) {
+        self.fail(.refused(address: self.connection.address, reason: reason, code: code), context)
     }
 
     private func fail(_ error: TransportError, _ context: ChannelHandlerContext) {
@@ -114,13 +125,12 @@ final class InitiatorHandler: ChannelInboundHandler {
         case .closed: break
         case .securing, .greeting:
             guard self.wasActive else { return }
-            let reason = self.verified.failure ?? "the connection was closed during the handshake"
-            let failure = self.failure ?? .unreachable(address: self.connection.address, reason: reason)
+            let failure = self.failure ?? self.unreachable("the connection was closed during the handshake")
             self.connection.attemptFailed(self.attempt, context.channel, failure)
         case .ready(let peer):
             let reason =
                 switch self.failure {
-                case .unreachable(_, let reason), .refused(_, let reason): reason
+                case .unreachable(_, let reason, _), .refused(_, let reason, _): reason
                 case let other?: other.description
                 case nil: "closed by the other side"
                 }
@@ -153,10 +163,10 @@ final class InitiatorHandler: ChannelInboundHandler {
         let own = surroundings.security.identity
         let address = self.connection.address
         self.claim = surroundings.local.generations.hear(hello, from: identity, surroundings.security)
-        if let reason = self.generationComplaint(about: identity)
+        if let refusal = self.generationComplaint(about: identity)
             ?? Greeting.complaint(about: hello, certified: identity, own: own, security: surroundings.security)
         {
-            self.fail(.refused(address: address, reason: reason), context)
+            self.fail(refusal.text, refusal.code.reversed, context)
             return
         }
         guard identity.role == .server else {
@@ -180,7 +190,7 @@ final class InitiatorHandler: ChannelInboundHandler {
         self.drain()
     }
 
-    private func generationComplaint(about peer: NodeIdentity) -> String? {
+    private func generationComplaint(about peer: NodeIdentity) -> NodeRefusal? {
         let surroundings = self.connection.surroundings
         return self.claim.flatMap {
             surroundings.local.generations.complaint(about: peer, $0, own: surroundings.security.identity)
@@ -191,12 +201,14 @@ final class InitiatorHandler: ChannelInboundHandler {
 
     private func received(_ frame: FrameReader.Frame, _ context: ChannelHandlerContext) {
         guard case .message(let message) = frame else { return }
-        if case .hello(let hello) = message.kind, !hello.refusal.isEmpty {
+        if case .hello(let hello) = message.kind,
+            let refusal = NodeRefusal(hello, caller: self.connection.surroundings.security.identity.name)
+        {
             let surroundings = self.connection.surroundings
             if let peer = self.verified.identity {
                 surroundings.local.generations.hear(hello, from: peer, surroundings.security)
             }
-            self.fail(.refused(address: self.connection.address, reason: hello.refusal), context)
+            self.fail(refusal.text, refusal.code, context)
             return
         }
         switch (self.phase, message.kind) {
@@ -219,10 +231,10 @@ final class InitiatorHandler: ChannelInboundHandler {
                 self.fail("no data arrived for \(self.settings.idleTimeout)", context)
                 return
             }
-            if let reason = self.connection.surroundings.security.complaint(about: self.verified, peer)
+            if let refusal = self.connection.surroundings.security.complaint(about: self.verified, peer)
                 ?? self.generationComplaint(about: peer.identity)
             {
-                self.fail(.refused(address: self.connection.address, reason: reason), context)
+                self.fail(refusal.text, refusal.code.reversed, context)
                 return
             }
             if self.connection.surroundings.security.hasChangedAuthority(since: self.verified) {

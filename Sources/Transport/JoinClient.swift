@@ -82,6 +82,7 @@ public enum JoinClient {
             guard try self.proof.verifier.verify(chainDER: chain, now: self.now) == self.identity else {
                 throw .untrustedCertificate("it is for \(credentials.identity), not for \(self.identity)")
             }
+            try credentials.checkDates(at: self.now)
             return credentials
         }
     }
@@ -120,16 +121,7 @@ public enum JoinClient {
         do {
             let response = try await answer.futureResult.get()
             connected.whenSuccess { $0.close(promise: nil) }
-            if request.proof.isIntroduction, !response.error.isEmpty {
-                throw TransportError.refused(address: address, reason: Self.refusalOfJWT(response.error))
-            }
-            // This side has parsed the token, so only its format can be too new.
-            if response.error.hasPrefix("\(CertificatesError.malformedToken(""))") {
-                throw TransportError.refused(
-                    address: address,
-                    reason: "this server's version knows no join tokens with limits: upgrade the servers")
-            }
-            return try Self.joined(response, request)
+            return try Self.joined(response, request, at: address)
         } catch let error as TransportError {
             connected.whenSuccess { $0.close(promise: nil) }
             throw error
@@ -139,24 +131,35 @@ public enum JoinClient {
     }
 
     /// A refusal of the proof or the name says more than that of a server that can't check them, such as an older one or one
-    /// without a leader. The reasons of the latter begin with `this server`.
+    /// without a leader.
     private static func worth(of error: TransportError) -> Int {
         switch error {
         case .joinRefused: 3
-        case .refused(_, let reason): reason.hasPrefix("this server") ? 1 : 2
-        case .unreachable(_, let reason): reason.hasPrefix("this server") ? 1 : 0
+        case .refused(_, _, let code): code == .unable ? 1 : 2
+        case .unreachable(_, _, .node): 1
         default: 0
         }
     }
 
-    /// Older servers take a JWT for a join token.
-    private static func refusalOfJWT(_ text: String) -> String {
-        guard text.hasPrefix("\(CertificatesError.malformedToken(""))") else { return text }
-        return "this server's version has no auto_config: upgrade the servers, or join with a join token instead"
+    private static func failure(in response: PeerResponse, _ request: Request, at address: String) -> TransportError {
+        if RefusalCode.isTooOld(forProof: response.error) {
+            let reason: String =
+                request.proof.isIntroduction
+                ? "this server's version has no auto_config: upgrade the servers, or join with a join token instead"
+                : "this server's version knows no join tokens with limits: upgrade the servers"
+            return .refused(address: address, reason: reason, code: .unable)
+        }
+        guard request.proof.isIntroduction else { return .joinRefused(response.error) }
+        let code: RefusalCode =
+            response.errorCode >= 500
+            ? .unable : RefusalCode(ofOlderServer: response.error, caller: request.identity.name)
+        return .refused(address: address, reason: response.error, code: code)
     }
 
-    private static func joined(_ response: PeerResponse, _ request: Request) throws(TransportError) -> Joined {
-        guard response.error.isEmpty else { throw .joinRefused(response.error) }
+    private static func joined(
+        _ response: PeerResponse, _ request: Request, at address: String
+    ) throws(TransportError) -> Joined {
+        guard response.error.isEmpty else { throw Self.failure(in: response, request, at: address) }
         guard case .certificate(let answer) = response.kind else {
             throw .joinRefused("the server's answer contains no certificate")
         }
@@ -164,7 +167,12 @@ public enum JoinClient {
             return Joined(
                 credentials: try request.credentials(answer), serverAddresses: Array(answer.serverAddresses.prefix(64)))
         } catch {
-            throw .joinRefused("the server's certificate is not usable: \(error)")
+            let reason: String = "the server's certificate is not usable: \(error)"
+            // A wrong clock may be set right, and another server may have a right one.
+            if RefusalCode(ofServerCertificate: error) == .dates {
+                throw .refused(address: address, reason: reason, code: .dates)
+            }
+            throw .joinRefused(reason)
         }
     }
 }
@@ -237,10 +245,12 @@ private final class JoinHandler: ChannelInboundHandler {
         guard case .message(let message) = frame else { return }
         switch message.kind {
         case .response(let response): self.answer.succeed(response)
-        case .hello(let hello) where hello.refusal.hasPrefix("this server"):
-            self.answer.fail(TransportError.unreachable(address: self.address, reason: hello.refusal))
         case .hello(let hello) where !hello.refusal.isEmpty:
-            self.answer.fail(TransportError.refused(address: self.address, reason: hello.refusal))
+            let code: RefusalCode = NodeRefusal(hello, caller: "")?.code ?? .other
+            self.answer.fail(
+                code == .unable
+                    ? TransportError.unreachable(address: self.address, reason: hello.refusal, reached: .node)
+                    : TransportError.refused(address: self.address, reason: hello.refusal, code: code))
         case .hello, .raft, .request, .cancel, .reconnect, nil:
             self.answer.fail(TransportError.unreachable(address: self.address, reason: "an unexpected frame arrived"))
         }
@@ -259,7 +269,9 @@ private final class JoinHandler: ChannelInboundHandler {
     /// If the server's certificate was rejected, the server was reachable, so report a refusal.
     private func fail(_ reason: String) {
         self.answer.fail(
-            self.verified.failure.map { TransportError.refused(address: self.address, reason: $0 + self.advice) }
+            self.verified.refusal.map {
+                TransportError.refused(address: self.address, reason: $0.text + self.advice, code: $0.code)
+            }
                 ?? TransportError.unreachable(address: self.address, reason: reason))
     }
 }

@@ -50,8 +50,9 @@ extension PeerConnection {
             case .failure(let error):
                 let isRefused = SocketFailure.isRefusal(error)
                 let ended = self.state.withLockedValue { isRefused ? $0.lostPeer : nil }
-                self.attemptFailed(
-                    attempt, nil, .unreachable(address: self.address, reason: SocketFailure.text(error)))
+                let failure: TransportError = .unreachable(
+                    address: self.address, reason: SocketFailure.text(error), reached: isRefused ? .machine : .nothing)
+                self.attemptFailed(attempt, nil, failure)
                 if let ended { self.surroundings.events(.ended(ended)) }
             }
         }

@@ -49,6 +49,9 @@ public enum SocketFailure {
         ["SSLV3_ALERT_CERTIFICATE_UNKNOWN", "TLSV1_ALERT_UNKNOWN_CA"].contains(self.tlsReason(error))
     }
 
+    /// True when the other side has ended the handshake with an alert of TLS.
+    static func isAlert(_ error: any Error) -> Bool { self.tlsReason(error)?.contains("_ALERT_") == true }
+
     /// BoringSSL's name of the first error; nil when the error is not from TLS.
     private static func tlsReason(_ error: any Error) -> String? {
         var cause = error as? BoringSSLError

@@ -6,10 +6,10 @@ public enum TransportError: Error, Equatable, Sendable, CustomStringConvertible 
     case invalidSetting(String)
     /// The name has no address.
     case unknownHost(String, reason: String)
-    /// No connection was established: resolving, connecting, TLS or the greeting failed.
-    case unreachable(address: String, reason: String)
-    /// One side has rejected the other because of its cluster, version or role, or because it is revoked.
-    case refused(address: String, reason: String)
+    /// No connection was established, and nobody has said why.
+    case unreachable(address: String, reason: String, reached: Reached = .nothing)
+    /// The other side runs, but one side has rejected the other.
+    case refused(address: String, reason: String, code: RefusalCode = .other)
     /// The address belongs to this node itself.
     case thisNode(address: String)
     /// Too many calls wait on this connection, or too many connections are open.
@@ -29,6 +29,15 @@ public enum TransportError: Error, Equatable, Sendable, CustomStringConvertible 
     /// No server has given this node a certificate.
     case joinRefused(String)
 
+    /// How far an attempt has come.
+    public enum Reached: Sendable {
+        case nothing
+        /// The machine has answered that nothing listens at the port.
+        case machine
+        /// A node of this cluster has shown its certificate. An alert of TLS can get lost when the connection is reset.
+        case node
+    }
+
     /// True when no byte of the request has left this process.
     public var surelyNotSent: Bool {
         switch self {
@@ -45,8 +54,8 @@ public enum TransportError: Error, Equatable, Sendable, CustomStringConvertible 
         case .invalidAddress(let address): "'\(address)' is not host:port"
         case .invalidSetting(let reason): "invalid transport setting: \(reason)"
         case .unknownHost(let host, let reason): "can't look up \(host): \(reason)"
-        case .unreachable(let address, let reason): "can't reach \(address): \(reason)"
-        case .refused(let address, let reason): "connection with \(address) refused: \(reason)"
+        case .unreachable(let address, let reason, _): "can't reach \(address): \(reason)"
+        case .refused(let address, let reason, _): "connection with \(address) refused: \(reason)"
         case .thisNode(let address): "\(address) is the address of this node itself"
         case .overloaded(let what): "overloaded: \(what)"
         case .requestTooLarge(let bytes, let limit): "the request has \(bytes) bytes, the limit is \(limit)"

@@ -34,18 +34,18 @@ public final class TransportSecurity: Sendable {
     private let current: NIOLockedValueBox<Contexts>
     private let newer = AsyncStream.makeStream(of: NewerAuthority.self, bufferingPolicy: .bufferingNewest(8))
     private let now: @Sendable () -> UnixSeconds
-    private let refusal: @Sendable (NodeIdentity) -> String?
+    private let refusal: @Sendable (NodeIdentity) -> NodeRefusal?
     private let clusterLevel: @Sendable () -> UInt32
 
     /// - Parameters:
     ///   - now: the time for checking the validity of certificates.
-    ///   - refusal: rejects nodes with a valid certificate, such as revoked ones, and returns the text for them. It
+    ///   - refusal: rejects nodes with a valid certificate, such as revoked ones, and says why. It
     ///     runs on event loops and must return quickly.
     ///   - clusterLevel: the cluster's feature level. Servers with a lower one are rejected. It must return quickly, too.
     public init(
         _ credentials: NodeCredentials,
         now: @escaping @Sendable () -> UnixSeconds = { .now() },
-        refusal: @escaping @Sendable (NodeIdentity) -> String? = { _ in nil },
+        refusal: @escaping @Sendable (NodeIdentity) -> NodeRefusal? = { _ in nil },
         clusterLevel: @escaping @Sendable () -> UInt32 = { 0 }
     ) throws(TransportError) {
         self.current = NIOLockedValueBox(try Self.contexts(credentials))
@@ -72,26 +72,31 @@ public final class TransportSecurity: Sendable {
 
     /// An older server does not notice that the cluster's level is too high for it. It would apply the same log to another
     /// state. Agents apply no log, so their level does not matter.
-    func refusalText(for identity: NodeIdentity, level: UInt32) -> String? {
-        if let text = self.refusal(identity) { return text }
+    func refusal(of identity: NodeIdentity, level: UInt32) -> NodeRefusal? {
+        if let refusal = self.refusal(identity) { return refusal }
         guard identity.role == .server else { return nil }
         let needed = self.clusterLevel()
         if level >= needed { return nil }
-        return "server \(identity.name) has feature level \(level), but the cluster has \(needed): "
-            + "stop that server, move its data directory aside, and start the new version there"
+        return NodeRefusal(
+            .other,
+            "server \(identity.name) has feature level \(level), but the cluster has \(needed): "
+                + "stop that server, move its data directory aside, and start the new version there")
     }
 
     /// Why a connected peer is no longer accepted; nil while it is. The check at the start of the connection does not
     /// stay valid forever.
-    func complaint(about peer: VerifiedPeer, _ remote: RemotePeer) -> String? {
+    func complaint(about peer: VerifiedPeer, _ remote: RemotePeer) -> NodeRefusal? {
         if let until = peer.acceptedUntil, until < self.now() {
-            return "the certificate of \(remote.identity) has expired"
+            return NodeRefusal(.dates, "the certificate of \(remote.identity) has expired")
         }
         if let authority = peer.authority, !self.credentials.authorities.contains(authority) {
-            return "the cluster's key was replaced, and \(remote.identity.name) has no certificate of the new CA. "
-                + "It needs this version of Serai and a new join token (serai cluster token). Keep its data directory"
+            return NodeRefusal(
+                .oldKey,
+                "the cluster's key was replaced, and \(remote.identity.name) has no certificate of the new CA. "
+                    + "It needs this version of Serai and a new join token (serai cluster token). Keep its data directory"
+            )
         }
-        return self.refusalText(for: remote.identity, level: remote.featureLevel)
+        return self.refusal(of: remote.identity, level: remote.featureLevel)
     }
 
     /// Begins a handshake. The callback stores in `peer` what the peer's certificates prove.
@@ -111,15 +116,19 @@ public final class TransportSecurity: Sendable {
     public var newerAuthorities: AsyncStream<NewerAuthority> { self.newer.stream }
 
     /// Call this when a connection to a server has failed.
-    /// - Parameter isDistrusted: the server has refused this node's certificate.
-    /// - Returns: what the operator must do, if this node has missed a replacement of the cluster's key.
-    func noteFailure(with peer: VerifiedPeer, isDistrusted: Bool) -> String? {
+    /// - Returns: why one side has refused the other's certificate. Nil if none has, or if the next attempt will use another one.
+    func noteFailure(with peer: VerifiedPeer, _ error: any Error) -> NodeRefusal? {
         if self.hasChangedAuthority(since: peer) { return nil }
-        let isTrusted = isDistrusted && peer.identity?.role == .server && peer.authority?.number ?? 0 > peer.ownKey
-        guard let newer = isTrusted ? .trusted : peer.newerAuthority else { return nil }
+        let isTrusted: Bool =
+            SocketFailure.isDistrust(error) && peer.identity?.role == .server
+            && peer.authority?.number ?? 0 > peer.ownKey
+        guard let newer = isTrusted ? .trusted : peer.newerAuthority else {
+            return peer.refusal
+                ?? (SocketFailure.isAlert(error) ? NodeRefusal(.distrusted, SocketFailure.text(error)) : nil)
+        }
         self.newer.continuation.yield(newer)
         let role = self.identity.role
-        return role == .server && isTrusted ? nil : Self.adviceAfterNewKey(for: role)
+        return role == .server && isTrusted ? nil : NodeRefusal(.oldKey, Self.adviceAfterNewKey(for: role))
     }
 
     public static func adviceAfterNewKey(for role: NodeRole) -> String {
@@ -191,7 +200,7 @@ final class VerifiedPeer: Sendable {
         /// The peer showed no certificate, or the handshake has not reached that point.
         case unknown
         case verified(NodeIdentity, acceptedUntil: UnixSeconds, AuthorityID)
-        case failed(String, TransportSecurity.NewerAuthority?)
+        case failed(NodeRefusal, TransportSecurity.NewerAuthority?)
     }
 
     private let outcome = NIOLockedValueBox(Outcome.unknown)
@@ -216,7 +225,9 @@ final class VerifiedPeer: Sendable {
             if error as? CertificatesError == .keyReplaced {
                 newer = verifier.provesReplacement(chainDER: chain) ? .proven : .claimed
             }
-            self.outcome.withLockedValue { $0 = .failed("\(error)", newer) }
+            let refusal: NodeRefusal = NodeRefusal(
+                RefusalCode(ofServerCertificate: error as? CertificatesError), "\(error)")
+            self.outcome.withLockedValue { $0 = .failed(refusal, newer) }
             return .failed
         }
     }
@@ -241,8 +252,9 @@ final class VerifiedPeer: Sendable {
         return newer
     }
 
-    var failure: String? {
-        guard case .failed(let reason, _) = self.outcome.withLockedValue({ $0 }) else { return nil }
-        return reason
+    /// Why this side has refused the certificate.
+    var refusal: NodeRefusal? {
+        guard case .failed(let refusal, _) = self.outcome.withLockedValue({ $0 }) else { return nil }
+        return refusal
     }
 }

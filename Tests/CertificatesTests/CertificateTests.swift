@@ -133,7 +133,8 @@ import Units
     }
 
     @Test func clocksMayDifferByAnHourAtBothEnds() throws {
-        let credentials = try self.issued()
+        let credentials = try CertificateAuthority(self.secret).issue(
+            identity(self.secret, .server), key: .generate(), now: start)
         let verifier = try credentials.verifier()
         let chain = [credentials.certificateDER]
         let earliest = credentials.notBefore.adding(seconds: -hours(1))

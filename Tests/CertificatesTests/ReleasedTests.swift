@@ -26,11 +26,11 @@ import Foundation
     @Test func theAuthorityIsTheSame() throws {
         let authority = try CertificateAuthority(self.secret)
         #expect(try authority.pin == self.bytes(Released.pin))
-        // Everything is equal except the signature, because ECDSA uses a random number, and the path length.
+        // Everything is equal except the signature, because ECDSA uses a random number, the path length and the beginning.
         let old = try Certificate(der: self.bytes(Released.authority))
         let new = try Certificate(der: authority.certificateDER)
         #expect(new.serialNumber == old.serialNumber && new.issuer == old.issuer && new.subject == old.subject)
-        #expect(new.notBefore == old.notBefore && new.notAfter == old.notAfter && new.publicKey == old.publicKey)
+        #expect(new.notBefore == 0 && new.notAfter == old.notAfter && new.publicKey == old.publicKey)
         #expect(Array(new.extensions.dropFirst()) == Array(old.extensions.dropFirst()))
         #expect(try old.extensions.basicConstraints() == .authority(pathLength: 0))
         #expect(try new.extensions.basicConstraints() == .authority(pathLength: nil))

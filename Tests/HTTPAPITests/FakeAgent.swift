@@ -217,7 +217,7 @@ final class FakeSnapshot: SnapshotAccess {
         ReadBackup(state: Registry(), made: nil)
     }
 
-    func restore(_ archive: BodyStream) async throws(ClusterError) {
+    func restore(_ archive: BodyStream) async throws(ClusterError) -> String {
         var bytes: [UInt8] = []
         do {
             while let piece = try await archive.next() { bytes += Array(piece.readableBytesView) }
@@ -226,5 +226,6 @@ final class FakeSnapshot: SnapshotAccess {
         }
         if bytes == Array("junk".utf8) { throw .refused(status: 400, text: "not a snapshot") }
         self.kept.withLock { $0 = bytes }
+        return "/data/before-restore/1.snap"
     }
 }

@@ -35,6 +35,8 @@ private final class MeshWorld: MeshStore {
         var authority: MeshAuthority
         var index: UInt64 = 10
         var now = UnixSeconds(1_700_000_000)
+        /// How far the server's clock is ahead of the agent's, in seconds.
+        var ahead: Int64 = 0
         var isDown = false
         var refusal: String?
         var signed: [String] = []
@@ -61,6 +63,7 @@ private final class MeshWorld: MeshStore {
     func setDown(_ isDown: Bool) { self.state.withLock { $0.isDown = isDown } }
     /// Sets the host names that the servers put into leaf certificates.
     func name(_ hosts: [String]) { self.state.withLock { $0.hosts = hosts } }
+    func setServerAhead(hours: Int64) { self.state.withLock { $0.ahead = hours * UnixSeconds.hour } }
     func refuse(_ text: String?) { self.state.withLock { $0.refusal = text } }
     func pass(hours: Int64) { self.state.withLock { $0.now = $0.now.adding(seconds: hours * UnixSeconds.hour) } }
 
@@ -108,7 +111,7 @@ private final class MeshWorld: MeshStore {
             guard
                 let leaf = try? state.authority.issuer().sign(
                     csrDER: [UInt8](wanted.request), uri: uri, service: wanted.service, dnsNames: state.hosts,
-                    now: state.now)
+                    now: state.now.adding(seconds: state.ahead))
             else { return .failure(.refused(status: 500, text: "not signed")) }
             state.signed.append(wanted.service)
             state.tokens += request.headers.filter { $0.name == "X-Consul-Token" }.map(\.value)
@@ -140,6 +143,32 @@ private final class MeshWorld: MeshStore {
         await manager.startAnew()
         let after: MeshRoots = try await manager.roots(after: before.index, timeout: self.long)
         #expect(after.activeID != before.activeID && after.index != before.index)
+        await manager.stop()
+    }
+
+    @Test func aLeafThatCameWhileTheClockWasAheadIsRenewedByItsOwnDates() async throws {
+        let world = try MeshWorld()
+        let manager = world.manager()
+        world.pass(hours: 48)
+        world.setServerAhead(hours: -48)
+        let first = try await manager.leaf(of: "web", after: 0, timeout: self.long)
+        world.setServerAhead(hours: 0)
+        world.pass(hours: -48 + 55)
+        #expect(try await manager.leaf(of: "web", after: first.index, timeout: self.long).notAfter > first.notAfter)
+        await manager.stop()
+    }
+
+    @Test func aLeafThatIsNotValidYetDoesNotReplaceAValidOne() async throws {
+        let world = try MeshWorld()
+        let manager = world.manager()
+        let first = try await manager.leaf(of: "web", after: 0, timeout: self.long)
+        world.setServerAhead(hours: 48)
+        world.pass(hours: 40)
+        try await eventually("the agent asks again") { world.signed.count >= 3 }
+        #expect(try await manager.leaf(of: "web", after: 0, timeout: self.long).serial == first.serial)
+        world.setServerAhead(hours: 0)
+        let next = try await manager.leaf(of: "web", after: first.index, timeout: self.long)
+        #expect(next.notAfter == first.notAfter.adding(seconds: 40 * UnixSeconds.hour))
         await manager.stop()
     }
 

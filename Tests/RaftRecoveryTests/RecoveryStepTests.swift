@@ -64,8 +64,30 @@ struct RecoveryStepTests {
                     #expect(found.restored.snapshot == nil && found.restored.lastIndex == LogIndex(2))
                 }
             },
-            during: { try RecoveryStep(in: "/d", fileSystem: disk).run(as: self.credentials, inviting: [], now: 5) })
+            during: {
+                try RecoveryStep(in: "/d", fileSystem: disk).run(as: self.credentials, inviting: [], now: 5).kept
+            })
         #expect(kept == LogIndex(2) && recovered > 0 && recovered < points)
+    }
+
+    @Test func theLogFromBeforeStaysAndOpens() throws {
+        let disk = try self.disk("recovery-copy")
+        let step = RecoveryStep(in: "/d", fileSystem: disk)
+        let copies = try (1...2).map { try step.run(as: self.credentials, inviting: [], now: $0).copy }
+        #expect(copies == ["/d/raft.before-recovery-1", "/d/raft.before-recovery-2"])
+        let later = disk.crashedCopy(name: "recovery-copy-later", seed: 1, try #require(FaultDisk.Crash.allCases.first))
+        let found = try LogStorage(directory: copies[0], fileSystem: later).recover(snapshot: nil)
+        #expect(found.restored.lastIndex == LogIndex(2) && found.findings.isEmpty)
+    }
+
+    @Test func itKeepsNoLessThanWasShown() throws {
+        let disk = try self.disk("recovery-less")
+        #expect(throws: StorageError.self) {
+            try RecoveryStep(in: "/d", fileSystem: disk).run(
+                as: self.credentials, inviting: [], now: 5, keeping: LogIndex(3))
+        }
+        let (found, generation) = try self.start(disk)
+        #expect(generation == nil && found.restored.lastIndex == LogIndex(2))
     }
 
     @Test func theStateGoesOnInAnotherHistoryAndASecondRecoveryIsLaterWhateverTheClockSays() throws {

@@ -212,7 +212,8 @@ struct TestServer: Sendable {
     ) async throws {
         self.cluster = cluster
         self.security = try TransportSecurity(
-            credentials ?? cluster.credentials(.server, "server-\(id)", id), now: now, refusal: refusal,
+            credentials ?? cluster.credentials(.server, "server-\(id)", id), now: now,
+            refusal: { refusal($0).map { NodeRefusal(.other, $0) } },
             clusterLevel: clusterLevel)
         self.handler = handler
         self.listener = try await PeerListener.start(
@@ -237,7 +238,8 @@ final class TestClient: Sendable {
         clusterLevel: @escaping @Sendable () -> UInt32 = { 0 }, logger: Logger = silent
     ) throws {
         let log = self.log
-        self.security = try TransportSecurity(credentials, now: now, refusal: refusal, clusterLevel: clusterLevel)
+        self.security = try TransportSecurity(
+            credentials, now: now, refusal: { refusal($0).map { NodeRefusal(.other, $0) } }, clusterLevel: clusterLevel)
         self.pool = try PeerPool(
             security: self.security, local: LocalPeer(featureLevel: 2), group: group, settings: settings, logger: logger
         ) { event in log.withLockedValue { $0.append(event) } }

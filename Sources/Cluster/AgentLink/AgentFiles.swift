@@ -1,5 +1,7 @@
 import Certificates
 import ClusterAPI
+import Diagnosis
+import Logging
 import RaftRecovery
 import Storage
 import Transport
@@ -22,25 +24,23 @@ struct AgentFiles: Sendable {
     /// The newest one that this agent has heard of.
     var generation: Generation?
 
-    static func open(_ settings: AgentLinkSettings) throws(StartError) -> AgentFiles {
+    static func open(_ settings: AgentLinkSettings, _ logger: Logger) throws(StartError) -> AgentFiles {
         guard NodeIdentity.isValid(name: settings.nodeName) else {
             throw .setting("node name '\(settings.nodeName)' is not allowed: 1 to 128 of A-Z a-z 0-9 . _ -")
         }
         let files = PosixFileSystem()
         let directory = settings.dataDirectory
         let lock: HeldLock
-        var nodeID: NodeID
         do throws(StorageError) {
             try files.createDirectory(directory)
             lock = HeldLock(lock: try files.lock("\(directory)/lock"))
-            nodeID = try Self.nodeID(in: directory, files)
         } catch {
             throw StartError(error, directory: directory)
         }
         do {
             let token = try settings.joinToken.flatMap { try Self.read($0) }
+            var credentials: NodeCredentials? = try Self.credentials(settings, logger)
             let key = try NodeKey.loadOrCreate(in: directory)
-            var credentials = try NodeCredentials.load(from: directory)
             let generation = try credentials.flatMap {
                 try GenerationFiles(in: directory).read(.newest, of: $0.identity.clusterID)
             }
@@ -61,6 +61,7 @@ struct AgentFiles: Sendable {
                     credentials = nil
                 }
             }
+            var nodeID: NodeID = try Self.nodeID(in: directory, certified: credentials?.identity.nodeID, logger)
             if credentials == nil, let text = settings.joinToken { _ = try JoinToken.parse(text, expecting: .agent) }
             if credentials == nil, settings.introduction != nil, nodeID != key.nodeID {
                 nodeID = key.nodeID
@@ -77,9 +78,31 @@ struct AgentFiles: Sendable {
                 servers: Self.servers(in: directory, files), generation: generation)
         } catch let error as StartError {
             throw error
+        } catch let error as StorageError {
+            throw StartError(error, directory: directory)
         } catch {
             throw .key("\(error)")
         }
+    }
+
+    /// Nil if the agent must join, also because its files are damaged.
+    private static func credentials(_ settings: AgentLinkSettings, _ logger: Logger) throws
+        -> NodeCredentials?
+    {
+        let directory: String = settings.dataDirectory
+        let keyDamage: CertificatesError? = try NodeKey.setAsideIfDamaged(in: directory)
+        let found: (credentials: NodeCredentials?, damage: String?) = try NodeCredentials.loadUnlessDamaged(
+            from: directory)
+        guard let damage = keyDamage?.description ?? found.damage else { return found.credentials }
+        let token: JoinToken? = try settings.joinToken.flatMap { try Self.read($0) }
+        guard token != nil || settings.introduction != nil else {
+            throw StartError.key(
+                "\(damage). This agent must join again, and keeps its services. Make a token on another node, and put it into "
+                    + "the join_token_file of this one:\n  serai cluster token -role agent")
+        }
+        try SecretFile.setAside("\(directory)/\(NodeCredentials.certificateFileName)")
+        logger.warning("\(damage): this agent joins again, and keeps its services")
+        return nil
     }
 
     /// Nil for an expired token. That matters only if the node still has to join.
@@ -113,19 +136,24 @@ struct AgentFiles: Sendable {
         try files.rename("\(path).new", to: path)
     }
 
-    private static func nodeID(in directory: String, _ files: PosixFileSystem) throws(StorageError) -> NodeID {
-        let path = "\(directory)/node-id"
-        if try files.size(path) ?? 0 > 0 {
-            let text = String(decoding: try files.read(path, at: 0, count: 64), as: UTF8.self)
-            guard let id = NodeID(uuid: text.filter { !$0.isWhitespace }) else {
-                throw .invalid("the file node-id does not hold a node's id")
-            }
+    /// - Parameter certified: the id in the node's certificate. Its signature makes it the better source.
+    private static func nodeID(in directory: String, certified: NodeID?, _ logger: Logger) throws -> NodeID {
+        let (path, files): (String, PosixFileSystem) = ("\(directory)/node-id", PosixFileSystem())
+        let bytes: [UInt8] = try files.size(path) == nil ? [] : files.read(path, at: 0, count: 64)
+        let stored: NodeID? = NodeID(uuid: String(decoding: bytes, as: UTF8.self).filter { !$0.isWhitespace })
+        if let stored, certified == nil || certified == stored {
             // An interrupted start may have renamed the file without making that durable.
             try files.sync(path)
             try files.syncDirectory(directory)
-            return id
+            return stored
         }
-        let id = NodeID(random: .random(in: .min ... .max))
+        guard certified != nil || bytes.isEmpty else {
+            throw StartError.storage(
+                "\(path) does not hold a node's id. Move it aside, and this agent joins as a new node:\n  \(Words.setAside([path]))"
+            )
+        }
+        if certified != nil { logger.warning("\(path) was missing or damaged: it has the certificate's id again") }
+        let id: NodeID = certified ?? NodeID(random: .random(in: .min ... .max))
         try self.replace(path, by: "\(id.uuid)\n", files)
         try files.syncDirectory(directory)
         return id

@@ -112,7 +112,7 @@ public final class AgentLink: Sendable {
         }
         let thread = BlockingThread(name: "serai-files")
         do {
-            let files = try await thread.run { try AgentFiles.open(settings) }
+            let files = try await thread.run { try AgentFiles.open(settings, logger) }
             let file: ViewsFile = ViewsFile(in: settings.dataDirectory, key: files.key)
             let saved: SavedViews? = try await thread.run { file.read(logger) }
             let link = AgentLink(settings, files, saved: saved, thread: thread, group: group, logger: logger)
@@ -270,6 +270,7 @@ public final class AgentLink: Sendable {
             let renewed = try NodeCredentials(signed, key: self.key)
             // This server is at an earlier step of a replacement of the cluster's key than one before it.
             if renewed.trustStep < wire.security.credentials.trustStep { return }
+            try renewed.checkDates(at: .now())
             let directory = self.settings.dataDirectory
             try await self.files?.run { try renewed.save(in: directory) }
             try self.use(renewed)

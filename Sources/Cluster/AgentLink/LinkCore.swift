@@ -172,7 +172,7 @@ package struct LinkCore: Sendable {
         switch result {
         case .failure(let error):
             self.lastFailure = "\(error)"
-            if case .refused(_, let reason) = error { self.note(refusal: reason, of: call.address) }
+            if case .refused(_, let reason, _) = error { self.note(refusal: reason, of: call.address) }
             if case .timedOut = error, call.isOfSearch { self.search?.hasTimedOut = true }
             if case .unreachable = error { self.note(refusal: nil, of: call.address) }
             // The connection would try again and again until the round ends, which takes long in a large cluster.

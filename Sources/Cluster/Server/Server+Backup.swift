@@ -255,7 +255,12 @@ extension Server {
         guard size > UInt64(BackupTrailer.count) else { throw .corrupt("it is too short") }
         let end = size - UInt64(BackupTrailer.count)
         let trailer = try files.read(path, at: end, count: BackupTrailer.count)
-        guard trailer.starts(with: BackupTrailer.magic) else { return }
+        guard trailer.starts(with: BackupTrailer.magic) else {
+            // SQLite would fill a short last page with zeros.
+            let isDatabase: Bool = try files.read(path, at: 0, count: 15).elementsEqual("SQLite format 3".utf8)
+            if isDatabase, !size.isMultiple(of: 4096) { throw .corrupt("it is cut off, or its end is damaged") }
+            return
+        }
         var hash = SHA256()
         var offset: UInt64 = 0
         while offset < end {

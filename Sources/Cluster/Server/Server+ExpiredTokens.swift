@@ -20,6 +20,8 @@ extension Server {
     private func removeSome(_ tokens: inout ExpiredTokens) async -> Bool {
         let registry = self.loop.published.withLock { $0.registry }
         guard let command = tokens.removal(from: registry, at: SystemClock.wallTime()) else { return false }
+        // A token that only seems to have expired works again when the clock is set right.
+        if await self.compareClocks().doubtsOwn { return false }
         let result = try? await self.propose(command, identity: self.identity.nodeName, timeout: .seconds(10))
         return result != nil
     }

@@ -64,6 +64,8 @@ extension Server: KeyRotationPorts, KeyAccess {
             let secret = before.merged(with: offered)
             if secret == before { return }
             let authority = try CertificateAuthority(secret)
+            // A start must be able to use the stored key.
+            _ = try authority.issue(self.security.credentials.identity, key: self.security.credentials.key)
             try secret.save(to: "\(self.settings.dataDirectory)/\(ClusterSecret.fileName)")
             self.sealer.take(secret)
             try self.certify(with: authority, now: .now())

@@ -28,7 +28,7 @@ extension Server {
         let files: ServerFiles
         do {
             files = try await opening.run {
-                let files = try ServerFiles.open(settings)
+                let files = try ServerFiles.open(settings, logger)
                 Self.removeLeftovers(in: settings.dataDirectory)
                 return files
             }
@@ -37,8 +37,6 @@ extension Server {
         } catch {
             throw .storage("\(error)")
         }
-        if let warning = files.warning { logger.warning("\(warning)") }
-        for finding in files.log.recovery.findings { logger.warning("data directory: \(finding)") }
         let server = try Self.make(files, settings, group: group, logger: logger)
         try await server.run(files, opening: opening, group: group)
         return server
@@ -59,7 +57,8 @@ extension Server {
                         if published.registry.isRevoked(identity.nodeID) { return Ledger(published.registry) }
                         return published.isReady ? nil : unapplied
                     }
-                    return ledger?.refusal(ofNode: identity.name, id: identity.nodeID)
+                    let code: RefusalCode = ledger?.shutOut(identity.nodeID) == nil ? .removed : .shutOut
+                    return ledger?.refusal(ofNode: identity.name, id: identity.nodeID).map { NodeRefusal(code, $0) }
                 },
                 clusterLevel: { loop.published.withLock { $0.registry.featureLevel } })
             let peers = PeerDirectory()
@@ -251,7 +250,8 @@ extension Server {
             // The replica's thread passes changes to it at once.
             let journal = self.journal.start(from: snapshot)
             life.threads = Threads(
-                storage: self.storageLoop.start(log), snapshots: self.snapshotLoop.start(),
+                storage: self.storageLoop.start(log),
+                snapshots: self.snapshotLoop.start(from: recovery.restored.snapshot),
                 replica: self.loop.start(replica, receivers: self.receivers), journal: journal)
         }
     }
@@ -322,13 +322,11 @@ extension Server {
     /// Runs until cancelled.
     private func renewCertificate() async {
         var times = RenewalTimes()
-        while !Task.isCancelled {
-            do { try await Task.sleep(nanoseconds: 60_000_000_000) } catch { return }
-            await self.renewCertificateIfDue(&times, now: .now())
-        }
+        // A clock that is set right can make the certificate useless at any moment.
+        while (try? await EverySecond.shared.next()) != nil { await self.renewCertificateIfDue(&times, now: .now()) }
     }
 
-    /// Issues a new certificate after half of the old one's lifetime. Connections use it from their next handshake on.
+    /// Issues a new certificate when `RenewalTimes` says so. Connections use it from their next handshake on.
     package func renewCertificateIfDue(_ times: inout RenewalTimes, now: UnixSeconds) async {
         let current = self.security.credentials
         if times.attemptIsDue(current, now: now) {

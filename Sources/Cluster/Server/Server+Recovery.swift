@@ -145,7 +145,7 @@ extension Server {
     /// Runs until cancelled.
     func answerOperator() async {
         let directory = self.settings.dataDirectory
-        var ticket: (number: UInt64, until: Instant) = (0, .start)
+        var ticket: (number: UInt64, until: Instant, shown: Situation) = (0, .start, Situation(own: nil))
         while (try? await EverySecond.shared.next()) != nil {
             let taken = try? await self.files.run { RequestFile.take(in: directory).map { ($0, $0.request) } }
             guard let (file, request) = taken else { continue }
@@ -155,10 +155,11 @@ extension Server {
                 answer = .failed("nothing was changed: " + TransportSecurity.adviceAfterNewKey(for: .server))
             case .look:
                 let situation = await self.situation()
-                ticket = (.random(in: 1 ... .max), SystemClock.now() + .seconds(60))
+                ticket = (.random(in: 1 ... .max), SystemClock.now() + .seconds(60), situation)
                 answer = .situation(situation, ticket: ticket.number)
             case .recover(ticket.number, let invited) where SystemClock.now() < ticket.until:
-                answer = self.recover(inviting: invited.map { NodeID($0) }, answering: file)
+                answer = await self.recover(
+                    inviting: invited.map { NodeID($0) }, after: ticket.shown, answering: file)
             case .rejoin(ticket.number) where self.generations.successor != nil:
                 if self.rejoin(answering: file) { answer = nil }
             case .recover, .rejoin: break
@@ -182,17 +183,47 @@ extension Server {
         return await Survey(of: others.map(\.address), through: self.pool)
     }
 
+    /// A restart would lose what only the memory has. So this writes a snapshot, and makes sure that the recovery has room.
+    /// - Returns: why that has failed.
+    private func secureState() async -> String? {
+        let (directory, needed): (String, UInt64) = (self.settings.dataDirectory, 3 * (await self.storedBytes()))
+        if let free = try? await self.files.run({ DiskSpace(of: directory)?.free }), free < needed {
+            return "the disk of \(directory) has \(Words.size(free)) free, and the recovery needs \(Words.size(needed))"
+        }
+        if self.loop.published.withLock({ $0.registry.appliedIndex == .zero }) { return nil }
+        let asked: Instant = SystemClock.now()
+        self.snapshotLoop.inbox.post(.verify, always: true)
+        self.loop.report(.rewriteSnapshot)
+        while SystemClock.now() < asked + .seconds(300), (try? await Task.sleep(nanoseconds: 20_000_000)) != nil {
+            guard let write = self.snapshotLoop.lastWrite.withLock({ $0 }), write.began >= asked else { continue }
+            return write.failure.map { "the server can't write a snapshot (\($0))" }
+        }
+        return "the server has written no snapshot in time"
+    }
+
     /// Nil if the answer follows.
-    private func recover(inviting invited: [NodeID], answering file: RequestFile) -> OperatorAnswer? {
-        guard self.leader == nil, self.generations.successor == nil else {
+    private func recover(inviting invited: [NodeID], after shown: Situation, answering file: RequestFile) async
+        -> OperatorAnswer?
+    {
+        let began: Instant = SystemClock.now()
+        if let failure = await self.secureState() { return .failed("\(failure): nothing was changed") }
+        // A large state takes minutes to write.
+        let survey: Survey = SystemClock.now().since(began) > .seconds(3) ? await self.surveyOthers() : shown.survey
+        guard self.leader == nil, self.generations.successor == nil, survey.servers.allSatisfy({ $0.leader == 0 }),
+            survey.refusing.allSatisfy(shown.survey.refusing.contains)
+        else {
             return .failed("other servers have come back meanwhile: nothing was changed")
         }
-        let isTaken = self.restart { [settings, logger, credentials = self.security.credentials] in
+        let isTaken = self.restart { [settings, logger, loop, credentials = self.security.credentials] in
             do {
                 let step = RecoveryStep(in: settings.dataDirectory)
-                let kept = try step.run(as: credentials, inviting: invited, now: SystemClock.wallTime())
-                logger.notice("recovered: this is the only server now", metadata: ["last_entry": "\(kept)"])
-                file.give(.recovered(kept: kept.rawValue))
+                let (kept, copy): (LogIndex, String) = try step.run(
+                    as: credentials, inviting: invited, now: SystemClock.wallTime(),
+                    from: loop.lastState.withLock { $0.take() },
+                    keeping: LogIndex(shown.own?.lastIndex ?? 0))
+                logger.notice(
+                    "recovered: this is the only server now", metadata: ["last_entry": "\(kept)", "old_log": "\(copy)"])
+                file.give(.recovered(kept: kept.rawValue, copy: copy))
             } catch {
                 logger.error("the recovery has failed", metadata: ["reason": "\(error)"])
                 file.give(.failed("\(error)"))

@@ -399,6 +399,7 @@ extension Server {
         response.status.peers = await self.peerAddresses()
         if let coordinate = self.coordinate { response.status.coordinate = coordinate.message }
         response.status.fullDisk = self.fullFolder ?? ""
+        response.status.wallTimeNs = SystemClock.wallTime()
         return response
     }
 }

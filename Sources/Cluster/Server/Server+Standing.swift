@@ -26,6 +26,7 @@ extension Server {
             standing.behind = now.since(published.caughtUpAt).rawValue / 1_000_000
         }
         (standing.isQuarantined, standing.damage) = (published.isQuarantined, self.damageAtStart)
+        standing.damagedSnapshot = self.snapshotLoop.watch.damage
         (standing.folder, standing.isFull) = (self.settings.dataDirectory, self.fullFolder != nil)
         standing.rolledBack = published.lostEntries.filter {
             now.since($0.value) < .milliseconds(ServerStanding.memory)

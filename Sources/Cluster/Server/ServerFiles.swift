@@ -1,5 +1,7 @@
 import Admission
 import Certificates
+import Diagnosis
+import Logging
 import Raft
 import RaftRecovery
 import Registry
@@ -50,11 +52,7 @@ final class OpenedLog: @unchecked Sendable {
     }
 
     /// A server's name in the newest configuration. Nil if it is not in there.
-    func name(of id: NodeID) -> String? {
-        let restored = self.recovery.restored
-        let newest = restored.configurations.last?.configuration ?? restored.snapshot?.configuration
-        return newest?.member(id)?.name
-    }
+    func name(of id: NodeID) -> String? { self.recovery.restored.newestConfiguration?.member(id)?.name }
 
     /// True if nothing was ever written: no entry and no snapshot, and nothing was lost.
     var isEmpty: Bool {
@@ -75,16 +73,18 @@ struct ServerFiles: Sendable {
     var generations: (own: Generation?, newest: Generation?)
     /// Of the join token, until the cluster has recorded them.
     var terms: JoinTerms?
-    var warning: String?
     var unappliedShutOuts: Ledger?
 
     /// Opens the directory, and creates on a first start what is missing. Takes the lock first, so that a second
     /// process on the directory changes nothing.
-    static func open(_ settings: ServerSettings) throws(StartError) -> ServerFiles {
+    /// It logs each repair at once, because the start may still fail.
+    static func open(_ settings: ServerSettings, _ logger: Logger) throws(StartError) -> ServerFiles {
         guard NodeIdentity.isValid(name: settings.nodeName) else {
             throw .setting("node name '\(settings.nodeName)' is not allowed: 1 to 128 of A-Z a-z 0-9 . _ -")
         }
         let (log, warning) = try Self.openLog(settings)
+        if let warning { logger.warning("\(warning)") }
+        for finding in log.recovery.findings { logger.warning("data directory: \(finding)") }
         if log.isEmpty { try FirstKey.keepTerms(settings) }
         let isFirstStart: Bool
         do throws(StorageError) {
@@ -92,21 +92,24 @@ struct ServerFiles: Sendable {
         } catch {
             throw StartError(error, directory: settings.dataDirectory)
         }
+        let keyPath: String = "\(settings.dataDirectory)/\(ClusterSecret.fileName)"
+        let hasLostKey: Bool = try Self.storedSecret(keyPath) == nil && !isFirstStart
         let secret = try Self.secret(settings, isFirstStart: isFirstStart)
+        if hasLostKey { logger.warning("\(keyPath) was missing: this server has taken the key from its join token") }
         let identity = try Self.identity(log, secret, settings)
         if let name = log.name(of: identity), name != settings.nodeName {
             throw .setting(
                 "the data directory belongs to the server '\(name)', not to '\(settings.nodeName)': to rename a server, run "
                     + "serai leave under the old name, and start it with an empty data directory")
         }
-        var files = try Self.certified(log, Self.newest(secret, settings), identity, settings)
+        var files = try Self.certified(log, Self.newest(secret, settings), identity, settings, logger)
         do throws(StorageError) {
             let (stored, cluster) = (GenerationFiles(in: settings.dataDirectory), files.credentials.identity.clusterID)
             files.generations = (try stored.read(.log, of: cluster), try stored.read(.newest, of: cluster))
         } catch {
             throw .storage("\(error)")
         }
-        (files.terms, files.warning) = (FirstKey.terms(in: settings.dataDirectory), warning)
+        files.terms = FirstKey.terms(in: settings.dataDirectory)
         // The replica reports a log that can't be read.
         files.unappliedShutOuts = try? log.unappliedShutOuts()
         return files
@@ -176,7 +179,11 @@ struct ServerFiles: Sendable {
             return try ClusterSecret.load(from: path)
         } catch {
             if case .fileMissing = error { return nil }
-            throw .key("\(error)")
+            guard case .fileDamaged = error else { throw .key("\(error)") }
+            throw .key(
+                "\(error). Each server has the same file, and a server's join token has the key, too. Move the file aside. Then "
+                    + "copy that of another server, or start with a valid join_token_file:\n  \(Words.setAside([path]))"
+            )
         }
     }
 
@@ -210,16 +217,21 @@ struct ServerFiles: Sendable {
     }
 
     private static func certified(
-        _ log: OpenedLog, _ secret: ClusterSecret, _ id: NodeID, _ settings: ServerSettings
+        _ log: OpenedLog, _ secret: ClusterSecret, _ id: NodeID, _ settings: ServerSettings, _ logger: Logger
     ) throws(StartError) -> ServerFiles {
         do throws(CertificatesError) {
             let authority = try CertificateAuthority(secret)
+            let keyDamage: CertificatesError? = try NodeKey.setAsideIfDamaged(in: settings.dataDirectory)
+            let last: (credentials: NodeCredentials?, damage: String?)? = try? NodeCredentials.loadUnlessDamaged(
+                from: settings.dataDirectory)
             let key = try NodeKey.loadOrCreate(in: settings.dataDirectory)
             let identity = try NodeIdentity(
                 clusterID: secret.clusterID, role: .server, name: settings.nodeName, nodeID: id)
-            let last = try? NodeCredentials.load(from: settings.dataDirectory)
             let (credentials, unsaved) = try Self.certify(
-                identity, by: authority, key: key, keyNumber: last?.keyNumber ?? 0, settings)
+                identity, by: authority, key: key, keyNumber: last?.credentials?.keyNumber ?? 0, settings)
+            if let damage = keyDamage?.description ?? last?.damage {
+                logger.warning("\(damage): this server has made itself another certificate")
+            }
             return ServerFiles(log: log, authority: authority, credentials: credentials, nodeID: id, unsaved: unsaved)
         } catch {
             throw .key("\(error)")

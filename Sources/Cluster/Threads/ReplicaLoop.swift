@@ -4,6 +4,7 @@ import NIOCore
 import NIOPosix
 import Protocol
 import Raft
+import RaftRecovery
 import Registry
 import Replica
 import Synchronization
@@ -23,6 +24,8 @@ final class ReplicaLoop: Sendable {
     /// The elections since the start in which this server was a candidate, and those that it won.
     let campaigns = Atomic<UInt64>(0)
     let victories = Atomic<UInt64>(0)
+    /// What the replica held when the thread ended.
+    let lastState: Mutex<HeldState?> = Mutex(nil)
 
     /// True from `start` to the end. Items are accepted only in this time, and each gets a reply.
     var isRunning: Bool { self.running.load(ordering: .acquiring) }
@@ -59,12 +62,15 @@ final class ReplicaLoop: Sendable {
             var state = LoopState(replica: replica)
             PendingRequests.publish(state.replica, to: self.published, watches: self.watches)
             self.run(&state, receivers)
+            let held: HeldState? = HeldState(state.replica)
+            self.lastState.withLock { $0 = held }
         }
     }
 
     /// Restores the state before the first `start`. The thread must have ended.
     func reset() {
         self.published.withLock { $0 = Published(Registry()) }
+        self.lastState.withLock { $0 = nil }
         self.inbox.reopen()
         self.wakeIsDue.store(false, ordering: .releasing)
     }

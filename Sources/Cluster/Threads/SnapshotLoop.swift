@@ -5,6 +5,7 @@ import Raft
 import Registry
 import Replica
 import Storage
+import Synchronization
 import Threads
 import Units
 
@@ -14,6 +15,8 @@ enum SnapshotItem: Sendable {
     case readChunk(peer: NodeID, meta: SnapshotMeta, offset: UInt64, maxBytes: Int)
     case storeChunk(Message.SnapshotChunk, from: NodeID)
     case install(SnapshotMeta, from: NodeID)
+    /// Reads the newest snapshot again.
+    case verify
     case stop
 }
 
@@ -21,6 +24,9 @@ enum SnapshotItem: Sendable {
 final class SnapshotLoop: Sendable {
     let inbox = Inbox<SnapshotItem>(limit: 4096)
     let store: SnapshotStore
+    let watch: SnapshotWatch
+    /// When the last snapshot of this server's own began, and why it has failed.
+    let lastWrite: Mutex<(began: Instant, failure: String?)?> = Mutex(nil)
     private let journal: Journal
     private let logger: Logger
     private let report: @Sendable (ReplicaInput) -> Void
@@ -31,19 +37,23 @@ final class SnapshotLoop: Sendable {
         replaceLog: @escaping @Sendable (SnapshotMeta, @escaping @Sendable (Bool) -> Void) -> Void
     ) {
         self.store = store
+        self.watch = SnapshotWatch(store: store, logger: logger) { report(.rewriteSnapshot) }
         self.journal = journal
         self.logger = logger
         self.report = report
         self.replaceLog = replaceLog
     }
 
-    func start() -> WorkerThread {
+    /// - Parameter loaded: the snapshot from which the server starts.
+    func start(from loaded: SnapshotMeta?) -> WorkerThread {
         WorkerThread(name: "serai-snapshot") {
-            while let items = self.inbox.take(timeout: .seconds(60)) {
+            if let loaded { self.watch.follow(loaded) }
+            while let items = self.inbox.take(timeout: SnapshotWatch.interval) {
                 for item in items {
                     if case .stop = item { return }
                     self.handle(item)
                 }
+                self.watch.readIfDue()
             }
         }
     }
@@ -52,7 +62,9 @@ final class SnapshotLoop: Sendable {
         switch item {
         case .take(let request, let chain): self.take(request, chain: chain)
         case .readChunk(let peer, let meta, let offset, let maxBytes):
-            let chunk = try? self.store.readChunk(meta, offset: offset, maxBytes: maxBytes)
+            let maySend: Bool = self.watch.maySend(meta, from: offset)
+            let chunk = maySend ? try? self.store.readChunk(meta, offset: offset, maxBytes: maxBytes) : nil
+            if chunk?.isLast == true { self.watch.noteLastChunk() }
             self.report(
                 .snapshotChunkRead(
                     peer: peer, meta: meta, offset: offset, data: chunk?.data, checksum: chunk?.checksum ?? 0,
@@ -65,14 +77,16 @@ final class SnapshotLoop: Sendable {
                 self.logger.warning("a snapshot chunk could not be stored", metadata: ["error": "\(error)"])
             }
         case .install(let meta, let from): self.install(meta, from: from)
+        case .verify: self.watch.read()
         case .stop: break
         }
     }
 
     private func take(_ request: SnapshotRequest, chain: [UInt8]) {
+        let started = SystemClock.now()
         do {
-            let started = SystemClock.now()
             self.journal.flush()
+            try self.watch.setDamagedAside(before: request.index)
             let meta = try self.store.write(
                 request.registry, index: request.index, term: request.term, configuration: request.configuration,
                 configurationIndex: request.configurationIndex, chain: chain, journal: self.journal.path)
@@ -82,9 +96,12 @@ final class SnapshotLoop: Sendable {
                     "index": "\(meta.index)", "bytes": "\(meta.totalBytes)",
                     "took": "\(SystemClock.now().since(started))",
                 ])
+            self.watch.follow(meta)
+            self.lastWrite.withLock { $0 = (started, nil) }
             self.report(.snapshotWritten(meta))
         } catch {
             self.logger.error("a snapshot could not be written", metadata: ["error": "\(error)"])
+            self.lastWrite.withLock { $0 = (started, "\(error)") }
             self.report(.snapshotWritten(nil))
         }
     }
@@ -92,6 +109,7 @@ final class SnapshotLoop: Sendable {
     private func install(_ meta: SnapshotMeta, from: NodeID) {
         do {
             let registry = try self.store.finish(meta)
+            self.watch.follow(meta)
             self.journal.replaced(by: self.store.path(of: meta))
             self.replaceLog(meta) { [report] done in
                 report(.snapshotLoaded(meta: meta, registry: done ? registry : nil, from: from))

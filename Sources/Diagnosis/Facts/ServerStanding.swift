@@ -36,6 +36,8 @@ package struct ServerStanding: Sendable, Equatable, Codable {
     package var isQuarantined: Bool = false
     /// What the server found wrong with its files at its start.
     package var damage: String?
+    /// What is wrong with its newest snapshot, until it has written another one.
+    package var damagedSnapshot: String?
     /// The ids of the servers that lacked acknowledged entries in the last `memory`, as this one saw while it led.
     package var rolledBack: [String]?
     package var folder: String = ""
@@ -64,12 +66,26 @@ package struct CallFailure: Error, Sendable, Equatable, Codable {
         case oldKey(role: String)
     }
 
+    /// Something answers at the server's address, but the two can't work together.
+    package enum Mismatch: String, Sendable, Codable {
+        /// The server has missed a replacement of the cluster's key.
+        case oldKey
+        /// By the caller's clock, the server's certificate has expired or is not valid yet.
+        case dates
+        /// The server does not accept the caller's certificate.
+        case distrust
+        /// Another server has the address.
+        case replaced
+    }
+
     package var reason: String
     package var refusal: Refusal?
+    package var mismatch: Mismatch?
     /// True if the machine answers that nothing listens at the port.
     package var isClosed: Bool
 
-    package init(_ reason: String, isClosed: Bool = false) {
+    package init(_ reason: String, isClosed: Bool = false, mismatch: Mismatch? = nil) {
+        self.mismatch = mismatch
         self.reason = reason
         self.isClosed = isClosed
     }

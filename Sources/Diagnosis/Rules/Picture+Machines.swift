@@ -2,7 +2,8 @@
 extension Picture {
     var machineFindings: [Finding] {
         [
-            self.fullDisks, self.failingDisks, self.quarantines, self.repairedDisks, self.rolledBackDisks,
+            self.fullDisks, self.failingDisks, self.quarantines, self.damagedSnapshots, self.repairedDisks,
+            self.rolledBackDisks,
             self.starvation, self.slowDisks,
         ]
         .compactMap { $0 }
@@ -50,6 +51,14 @@ extension Picture {
                 : "Only a leader can restore the log. Bring back a majority of sound servers, or their true files.",
             command: { _ in Words.showLog }
         ) { $0.standing.flatMap { $0.isQuarantined ? $0.damage ?? "confirmed entries are missing" : nil } }
+    }
+
+    private var damagedSnapshots: Finding? {
+        self.finding(
+            "disk-damaged", .critical, "A server has a damaged snapshot, and has not written a new one yet",
+            remedy:
+                "Don't restart it: its memory has the state. It tries again by itself, and its log says what fails.",
+            command: { _ in Words.showLog }, { $0.standing?.damagedSnapshot })
     }
 
     private var repairedDisks: Finding? {
@@ -133,7 +142,7 @@ extension Picture {
                 subjects: wrong.map(\.node),
                 summary: "Clocks differ, so tokens and certificates end at the wrong time: \(Words.examples(details)).",
                 remedy: "Let all machines take their time from NTP.",
-                command: self.command("sudo timedatectl set-ntp true", on: wrong.map(\.node)))
+                command: self.command(Words.setClock, on: wrong.map(\.node)))
         ]
     }
 }

@@ -1,7 +1,7 @@
 // Which servers are there, and whether one of them leads.
 extension Picture {
     var quorumFindings: [Finding] {
-        if let finding = self.refusal(subjects: [self.seen.node]) ?? self.noServer(subjects: [self.seen.node]) {
+        if let finding = self.cutOff(subjects: [self.seen.node]) {
             return [finding]
         }
         guard self.hasLeader else { return [self.noLeader(naming: \.name)] }
@@ -10,8 +10,11 @@ extension Picture {
 
     /// The same without the names of nodes.
     var publicFinding: Finding? {
-        self.refusal(subjects: []) ?? self.noServer(subjects: [])
-            ?? (self.hasLeader ? nil : self.noLeader(naming: \.member.address))
+        self.cutOff(subjects: []) ?? (self.hasLeader ? nil : self.noLeader(naming: \.member.address))
+    }
+
+    private func cutOff(subjects: [String]) -> Finding? {
+        self.refusal(subjects: subjects) ?? self.mismatch(subjects: subjects) ?? self.noServer(subjects: subjects)
     }
 
     private func noServer(subjects: [String]) -> Finding? {
@@ -51,6 +54,8 @@ extension Picture {
                 "An election takes seconds. If this stays, the servers can't call each other, or are too slow.",
                 "serai operator raft list-peers"
             )
+        } else if let recovery = self.adviceToRecover(naming: name) {
+            advice = recovery
         } else if silent.isEmpty {
             advice = ("Mend these disks first.", Words.command(Words.showLog, on: unfit.map(\.host)))
         } else {
@@ -69,6 +74,23 @@ extension Picture {
             command: advice.command)
     }
 
+    /// Nil while enough servers can still get their vote back. Only a leader can heal a log or replace a server.
+    private func adviceToRecover(naming name: (Server) -> String) -> (remedy: String, command: String)? {
+        let left: [Server] = self.voters.filter {
+            $0.standing?.isQuarantined != true && $0.failure?.mismatch != .replaced
+        }
+        let sound: [Server] = left.filter { $0.standing != nil }
+        guard left.count <= self.voters.count / 2,
+            let best = sound.max(by: { $0.standing?.applied ?? 0 < $1.standing?.applied ?? 0 }),
+            let folder = best.standing?.folder
+        else { return nil }
+        return (
+            "Too many servers have lost their logs, so no election can succeed. Unless you have their true files, go on with "
+                + "\(name(best)). The command changes nothing: it shows what may be lost, and the next step.",
+            Words.command("sudo serai operator raft recover -data-dir \(Words.quoted(folder))", on: [best.host])
+        )
+    }
+
     private func silence(of servers: [Server], naming name: (Server) -> String) -> String {
         let reasons: [String] = servers.compactMap(\.failure?.reason).unique
         return Words.list(servers.map(name), "does", "do") + " not answer"
@@ -80,15 +102,18 @@ extension Picture {
         guard let first = silent.first else { return nil }
         let spare: Int = self.voters.count(where: \.isAlive) - (self.voters.count / 2 + 1)
         let isClosed: Bool = silent.allSatisfy { $0.failure?.isClosed == true }
-        let remedy: String =
-            isClosed ? "Start Serai there." : "Check the machine and its network. If Serai hangs, restart it."
+        let advice: (remedy: String, command: String) =
+            self.advice(forMismatchOf: silent) ?? (
+                isClosed ? "Start Serai there." : "Check the machine and its network. If Serai hangs, restart it.",
+                Words.command(isClosed ? Words.start : Words.restart, on: silent.map(\.host))
+            )
         return Finding(
             "server-unreachable", .warning, subjects: silent.map(\.name),
             summary: "\(silent.count == 1 ? "The server" : "The servers") \(self.silence(of: silent, naming: \.name)). "
                 + (spare > 0 ? "\(spare) more may fail." : "If one more fails, the cluster loses its quorum."),
             remedy:
-                "\(remedy) If \(first.name) is gone for good: serai operator raft remove-peer -id \(first.member.id)",
-            command: Words.command(isClosed ? Words.start : Words.restart, on: silent.map(\.host)))
+                "\(advice.remedy) If \(first.name) is gone for good: serai operator raft remove-peer -id \(first.member.id)",
+            command: advice.command)
     }
 
     /// One server is a choice if its configuration says so.

@@ -15,6 +15,48 @@ extension Picture {
             command: advice.command)
     }
 
+    /// All other servers answer the asked node, and their certificates don't fit its own.
+    func mismatch(subjects: [String]) -> Finding? {
+        let failed: [(address: String, failure: CallFailure)] = self.failedCalls
+        let mismatches: [CallFailure.Mismatch] = failed.compactMap(\.failure.mismatch)
+        guard let first = mismatches.first, !self.hasLeader,
+            mismatches.count == self.seen.outcomes.count(where: { $0.key != "" })
+        else { return nil }
+        let (node, reason): (String, String) = (subjects.first ?? "this node", failed[0].failure.reason)
+        if first == .oldKey {
+            return Finding(
+                "node-refused", .critical, subjects: subjects,
+                summary: "The servers run, but have an older key of the cluster than \(node).",
+                remedy:
+                    "Make a join token from the newest cluster.key, put it into the join_token_file of each server, and "
+                    + "restart them.",
+                command: "serai cluster token -role server -key cluster.key")
+        }
+        return Finding(
+            "node-refused", .critical, subjects: subjects,
+            summary: "The servers run, but they and \(node) don't accept each other's certificates (\(reason)).",
+            remedy: "A wrong clock is the likely cause. Let all machines take their time from NTP, and begin here. "
+                + "The nodes then go on by themselves.",
+            command: Words.setClock)
+    }
+
+    /// The advice for servers that run, but whose certificates the others don't accept.
+    func advice(forMismatchOf servers: [Server]) -> (remedy: String, command: String)? {
+        switch servers.first?.failure?.mismatch {
+        case .oldKey:
+            (
+                "It runs, but has missed a new key of the cluster. Make a join token, put it into its join_token_file, and "
+                    + "restart it. Keep its data directory.", "serai cluster token -role server"
+            )
+        case .dates, .distrust:
+            (
+                "It runs, and its clock is probably wrong. Let it take its time from NTP.",
+                Words.command(Words.setClock, on: servers.map(\.host))
+            )
+        case .replaced, nil: nil
+        }
+    }
+
     /// Servers with a replaced key may have elected a leader among themselves.
     private var isCutOffByKey: Bool { self.failedCalls.contains { $0.failure.refusal == .oldKey(role: "server") } }
 

@@ -16,6 +16,15 @@ struct CachedLeaf: Codable, Sendable {
     /// The number of seconds from issue to expiry.
     var life: Int64
     var renewAt: UnixSeconds
+
+    /// True if the leaf has begun, and more than this share of its life is left.
+    func isValid(at time: UnixSeconds, leaving share: Double = 0) -> Bool {
+        self.leaf.notBefore <= time
+            && time < self.leaf.notAfter.adding(seconds: -Int64(Double(min(max(0, self.life), 1 << 40)) * share))
+    }
+
+    /// `renewAt` is wrong if a clock was wrong when the leaf came, so the leaf's own dates count, too.
+    func isDueByDates(at time: UnixSeconds) -> Bool { !self.isValid(at: time, leaving: 0.25) }
 }
 
 extension MeshCertificateManager {

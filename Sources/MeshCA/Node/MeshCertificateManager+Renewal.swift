@@ -64,6 +64,13 @@ extension MeshCertificateManager {
     }
 
     private func take(_ cached: CachedLeaf, for name: String) {
+        let time: UnixSeconds = self.clock()
+        if !cached.isValid(at: time), self.entries[name]?.cached?.isValid(at: time, leaving: 0.05) == true {
+            let text: String = "the new one is not valid now: check the clocks of this machine and of the servers"
+            return self.fail(name, .refused(status: 503, text: text))
+        }
+        // While the clocks differ, each new leaf is due at once.
+        if cached.isDueByDates(at: time) { self.entries[name]?.nextAttempt = self.surroundings.now() + .seconds(20) }
         if self.warnings.removeValue(forKey: name) != nil {
             self.logger.info("a service has a new mesh certificate again", metadata: ["service": "\(name)"])
         }
@@ -217,5 +224,5 @@ extension MeshCertificateManager {
 extension MeshCertificateManager.Entry {
     /// An entry without a leaf is always due.
     var renewAt: UnixSeconds { self.cached?.renewAt ?? UnixSeconds(.min) }
-    func isDue(at time: UnixSeconds) -> Bool { self.renewAt <= time }
+    func isDue(at time: UnixSeconds) -> Bool { self.renewAt <= time || self.cached?.isDueByDates(at: time) == true }
 }

@@ -175,6 +175,7 @@ public final class MeshAuthorityService: Sendable {
     @discardableResult
     public func found() async throws(ClusterError) -> Document {
         if self.awaitsVault { return try await self.foundByLeader() }
+        if self.isMissing { try await self.cluster.compareClocks().demandOwn() }
         return try await self.change { authority, _ throws(CertificatesError) in
             authority == nil ? try self.make() : nil
         }
@@ -216,6 +217,7 @@ public final class MeshAuthorityService: Sendable {
         _ settings: MeshAuthoritySettings, _ material: MeshAuthorityMaterial, written: [UInt8]?,
         withoutCrossSigning: Bool
     ) async throws(ClusterError) {
+        try await self.cluster.compareClocks().demandAgreement()
         if !self.awaitsVault { try await self.found() }
         let now = self.clock()
         try await self.change { authority, index throws(CertificatesError) in
@@ -301,6 +303,7 @@ public final class MeshAuthorityService: Sendable {
     /// Runs until cancelled.
     public func run() async {
         var lastWarning: Instant?
+        var lastFailure: ClusterError?
         while !Task.isCancelled {
             let registry = self.cluster.currentView?.registry
             let isThere = registry?.document(MeshAuthorityState.kind, MeshAuthorityState.name).value != nil
@@ -309,8 +312,11 @@ public final class MeshAuthorityService: Sendable {
             guard self.leads(), let registry, registry.hasDocuments else { continue }
             do throws(ClusterError) {
                 try await self.maintain()
+                lastFailure = nil
             } catch {
-                self.logger.warning("the mesh's CA could not be checked", metadata: ["reason": "\(error)"])
+                if error != exchange(&lastFailure, with: error) {
+                    self.logger.warning("the mesh's CA could not be checked", metadata: ["reason": "\(error)"])
+                }
             }
             self.warn(&lastWarning)
         }
@@ -320,6 +326,10 @@ public final class MeshAuthorityService: Sendable {
     package func maintain() async throws(ClusterError) {
         if self.awaitsVault, self.isMissing { return }
         let now = self.clock()
+        if var trial = self.current, (try? trial.maintain(at: 0, now: now))?.isEmpty == true { return }
+        try await self.cluster.compareClocks().demandOwn()
+        // The clock may have been set right during the comparison.
+        if (self.clock().rawValue - now.rawValue).magnitude > 60 { return }
         try await self.change { authority, index throws(CertificatesError) in
             guard var authority else { return try self.make() }
             do throws(CertificatesError) {

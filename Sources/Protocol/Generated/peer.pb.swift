@@ -147,6 +147,9 @@ public nonisolated struct PeerHello: Sendable {
   /// of a server's state, by the log's time; 0 = unknown
   public var historyBeganNs: UInt64 = 0
 
+  /// a RefusalCode for `refusal`; older versions send none
+  public var refusalCode: UInt32 = 0
+
   public var unknownFields = SwiftProtobuf.UnknownStorage()
 
   public init() {}
@@ -1642,6 +1645,9 @@ public nonisolated struct PeerStatusAnswer: Sendable {
   /// its folder whose disk has no room; empty: it has
   public var fullDisk: String = String()
 
+  /// its clock; older versions send none
+  public var wallTimeNs: UInt64 = 0
+
   public var unknownFields = SwiftProtobuf.UnknownStorage()
 
   public init() {}
@@ -1947,7 +1953,7 @@ nonisolated extension PeerFrame: SwiftProtobuf.Message, SwiftProtobuf._MessageIm
 
 nonisolated extension PeerHello: SwiftProtobuf.Message, SwiftProtobuf._MessageImplementationBase, SwiftProtobuf._ProtoNameProviding {
   public static let protoMessageName: String = _protobuf_package + ".Hello"
-  public static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{1}version\0\u{3}feature_level\0\u{3}cluster_id\0\u{3}node_id\0\u{1}name\0\u{1}role\0\u{3}rpc_address\0\u{1}refusal\0\u{1}datacenter\0\u{2})generation\0\u{3}follows_generation\0\u{3}history_began_ns\0")
+  public static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{1}version\0\u{3}feature_level\0\u{3}cluster_id\0\u{3}node_id\0\u{1}name\0\u{1}role\0\u{3}rpc_address\0\u{1}refusal\0\u{1}datacenter\0\u{2})generation\0\u{3}follows_generation\0\u{3}history_began_ns\0\u{3}refusal_code\0")
 
   public mutating func decodeMessage<D: SwiftProtobuf.Decoder>(decoder: inout D) throws {
     while let fieldNumber = try decoder.nextFieldNumber() {
@@ -1967,6 +1973,7 @@ nonisolated extension PeerHello: SwiftProtobuf.Message, SwiftProtobuf._MessageIm
       case 50: try { try decoder.decodeSingularMessageField(value: &self._generation) }()
       case 51: try { try decoder.decodeSingularBoolField(value: &self.followsGeneration) }()
       case 52: try { try decoder.decodeSingularUInt64Field(value: &self.historyBeganNs) }()
+      case 53: try { try decoder.decodeSingularUInt32Field(value: &self.refusalCode) }()
       default: break
       }
     }
@@ -2013,6 +2020,9 @@ nonisolated extension PeerHello: SwiftProtobuf.Message, SwiftProtobuf._MessageIm
     if self.historyBeganNs != 0 {
       try visitor.visitSingularUInt64Field(value: self.historyBeganNs, fieldNumber: 52)
     }
+    if self.refusalCode != 0 {
+      try visitor.visitSingularUInt32Field(value: self.refusalCode, fieldNumber: 53)
+    }
     try unknownFields.traverse(visitor: &visitor)
   }
 
@@ -2029,6 +2039,7 @@ nonisolated extension PeerHello: SwiftProtobuf.Message, SwiftProtobuf._MessageIm
     if lhs._generation != rhs._generation {return false}
     if lhs.followsGeneration != rhs.followsGeneration {return false}
     if lhs.historyBeganNs != rhs.historyBeganNs {return false}
+    if lhs.refusalCode != rhs.refusalCode {return false}
     if lhs.unknownFields != rhs.unknownFields {return false}
     return true
   }
@@ -4944,7 +4955,7 @@ nonisolated extension PeerStatus: SwiftProtobuf.Message, SwiftProtobuf._MessageI
 
 nonisolated extension PeerStatusAnswer: SwiftProtobuf.Message, SwiftProtobuf._MessageImplementationBase, SwiftProtobuf._ProtoNameProviding {
   public static let protoMessageName: String = _protobuf_package + ".StatusAnswer"
-  public static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{3}leader_address\0\u{1}peers\0\u{1}leader\0\u{1}coordinate\0\u{3}full_disk\0")
+  public static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{3}leader_address\0\u{1}peers\0\u{1}leader\0\u{1}coordinate\0\u{3}full_disk\0\u{3}wall_time_ns\0")
 
   public mutating func decodeMessage<D: SwiftProtobuf.Decoder>(decoder: inout D) throws {
     while let fieldNumber = try decoder.nextFieldNumber() {
@@ -4957,6 +4968,7 @@ nonisolated extension PeerStatusAnswer: SwiftProtobuf.Message, SwiftProtobuf._Me
       case 3: try { try decoder.decodeSingularUInt64Field(value: &self.leader) }()
       case 4: try { try decoder.decodeSingularMessageField(value: &self._coordinate) }()
       case 5: try { try decoder.decodeSingularStringField(value: &self.fullDisk) }()
+      case 6: try { try decoder.decodeSingularUInt64Field(value: &self.wallTimeNs) }()
       default: break
       }
     }
@@ -4982,6 +4994,9 @@ nonisolated extension PeerStatusAnswer: SwiftProtobuf.Message, SwiftProtobuf._Me
     if !self.fullDisk.isEmpty {
       try visitor.visitSingularStringField(value: self.fullDisk, fieldNumber: 5)
     }
+    if self.wallTimeNs != 0 {
+      try visitor.visitSingularUInt64Field(value: self.wallTimeNs, fieldNumber: 6)
+    }
     try unknownFields.traverse(visitor: &visitor)
   }
 
@@ -4991,6 +5006,7 @@ nonisolated extension PeerStatusAnswer: SwiftProtobuf.Message, SwiftProtobuf._Me
     if lhs.leader != rhs.leader {return false}
     if lhs._coordinate != rhs._coordinate {return false}
     if lhs.fullDisk != rhs.fullDisk {return false}
+    if lhs.wallTimeNs != rhs.wallTimeNs {return false}
     if lhs.unknownFields != rhs.unknownFields {return false}
     return true
   }

@@ -20,16 +20,26 @@ enum ServerFolder {
     /// Accepts the data directory or the folder of the log itself.
     static func log(_ directory: String) -> String {
         let inside = directory + "/raft"
-        return FileManager.default.fileExists(atPath: inside + "/raft.db") ? inside : directory
+        return self.hasLog(inside) ? inside : directory
+    }
+
+    /// Each of the two files shows a log, even if the other one is lost.
+    static func hasLog(_ folder: String) -> Bool {
+        ["raft.db", "promise"].contains { FileManager.default.fileExists(atPath: "\(folder)/\($0)") }
     }
 
     static func snapshots(_ directory: String) -> String { self.log(directory) + "/snapshots" }
 
     /// Opens a copy of the log for reading and removes the copy afterwards.
     static func withLog<Result>(_ directory: String, _ body: (LogInspector) throws -> Result) throws -> Result {
+        try self.withScratch { try body(try LogInspector(directory: self.log(directory), scratch: $0)) }
+    }
+
+    /// `body` gets the path for a folder, which is removed afterwards.
+    static func withScratch<Result>(_ body: (String) throws -> Result) throws -> Result {
         let scratch = FileManager.default.temporaryDirectory.appendingPathComponent("serai-debug-" + UUID().uuidString)
         defer { try? FileManager.default.removeItem(at: scratch) }
-        return try body(try LogInspector(directory: self.log(directory), scratch: scratch.path))
+        return try body(scratch.path)
     }
 }
 

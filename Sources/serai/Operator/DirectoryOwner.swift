@@ -1,5 +1,6 @@
 import FoundationEssentials
 import Glibc
+import RaftRecovery
 import Storage
 import Terminal
 
@@ -36,6 +37,12 @@ struct DirectoryOwner {
         (self.user, self.group) = (status.st_uid, status.st_gid)
     }
 
+    /// The folders of the logs from before recoveries.
+    private var copies: [String] {
+        ((try? PosixFileSystem().list(self.directory)) ?? []).filter { $0.hasPrefix(LogCopy.namePrefix) }
+            .flatMap { ["\(self.directory)/\($0)", "\(self.directory)/\($0)/snapshots"] }
+    }
+
     private static func exists(_ path: String) -> Bool {
         var status = stat()
         return stat(path, &status) == 0
@@ -64,10 +71,11 @@ struct DirectoryOwner {
 
     /// Gives the new files to the owner afterwards.
     private func actingAsRoot<Value>(_ body: () async throws -> Value) async throws -> Value {
-        try self.refuseLinks(in: self.folders[...], alsoFolders: true)
+        try self.refuseLinks(in: (self.folders + self.copies)[...], alsoFolders: true)
         defer {
-            for (path, status) in Self.entries(in: self.folders[...])
-            where status.st_uid == 0 && (status.st_nlink == 1 || self.folders.contains(path)) {
+            let folders: [String] = self.folders + self.copies
+            for (path, status) in Self.entries(in: folders[...])
+            where status.st_uid == 0 && (status.st_nlink == 1 || folders.contains(path)) {
                 lchown(path, self.user, self.group)
             }
         }

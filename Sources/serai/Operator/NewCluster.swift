@@ -9,8 +9,9 @@ import Units
 enum NewCluster {
     /// The order matters if the process crashes in between: without the key, the server refuses to start, and the
     /// command can be run again.
-    /// - Returns: the id of the cluster.
-    static func make(in directory: String, from chosen: Survivor) throws -> String {
+    /// - Returns: the id of the cluster, and the path of the log from before.
+    static func make(in directory: String, from chosen: Survivor) throws -> (id: String, copy: String) {
+        let copy: String = try LogCopy(in: directory).make()
         let secret = ClusterSecret.generate()
         let path = ServerFolder.log(directory)
         let log = try LogStorage(directory: path)
@@ -33,6 +34,6 @@ enum NewCluster {
             try FileManager.default.moveItem(atPath: keyPath, toPath: "\(keyPath).of-\(chosen.cluster)")
         }
         try secret.save(to: keyPath)
-        return secret.clusterID
+        return (secret.clusterID, copy)
     }
 }

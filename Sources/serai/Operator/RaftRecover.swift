@@ -28,7 +28,9 @@ struct RaftRecover: AsyncParsableCommand {
     @Flag(name: .customLong("confirm"), help: "Recover if no acknowledged write can be lost.") var confirm = false
     @Flag(name: .customLong("allow-data-loss"), help: "Recover even if acknowledged writes may be lost.")
     var allowDataLoss = false
-    @Flag(name: .customLong("force"), help: "Use -data-dir even if another server has a longer log, or refuses it.")
+    @Flag(
+        name: .customLong("force"),
+        help: "Use -data-dir even if another server has a longer log or refuses it, or its snapshot is damaged.")
     var force = false
     @Flag(
         name: .customLong("new-cluster"),
@@ -48,18 +50,18 @@ struct RaftRecover: AsyncParsableCommand {
             throw CommandFailure(
                 "Error! \(plan.risks.joined(separator: "\n"))\nTo accept this loss, use -allow-data-loss.")
         } else if self.newCluster {
-            let id = try await RemainingServer.working(in: self.directory) {
+            let made: (id: String, copy: String) = try await RemainingServer.working(in: self.directory) {
                 try NewCluster.make(in: self.directory, from: plan.chosen)
             }
-            report.noteNewCluster(id)
+            report.noteNewCluster(made.id, copy: made.copy)
         } else {
             if server.isRunning, self.format == .pretty { Output.line("\nThe server recovers and starts again.") }
-            let kept = try await server.recover(inviting: plan.answering.map(\.id))
+            let done: (kept: UInt64, copy: String?) = try await server.recover(inviting: plan.answering.map(\.id))
             if server.isRunning, await !server.leads() {
                 throw CommandFailure(
                     "Error! \(self.directory) is recovered, but its server does not lead: read its log")
             }
-            report.noteRecovered(keeping: kept)
+            report.noteRecovered(keeping: done.kept, copy: done.copy)
         }
         Output.line(self.format == .json ? try JSONText.of(report) : report.text)
     }
@@ -123,8 +125,8 @@ struct RaftRecover: AsyncParsableCommand {
                 """
                 Error! Other servers run and refuse this one: \
                 \(refusing.map { "\($0.name) at \($0.address)" }.joined(separator: ", ")). Nothing was changed.
-                This server may have been shut out, or may have missed a replacement of the cluster's key. Its log says why \
-                while it runs. If the others have no leader, recover one of them. To give up all that they hold, stop them, \
+                This server may have been shut out, may have missed a replacement of the cluster's key, or a clock may be \
+                wrong. Its log says why while it runs. If the others have no leader, recover one of them. To give up all that they hold, stop them, \
                 and run this command again. If you can't stop them, use -force.
                 """)
         }
@@ -141,6 +143,19 @@ struct RaftRecover: AsyncParsableCommand {
                 """
                 Error! \(names.joined(separator: ", ")) are a majority. They elect a leader when all of them run, and nothing \
                 is lost. Nothing was changed. If they find no leader, their logs say why.
+                """)
+        }
+        if chosen.members.isEmpty {
+            throw CommandFailure(
+                "Error! Nothing of the log in \(self.directory) can be used. Nothing was changed. Recover another server, or "
+                    + "restore a backup into new ones.")
+        }
+        if let lost = chosen.lostWithSnapshot, !self.force {
+            throw CommandFailure(
+                """
+                Error! The newest snapshot in \(self.directory) is missing or damaged. This server had the entries up to \(lost), \
+                but only those up to \(chosen.lastIndex) can be kept. Nothing was changed.
+                Recover another server, or restore a backup into new ones. To go on with the older state, add -force.
                 """)
         }
         guard let better = plan.better, !self.force else { return }
@@ -190,6 +205,8 @@ struct RaftRejoin: AsyncParsableCommand {
             \(server.isRunning ? "The server joins the cluster now." : "Start the server: it joins the cluster.") \
             serai operator raft list-peers shows when it votes.
             Its old log is in \(path). Remove that folder when you no longer need it.
+            To go back, first undo the recovery. Then stop this server, and run:
+              \(RecoveryReport.wayBack(to: path, in: self.directory))
             """)
     }
 }

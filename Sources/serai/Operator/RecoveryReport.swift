@@ -1,3 +1,4 @@
+import Diagnosis
 import RaftRecovery
 
 /// What `raft recover` prints.
@@ -26,6 +27,9 @@ struct RecoveryReport: Encodable {
     private var isChanged = false
     /// The command that does it, if nothing was changed.
     private var command: String?
+    /// The log from before, and the command that brings it back.
+    private var oldLog: String?
+    private var wayBack: String?
     private(set) var text = ""
 
     enum CodingKeys: String, CodingKey {
@@ -34,6 +38,8 @@ struct RecoveryReport: Encodable {
         case cluster = "Cluster"
         case isChanged = "Recovered"
         case command = "Command"
+        case oldLog = "OldLog"
+        case wayBack = "WayBack"
     }
 
     init(_ plan: RecoveryPlan, _ server: RemainingServer) {
@@ -46,7 +52,26 @@ struct RecoveryReport: Encodable {
                 name: $0.name, place: $0.place, lastTerm: $0.lastTerm, lastEntry: $0.lastIndex,
                 state: $0.damage ?? "whole")
         }
-        if let unasked = server.unasked { self.text = "\n" + unasked }
+    }
+
+    /// A line for a shell that puts an earlier log in the place of the present one, which it keeps.
+    static func wayBack(to log: String, in directory: String) -> String {
+        let (present, old): (String, String) = (Words.quoted("\(directory)/raft"), Words.quoted(log))
+        let generation: String = Words.quoted("\(directory)/generation")
+        // After `rejoin`, a server has no log until it starts.
+        let aside: String = "mv -T --backup=numbered \(present) \(Words.quoted(log + ".undone"))"
+        return "test -d \(old) && mkdir -p \(present) && \(aside) && mv -T \(old) \(present) && rm -f \(generation)"
+    }
+
+    private mutating func noteWayBack(to copy: String, then more: String = "", after steps: String) {
+        let command: String = Self.wayBack(to: copy, in: self.plan.chosen.place) + more
+        (self.oldLog, self.wayBack) = (copy, command)
+        self.text += """
+
+            The log from before is in \(copy). Remove that folder when you no longer need it.
+            To go back to it and give up all later writes, \(steps)
+              \(command)
+            """
     }
 
     var table: [[String]] {
@@ -64,7 +89,7 @@ struct RecoveryReport: Encodable {
             """
     }
 
-    mutating func noteRecovered(keeping kept: UInt64) {
+    mutating func noteRecovered(keeping kept: UInt64, copy: String?) {
         self.isChanged = true
         let directory = self.plan.chosen.place
         var steps: [String] = self.isRunning ? [] : ["Start this server, with its configuration as it is."]
@@ -94,9 +119,15 @@ struct RecoveryReport: Encodable {
             Next:
             \(steps.map { "  " + $0 }.joined(separator: "\n"))
             """
+        guard let copy else { return }
+        self.noteWayBack(
+            to: copy,
+            after: "stop all nodes, and remove DATA/generation on each. Leave new servers off.\n"
+                + "Run this line here, and with DATA/raft.left-ID in place of the old log on each server that has joined again:"
+        )
     }
 
-    mutating func noteNewCluster(_ id: String) {
+    mutating func noteNewCluster(_ id: String, copy: String) {
         (self.isChanged, self.cluster) = (true, id)
         let directory = self.plan.chosen.place
         self.text += """
@@ -108,5 +139,8 @@ struct RecoveryReport: Encodable {
               serai cluster token -role agent -key \(directory)/cluster.key    for each client agent
             The other servers and the agents join with empty data directories. Tokens of the old cluster are no longer valid.
             """
+        let key: String = "\(directory)/cluster.key"
+        let keys: String = " && mv -b \(Words.quoted("\(key).of-\(self.plan.chosen.cluster)")) \(Words.quoted(key))"
+        self.noteWayBack(to: copy, then: keys, after: "stop this server, and run:")
     }
 }

@@ -16,8 +16,6 @@ struct RemainingServer {
     var situation: Situation
     /// Nil if the server is stopped.
     private(set) var ticket: UInt64?
-    /// Why the other servers could not be asked.
-    private(set) var unasked: String?
 
     var isRunning: Bool { self.ticket != nil }
 
@@ -38,26 +36,25 @@ struct RemainingServer {
                 guard case .situation(var situation, let ticket) = answer else { throw Self.failure(answer) }
                 situation.own?.place = directory
                 return RemainingServer(directory: directory, situation: situation, ticket: ticket)
-            } catch StorageError.invalid(let text) where text.hasPrefix("there is no raft.db") {
-                throw CommandFailure(
-                    "Error! \(directory): \(text). Name the data_dir of a server: client agents have no log.")
             } catch let error as StorageError {
                 throw CommandFailure("Error! \(directory): \(error)")
             }
         }
     }
 
-    /// - Returns: the last entry that is kept.
-    func recover(inviting invited: [UInt64]) async throws -> UInt64 {
+    /// - Returns: the last entry that is kept, and the path of the log from before. Older servers keep none.
+    func recover(inviting invited: [UInt64]) async throws -> (kept: UInt64, copy: String?) {
         try await Self.working(in: self.directory) {
             guard let ticket else {
-                return try RecoveryStep(in: self.directory).run(
-                    as: try self.credentials(), inviting: invited.map { NodeID($0) }, now: SystemClock.wallTime()
-                ).rawValue
+                let done: (kept: LogIndex, copy: String) = try RecoveryStep(in: self.directory).run(
+                    as: try self.credentials(), inviting: invited.map { NodeID($0) }, now: SystemClock.wallTime(),
+                    keeping: LogIndex(self.situation.own?.lastIndex ?? 0))
+                return (done.kept.rawValue, done.copy)
             }
             let answer = try await Self.ask(.recover(ticket: ticket, invited: invited), in: self.directory)
-            guard case .recovered(let kept) = answer else { throw Self.failure(answer) }
-            return kept
+            guard case .recovered(let kept, let copy) = answer else { throw Self.failure(answer) }
+            // A server in a container knows its data directory by another path.
+            return (kept, copy?.split(separator: "/").last.map { "\(self.directory)/\($0)" })
         }
     }
 
@@ -140,6 +137,13 @@ struct RemainingServer {
         return credentials
     }
 
+    /// A certificate that is valid now, in memory only. With the stored one, the others may refuse, which still shows that they run.
+    private func renewed(_ stored: NodeCredentials) -> NodeCredentials {
+        if (try? stored.checkDates(at: .now())) != nil { return stored }
+        let secret: ClusterSecret? = try? ClusterSecret.load(from: "\(self.directory)/\(ClusterSecret.fileName)")
+        return secret.flatMap { try? CertificateAuthority($0).issue(stored.identity, key: stored.key) } ?? stored
+    }
+
     /// Calls the other servers in the name of this one.
     private mutating func askOthers() async throws {
         guard let own = self.situation.own else { return }
@@ -147,62 +151,34 @@ struct RemainingServer {
         let generations = GenerationGate(
             own: try files.read(.log, of: own.cluster), newest: try files.read(.newest, of: own.cluster), follows: false
         )
-        if credentials.expiry < .now() {
-            self.unasked = "The other servers were not asked, because the certificate of this one has expired."
-        } else {
-            let pool = try PeerPool(
-                security: try TransportSecurity(credentials),
-                local: LocalPeer(featureLevel: Server.featureLevel, generations: generations),
-                group: MultiThreadedEventLoopGroup.singleton,
-                logger: Logger(label: "") { _ in SwiftLogNoOpLogHandler() })
-            defer { pool.shutdown() }
-            let addresses = own.members.filter { $0.id != own.id }.map(\.address)
-            let former = generations.own?.former.map(\.address) ?? []
-            self.situation.survey = await Survey(of: addresses + former, through: pool)
-        }
+        let pool = try PeerPool(
+            security: try TransportSecurity(self.renewed(credentials)),
+            local: LocalPeer(featureLevel: Server.featureLevel, generations: generations),
+            group: MultiThreadedEventLoopGroup.singleton,
+            logger: Logger(label: "") { _ in SwiftLogNoOpLogHandler() })
+        defer { pool.shutdown() }
+        let addresses = own.members.filter { $0.id != own.id }.map(\.address)
+        let former = generations.own?.former.map(\.address) ?? []
+        self.situation.survey = await Survey(of: addresses + former, through: pool)
         self.successor = generations.successor
         self.situation.successor = self.successor?.description
     }
 
     private static func read(_ directory: String) throws -> Survivor {
-        let (summary, last, configurations) = try ServerFolder.withLog(directory) { log in
-            let summary = try log.summary()
-            let tail = try log.entries(from: summary.lastIndex, to: summary.lastIndex, limit: 1)
-            return (summary, tail.last, try Self.configurations(log, summary))
+        let log: String = ServerFolder.log(directory)
+        // This throws if the folder can't be read.
+        _ = try PosixFileSystem().size("\(log)/raft.db")
+        guard ServerFolder.hasLog(log) else {
+            throw CommandFailure(
+                "Error! There is no raft.db in \(directory). Name the data_dir of a server: client agents have no log.")
         }
-        let snapshots = ServerFolder.snapshots(directory)
-        let newest =
-            try PosixFileSystem().size(snapshots) != nil
-            ? SnapshotInspector.summaries(SnapshotStore(directory: snapshots)).first { $0.flaw == nil }?.meta : nil
-        // A snapshot beyond the end of the log replaces it at the next start.
-        let isReplaced = newest?.index ?? .zero > summary.lastIndex
-        guard let configuration = (isReplaced ? nil : configurations.last) ?? newest?.configuration else {
+        let (found, identity) = try ServerFolder.withScratch { try LogStorage.rehearseStart(in: log, scratch: $0) }
+        guard found.restored.newestConfiguration != nil || found.restored.quarantinedUntil != nil else {
             throw CommandFailure("Error! \(directory) contains no list of servers: it was never part of a cluster")
         }
-        guard let identity = summary.identity, let id = NodeID(uuid: identity.node) else {
+        guard let identity, let id = NodeID(uuid: identity.node) else {
             throw CommandFailure("Error! \(directory) does not contain the id of its server")
         }
-        return Survivor(
-            id: id, place: directory, cluster: identity.cluster, configuration: configuration,
-            lastTerm: (isReplaced ? nil : last?.term) ?? newest?.term ?? .zero,
-            lastIndex: max(summary.lastIndex, newest?.index ?? .zero),
-            damage: summary.findings.first
-                ?? summary.quarantinedUntil.map { "it lost entries before and has not caught up (entry \($0))" })
-    }
-
-    private static func configurations(
-        _ log: LogInspector, _ summary: LogInspector.Summary
-    ) throws(StorageError) -> [Configuration] {
-        var found: [Configuration] = []
-        var next = summary.firstIndex
-        while next <= summary.lastIndex {
-            let page = try log.entries(from: next, to: summary.lastIndex, limit: 4096)
-            guard let last = page.last else { break }
-            for entry in page {
-                if case .configuration(let configuration) = entry.payload { found.append(configuration) }
-            }
-            next = last.index.next
-        }
-        return found
+        return Survivor(found, id: id, place: directory, cluster: identity.cluster)
     }
 }

@@ -31,10 +31,13 @@ struct SnapshotRestore: AsyncParsableCommand {
         var result: String
         var isRestored: Bool
         var preview: RestorePreview?
+        /// `SERVER:PATH` of a backup of the state from before.
+        var formerState: String?
         enum CodingKeys: String, CodingKey {
             case result = "Result"
             case isRestored = "Restored"
             case preview = "Preview"
+            case formerState = "FormerState"
         }
     }
 
@@ -59,7 +62,13 @@ struct SnapshotRestore: AsyncParsableCommand {
         }
         Progress.note("Restoring \(backup.size / 1024) KiB")
         let answer = try await self.send(backup, .PUT, "/v1/snapshot", client, then: "The servers replicate the backup")
-        try self.show(Document(result: "Restored snapshot", isRestored: true, preview: preview))
+        let former: String? = answer.headers["x-serai-former-state"].map { PercentEncoding.decoded($0) }
+        try self.show(Document(result: "Restored snapshot", isRestored: true, preview: preview, formerState: former))
+        if let former, preview?.changesNothing != true {
+            Output.error(
+                "The state from before is kept in \(former), until the third restore after this one. To go back, restore that file."
+            )
+        }
         // The agent's hints go to standard error, because programs compare standard output.
         if !answer.text.isEmpty { Output.error(answer.text) }
     }

@@ -2,12 +2,11 @@
 # root: it mounts small disks
 """`serai doctor` when disks and clocks fail."""
 
-import struct
-
 import doctor
 import pytest
 from disks import fill, mount_small_disk
-from harness import PRODUCTION, SERAI, Cluster, Node
+from harness import PRODUCTION, Cluster, Node
+from machines import equip, followers, set_clock
 
 # Each request checks the certificate that the node has now.
 Node.keeps_connections = False
@@ -15,13 +14,9 @@ Node.keeps_connections = False
 
 @pytest.fixture(scope="module")
 def cluster(tmp_path_factory):
-    made = Cluster(tmp_path_factory.mktemp("machines"), PRODUCTION.sized(servers=3, agents=1))
-    libraries = f"LD_PRELOAD={doctor.shim('sync', made.folder)} {doctor.shim('clock', made.folder)}"
+    made = equip(Cluster(tmp_path_factory.mktemp("machines"), PRODUCTION.sized(servers=3, agents=1)))
     for node in made.nodes:
         mount_small_disk(node.data, "128M")
-        (node.folder / "clock").write_bytes(bytes(8))
-        controls = [f"SYNC_CONTROL={node.folder}/sync", f"CLOCK_CONTROL={node.folder}/clock"]
-        node.program = ["env", libraries, *controls, SERAI]
     with made:
         yield made
 
@@ -31,17 +26,8 @@ def reader(cluster):
     return cluster.token('operator = "read"')
 
 
-def set_clock(node, seconds):
-    with (node.folder / "clock").open("r+b") as file:
-        file.write(struct.pack("q", seconds))
-
-
-def follower(cluster):
-    return next(server for server in cluster.servers if server is not cluster.leader())
-
-
 def test_slow_syncs_of_an_idle_server(cluster, reader):
-    slow = follower(cluster)
+    slow = followers(cluster)[0]
     (slow.folder / "sync").write_text("300")
     doctor.finds(cluster.agent(), "disk-slow", slow, token=reader, only=True)
     (slow.folder / "sync").unlink()
@@ -50,7 +36,7 @@ def test_slow_syncs_of_an_idle_server(cluster, reader):
 
 def test_the_disks_of_a_server_and_of_an_agent_fill_up(cluster, reader):
     cluster.expect("[Nn]o space left", "disk is full")
-    nodes, asked = [follower(cluster), cluster.agent()], cluster.leader()
+    nodes, asked = [followers(cluster)[0], cluster.agent()], cluster.leader()
     fillers = [fill(node.data) for node in nodes]
     for node in nodes:
         assert doctor.finds(asked, "disk-full", node, token=reader)["Severity"] == "critical"
@@ -63,7 +49,7 @@ def test_the_disks_of_a_server_and_of_an_agent_fill_up(cluster, reader):
 
 
 def test_a_server_that_cannot_write_its_test_file(cluster, reader):
-    server = follower(cluster)
+    server = followers(cluster)[0]
     (server.data / "raft/doctor.tmp").mkdir()
     doctor.finds(cluster.agent(), "disk-failing", server, token=reader, only=True, Summary="is a directory")
     (server.data / "raft/doctor.tmp").rmdir()
@@ -71,7 +57,7 @@ def test_a_server_that_cannot_write_its_test_file(cluster, reader):
 
 
 def test_the_clocks_of_the_leader_and_of_an_agent(cluster, reader):
-    leader, asked = cluster.leader(), follower(cluster)
+    leader, asked = cluster.leader(), followers(cluster)[0]
     set_clock(leader, 600)
     set_clock(cluster.agent(), -300)
     summary = f"{leader} is 10 minutes ahead; agent-1 is 5 minutes behind."
@@ -83,7 +69,7 @@ def test_the_clocks_of_the_leader_and_of_an_agent(cluster, reader):
 
 def test_a_damaged_log_is_named_until_the_leader_has_restored_it(cluster, reader):
     cluster.expect("are missing on its disk", "damaged")
-    damaged, leader = follower(cluster), cluster.leader()
+    damaged, leader = followers(cluster)[0], cluster.leader()
     other = next(server for server in cluster.servers if server not in (damaged, leader))
     # A clean stop moves the server's id from the write-ahead log into the database. Without it, this is a new server.
     damaged.stop()

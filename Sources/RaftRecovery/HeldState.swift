@@ -1,0 +1,46 @@
+import Protocol
+import Raft
+import Registry
+import Replica
+import Storage
+import Units
+
+/// All that a server holds: a state, and the entries after it.
+package struct HeldState: Sendable {
+    private let registry: Registry
+    private let entries: [Entry]
+    /// Nil if nothing of the log can be read.
+    let configuration: Configuration?
+    let lastIndex: LogIndex
+    let term: Term
+
+    /// From the disk.
+    init(_ found: Recovery) {
+        let restored: RestoredState = found.restored
+        (self.registry, self.entries) = (found.registry ?? Registry(), restored.tail)
+        self.configuration = restored.newestConfiguration
+        (self.lastIndex, self.term) = (restored.lastIndex, max(restored.hardState.term, restored.lastTerm))
+    }
+
+    /// From the memory of a server, which no damage of its files has reached. Nil if some entries are only on disk.
+    package init?(_ replica: Replica) {
+        guard let entries = replica.raft.entries(after: replica.registry.appliedIndex) else { return nil }
+        (self.registry, self.entries) = (replica.registry, entries)
+        self.configuration = replica.raft.configuration.isEmpty ? nil : replica.raft.configuration
+        (self.lastIndex, self.term) = (replica.raft.lastIndex, replica.raft.term)
+    }
+
+    /// Entries that are not known to be committed count, too: a lost leader may have acknowledged them.
+    func applyingAll() throws -> Registry {
+        var registry: Registry = self.registry
+        for entry in self.entries where entry.index > registry.appliedIndex {
+            switch entry.payload {
+            case .noop, .configuration: registry.applyEmpty(at: entry.index, term: entry.term)
+            case .command(let bytes):
+                let envelope: LogEnvelope = try bytes.withUnsafeBytes { try LogEnvelope(wire: $0) }
+                _ = try registry.apply(envelope, at: entry.index, term: entry.term)
+            }
+        }
+        return registry
+    }
+}

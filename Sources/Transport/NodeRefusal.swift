@@ -1,0 +1,74 @@
+import Certificates
+import Protocol
+import Units
+
+/// Why two nodes that both run can't work together, from the view of the one that has called. The numbers travel in `Hello`.
+public enum RefusalCode: UInt32, Sendable {
+    case other = 1
+    case removed = 2
+    case shutOut = 3
+    /// The caller's log is from before a recovery.
+    case beforeRecovery = 4
+    case serverBeforeRecovery = 5
+    /// The cluster's key was replaced without the caller.
+    case oldKey = 6
+    case serverOldKey = 7
+    /// The server has answered the caller's certificate with an alert of TLS, which names no cause.
+    case distrusted = 8
+    /// A certificate has expired or is not valid yet.
+    case dates = 9
+    /// This server can't decide now. Another one may.
+    case unable = 10
+
+    /// The same from the view of the other side. The checks of both sides speak of their peer as the caller.
+    var reversed: RefusalCode {
+        switch self {
+        case .beforeRecovery: .serverBeforeRecovery
+        case .serverBeforeRecovery: .beforeRecovery
+        case .oldKey: .serverOldKey
+        case .serverOldKey: .oldKey
+        case .removed, .shutOut: .other
+        case .other, .distrusted, .dates, .unable: self
+        }
+    }
+
+    /// This side does not accept the server's certificate.
+    init(ofServerCertificate error: CertificatesError?) {
+        switch error {
+        case .certificateExpired, .certificateNotYetValid: self = .dates
+        case .keyReplaced: self = .oldKey
+        case .olderKey: self = .serverOldKey
+        default: self = .other
+        }
+    }
+
+    /// Servers of older versions send only a text. No other place may read one.
+    package init(ofOlderServer text: String, caller: String) {
+        let signs: [(text: String, code: RefusalCode)] = [
+            ("server \(caller) is from before", .beforeRecovery), ("is from before", .serverBeforeRecovery),
+            ("was shut out", .shutOut), ("was removed from the cluster", .removed),
+            ("key was replaced, and \(caller) has", .oldKey),
+        ]
+        self = text.hasPrefix("this server") ? .unable : signs.first { text.contains($0.text) }?.code ?? .other
+    }
+
+    /// True if a server can't parse a proof that this side has parsed. Only its version can be the cause.
+    static func isTooOld(forProof text: String) -> Bool { text.hasPrefix("\(CertificatesError.malformedToken(""))") }
+}
+
+/// A code for programs, and a text that both sides log.
+public struct NodeRefusal: Sendable, Equatable {
+    public var code: RefusalCode
+    public var text: String
+
+    public init(_ code: RefusalCode, _ text: String) { (self.code, self.text) = (code, text) }
+
+    /// Nil if the greeting is no refusal.
+    init?(_ hello: PeerHello, caller: String) {
+        if hello.refusal.isEmpty { return nil }
+        let code: RefusalCode? =
+            hello.refusalCode == 0
+            ? RefusalCode(ofOlderServer: hello.refusal, caller: caller) : RefusalCode(rawValue: hello.refusalCode)
+        self.init(code ?? .other, hello.refusal)
+    }
+}

@@ -1,0 +1,33 @@
+# takes: 10 s
+"""A restore keeps the state from before, and another restore brings that back."""
+
+import json
+import pathlib
+
+from harness import PRODUCTION
+
+SETTING = PRODUCTION.sized(servers=3, agents=1)
+
+
+def restore(node, file):
+    done = node.serai("snapshot", "restore", "-format=json", file)
+    server, _, path = json.loads(done.stdout)["FormerState"].partition(":")
+    return server, pathlib.Path(path), done.stderr
+
+
+def test_a_restore_is_undone_with_the_file_that_it_names(cluster, node, folder):
+    node.serai("snapshot", "save", folder / "old.snap")
+    node.put(f"/v1/kv/late/{node}", 1)
+    server, former, said = restore(node, folder / "old.snap")
+    assert f"is kept in {server}:{former}" in said and former.stat().st_mode & 0o077 == 0
+    assert node.ask(f"/v1/kv/late/{node}").status == 404
+    restore(node, former)
+    assert node.get(f"/v1/kv/late/{node}?raw") == 1
+
+
+def test_only_three_states_stay_and_a_refused_backup_adds_none(cluster, folder):
+    server = cluster.servers[0]
+    server.serai("snapshot", "save", folder / "old.snap")
+    kept = [restore(server, folder / "old.snap")[1] for _ in range(4)]
+    assert server.ask("/v1/snapshot", "PUT", (folder / "old.snap").read_bytes()[:-100]).status == 400
+    assert set(kept[0].parent.iterdir()) == set(kept[1:])

@@ -1,0 +1,60 @@
+import Certificates
+import Protocol
+import TestSupport
+import Testing
+import Transport
+import Units
+
+@Suite(.oneAtATime) struct RefusalTests {
+    private func failure(calling address: String, with credentials: NodeCredentials) async throws -> TransportError {
+        let client = try TestClient(credentials)
+        defer { client.pool.shutdown() }
+        return try #require(await callFailure(client.pool.connection(to: address)))
+    }
+
+    @Test func aServerThatRefusesTheCertificateIsNotSilent() async throws {
+        let cluster = try TestCluster()
+        let server = try await TestServer(cluster)
+        let early = try cluster.credentials(.server, "server-2", 2, now: .now().adding(seconds: 3 * UnixSeconds.day))
+        switch try await self.failure(calling: server.address, with: early) {
+        case .refused(_, _, .distrusted), .unreachable(_, _, .node): break
+        case let other: Issue.record("\(other)")
+        }
+        await server.stop()
+    }
+
+    @Test func theDatesOfAServersCertificateHaveACode() async throws {
+        let cluster = try TestCluster()
+        let early = try cluster.credentials(.server, "server-1", 1, now: .now().adding(seconds: 3 * UnixSeconds.day))
+        let server = try await TestServer(cluster, credentials: early)
+        let error = try await self.failure(calling: server.address, with: cluster.credentials(.agent, "agent-1", 2))
+        if case .refused(_, _, .dates) = error {} else { Issue.record("\(error)") }
+        await server.stop()
+    }
+
+    @Test func theCodeCountsWhateverTheTextSays() async throws {
+        let cluster = try TestCluster()
+        let security = try TransportSecurity(
+            cluster.credentials(.server, "server-1", 1),
+            refusal: { _ in NodeRefusal(.shutOut, "it was removed from the cluster") })
+        let listener = try await PeerListener.start(
+            address: "127.0.0.1", port: 0, security: security, local: LocalPeer(featureLevel: 3), handler: Recorder(),
+            group: group, settings: patient, logger: silent)
+        let address = "127.0.0.1:\(listener.port)"
+        let error = try await self.failure(calling: address, with: cluster.credentials(.agent, "agent-1", 2))
+        #expect(error == .refused(address: address, reason: "it was removed from the cluster", code: .shutOut))
+        await listener.shutdown()
+    }
+
+    @Test(arguments: [
+        ("node s2 (7) was removed from the cluster", RefusalCode.removed),
+        ("node s2 (7) was shut out of the cluster by an operator", .shutOut),
+        ("server s2 is from before the recovery on s1", .beforeRecovery),
+        ("server s1 is from before the recovery on s3", .serverBeforeRecovery),
+        ("the cluster's key was replaced, and s2 has no certificate of the new CA", .oldKey),
+        ("this server has no leader", .unable), ("too many requests", .other),
+    ])
+    func theTextsOfOlderServersAreRead(text: String, code: RefusalCode) {
+        #expect(RefusalCode(ofOlderServer: text, caller: "s2") == code)
+    }
+}
