@@ -15,6 +15,7 @@ import uuid
 from typing import Any
 
 import faults
+import repairs
 from doctor import Expected, of_links, of_nodes
 
 SILENT_LINK = ("server-unreachable", "link-down", "link-one-way")
@@ -232,7 +233,7 @@ class FailingBackups(faults.Fault):
         (self.place / "kept").mkdir(parents=True)
 
 
-HELD: dict[str, type[faults.Fault]] = faults.FAULTS | {
+HELD: dict[str, type[faults.Fault]] = repairs.FAULTS | {
     "damage": Damage, "roll-back": RollBack, "replace": Replace, "rebuild": Rebuild, "rolling-upgrade": Upgrade,
     "rolling-restart": faults.Stop, "transfer": Transfers, "line": Line, "kill-sidecar": KillSidecar,
     "taken-port": TakenPort, "refused-token": RefusedToken, "few-files": FewFiles, "long-absence": LongAbsence,
@@ -247,7 +248,7 @@ def expected_of(fault: Any) -> Expected | None:
     """None where doctor has nothing to say. A kind of fault that is not listed here is an error."""
     kind, struck = fault.options["kind"], fault.struck
     match kind:
-        case "restore" | "grow" | "few-files":
+        case "restore" | "grow" | "few-files" | "recover" | "rotate-key" | "shut-out":
             return None
         case "stop" if not struck[0].is_server:
             return None  # the agent has left the cluster

@@ -25,6 +25,7 @@ import live
 import nodes
 import probes
 import production
+import repairs
 import report
 import revocations
 import sidecars
@@ -378,7 +379,7 @@ class Run:
 
     def strike(self, options, end):
         """Repeats one [[fault]] until `end`."""
-        kind = faults.FAULTS[options["kind"]]
+        kind = repairs.FAULTS[options["kind"]]
         self.rest(self.span(options.get("after", 1)), end)
         times = options.get("times", 1 << 30)
         while time.monotonic() < end and times > 0:

@@ -26,7 +26,7 @@
     [config]               # added to the configuration of every server
     [floors]               # minimum numbers for a valid run: operations (per second), elections, snapshots, faults
 
-    [[fault]]              # see faults.py
+    [[fault]]              # see faults.py and repairs.py
     kind = "kill"
     target = "leader"
     every = [3, 6]
@@ -40,8 +40,8 @@
 import pathlib
 import tomllib
 
-import faults
 import held
+import repairs
 
 KNOWN = {
     "about": str, "servers": int, "agents": int, "seconds": int, "clients": int, "pause": (int, float), "disk": int,
@@ -93,8 +93,8 @@ class Scenario:
             if key not in FLOORS:
                 raise Mistake(f"{name}: floors has no {key}; there are: {', '.join(FLOORS)}")
         for fault in self.faults:
-            if fault.get("kind") not in faults.FAULTS:
-                raise Mistake(f"{name}: unknown fault {fault.get('kind')!r}; there are: {', '.join(faults.FAULTS)}")
+            if fault.get("kind") not in repairs.FAULTS:
+                raise Mistake(f"{name}: unknown fault {fault.get('kind')!r}; there are: {', '.join(repairs.FAULTS)}")
             if fault["kind"] == "outage" and not self.views:
                 raise Mistake(f"{name}: the fault outage needs views = true")
 
