@@ -159,6 +159,11 @@ import Testing
         }
     }
 
+    /// In this run the servers are away for as long as `longest_extension`.
+    @Test func rightsCountFromTheRenewalThatConfirmedThem() {
+        #expect(Simulation.run(seed: 1042, level: 3).outcome == .pass)
+    }
+
     @Test func atLevelThreeASeedPlaysTheSameTwice() {
         for seed in 1_000..<1_003 as Range<UInt64> {
             let (first, second) = (Simulation.run(seed: seed, level: 3), Simulation.run(seed: seed, level: 3))

@@ -109,6 +109,7 @@ final class Fleet: @unchecked Sendable {
             self.world.record(.agent, slot: self.slot(at: address), UInt64(agent), note: "is used")
         case .renewed(let renewal):
             self.world.record(.agent, UInt64(agent), renewal.position?.applied.rawValue ?? 0, note: "renewed")
+            self.agents[agent].noteRenewal()
         case .lost:
             self.world.record(.agent, UInt64(agent), 1, note: "has lost its server")
             self.agents[agent].hasLostServer()

@@ -26,6 +26,8 @@ final class ObservedAgent {
     private var knownSince: [Subject: UInt64] = [:]
     /// When the last question about each token was sent that a server has answered with its rights.
     private var learnt: [UInt64] = Array(repeating: 0, count: SimulatedTokens.count)
+    /// Renewals of the lease confirm each answer up to this time.
+    private var confirmed: [UInt64] = Array(repeating: 0, count: SimulatedTokens.count)
     private var troubledAt: UInt64 = 0
     private var hadServerAt: UInt64 = 0
     /// The servers of the majority that it reaches, when it last had none, and when it has lost one of them.
@@ -61,6 +63,12 @@ final class ObservedAgent {
     }
 
     func noteAnswer(_ token: Int, asked: UInt64) { self.learnt[token] = max(self.learnt[token], asked) }
+
+    /// A renewal confirms an answer for a 48th of `longest_extension` at most: half an hour of a day.
+    func noteRenewal() {
+        let longest: UInt64 = AgentProcess.access.longestExtension.rawValue / 48
+        self.confirmed = self.learnt.map { min(self.fleet.now, $0 + longest) }
+    }
 
     /// It may have had one for less than the time between two looks.
     func hasLostServer() { self.hadServerAt = self.fleet.now }
@@ -122,8 +130,9 @@ final class ObservedAgent {
             if case .failure(.unreachable) = result { return }
             isAnswered = true
             let value: UInt32 = SimulatedTokens.standing(try? result.get()) == .allowed ? 1 : 0
-            if value == 1, now > self.learnt[token] + AgentProcess.access.longestExtension.rawValue {
-                self.fail("I29", "uses what it learnt of \(subject) \((now - self.learnt[token]) / 1_000_000) ms ago")
+            let told: UInt64 = max(self.learnt[token], self.confirmed[token])
+            if value == 1, now > told + AgentProcess.access.longestExtension.rawValue {
+                self.fail("I29", "uses what it learnt of \(subject) \((now - told) / 1_000_000) ms ago")
             }
             if !hasWaited, self.isSettled, now > self.changedAt(token) + Self.second,
                 self.knownSince[subject] ?? 0 <= self.changedAt(token), case .success = result
