@@ -46,6 +46,7 @@ KNOWN = [
     ("filter/ui-*", "value *"),
     ("internal/ui-*", "value *"),
     ("operator/*", "* .Servers*"),
+    ("snapshot/restore", "header X-Serai-Former-State"),
     ("status/*", "value *"),
     ("name * consul", "a*"),
     ("name * consul edns=1232*", "a*"),
