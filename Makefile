@@ -28,7 +28,8 @@ needs-build:
 	@.ci/need git libsqlite3-dev libssl-dev zlib1g-dev libjemalloc-dev
 
 needs-test: needs-build
-	@.ci/need curl bind9-dnsutils openssl python3 python3-venv iproute2 util-linux mount nftables gcc libc6-dev binutils valgrind
+	@.ci/need curl bind9-dnsutils openssl python3 python3-venv iproute2 util-linux mount nftables gcc libc6-dev binutils valgrind \
+	    procps iputils-ping
 
 # A download that fails should do so before a long build.
 needs-core: needs-test

@@ -36,19 +36,33 @@ package struct Gate: Sendable {
                 throw Self.refusal(error)
             }
         }
-        try await self.follow(node) { $0.step(for: node, with: proof, at: $1) }
+        if try await self.follow(node, { $0.step(for: node, with: proof, at: $1) }) { return }
+        Task { await self.recordLater(node, with: proof) }
+    }
+
+    /// A new cluster stores records only when all its servers have introduced themselves. Gives up after two minutes.
+    private func recordLater(_ node: Newcomer, with proof: Ledger.Proof) async {
+        for _ in 0..<120 {
+            try? await Task.sleep(nanoseconds: 1_000_000_000)
+            guard self.cluster.currentView?.registry.hasDocuments == true else { continue }
+            if (try? await self.follow(node, { $0.record(node, with: proof, at: $1) })) == true { return }
+        }
     }
 
     /// Records the token of a server that is a member already, such as one of those that have created the cluster.
     package func record(_ node: Newcomer, with terms: JoinTerms) async throws(JoinRefusal) {
-        try await self.follow(node) { $0.record(node, with: .token(terms), at: $1) }
+        guard try await self.follow(node, { $0.record(node, with: .token(terms), at: $1) }) else {
+            return await self.recordLater(node, with: .token(terms))
+        }
     }
 
-    private func follow(_ node: Newcomer, _ decide: (Ledger, UInt64) -> Ledger.Step) async throws(JoinRefusal) {
+    /// - Returns: false if the cluster can't store records yet.
+    private func follow(_ node: Newcomer, _ decide: (Ledger, UInt64) -> Ledger.Step) async throws(JoinRefusal) -> Bool {
         for _ in 0..<Self.stepsMax {
-            let step: Ledger.Step
+            let (step, ledger): (Ledger.Step, Ledger)
             do throws(ClusterError) {
-                step = decide(Ledger(try await self.state()), SystemClock.wallTime() / 1_000_000)
+                ledger = Ledger(try await self.state())
+                step = decide(ledger, SystemClock.wallTime() / 1_000_000)
                 if case .write(let document, let index) = step {
                     _ = try await self.documents(node).put(document, ifModifiedAt: index)
                 }
@@ -56,7 +70,7 @@ package struct Gate: Sendable {
                 throw Self.refusal(error)
             }
             switch step {
-            case .admit: return
+            case .admit: return ledger.registry.hasDocuments
             case .refuse(let text): throw JoinRefusal(text)
             case .write: continue
             }

@@ -17,13 +17,16 @@ final class LocalStore: LocalStateStore {
     private let thread: BlockingThread
     private let box: Box
     private let place: FullDisk
+    /// True if the file had lost rows when it was opened.
+    let hasLostRows: Bool
 
     // Unchecked: only `thread` uses the storage.
     private final class Box: @unchecked Sendable {
         var storage: AgentStorage?
     }
 
-    private init(_ thread: BlockingThread, _ box: Box, _ place: FullDisk) {
+    private init(_ thread: BlockingThread, _ box: Box, _ place: FullDisk, hasLostRows: Bool) {
+        self.hasLostRows = hasLostRows
         self.thread = thread
         self.box = box
         self.place = place
@@ -33,21 +36,33 @@ final class LocalStore: LocalStateStore {
     static func open(directory: String, node: String, _ logger: Logger) async throws -> LocalStore {
         let thread = BlockingThread(name: "serai-local")
         let box = Box()
-        try await thread.run { box.storage = try Self.checked(in: directory, logger) }
-        return LocalStore(thread, box, FullDisk(node: node, folder: directory))
+        let hasLostRows: Bool = try await thread.run {
+            let found: (storage: AgentStorage, hasLostRows: Bool) = try Self.checked(in: directory, logger)
+            box.storage = found.storage
+            return found.hasLostRows
+        }
+        return LocalStore(thread, box, FullDisk(node: node, folder: directory), hasLostRows: hasLostRows)
     }
 
     /// An empty file would take the node's services out of the catalog, so the operator decides about a damaged one.
-    private static func checked(in directory: String, _ logger: Logger) throws -> AgentStorage {
+    private static func checked(in directory: String, _ logger: Logger) throws -> (
+        storage: AgentStorage, hasLostRows: Bool
+    ) {
         let (path, files): (String, PosixFileSystem) = ("\(directory)/local.db", PosixFileSystem())
-        if try files.size(path) ?? 0 == 0, try files.size("\(directory)/local.lock") != nil {
+        let isLost: Bool = try files.size(path) ?? 0 == 0 && files.size("\(directory)/local.lock") != nil
+        if isLost {
             logger.warning(
                 "\(path) is missing or empty: services and checks that came over the API must be registered again")
         }
         do {
             let storage: AgentStorage = try AgentStorage(directory: directory)
             _ = try storage.rows()
-            return storage
+            if storage.hasLostChanges {
+                logger.warning(
+                    "\(path)-wal is missing or cut short: check the services and checks that came over the API before the last stop"
+                )
+            }
+            return (storage, isLost || storage.hasLostChanges)
         } catch {
             guard case .corrupt(let text) = error else { throw error }
             let paths: [String] = try [path, "\(path)-wal"].filter { try files.size($0) != nil }

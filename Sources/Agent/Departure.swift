@@ -17,8 +17,7 @@ final class Departure: Sendable {
     /// True after a request to leave. It waits longer for a server than a signal does.
     var isAsked: Bool { self.state.withLock { $0.isAsked } }
 
-    /// Returns at once on a client agent, and on a server when it has left. A server without a majority goes on: it may be the
-    /// last one that answers stale reads.
+    /// Returns when the node has left. A server without a majority goes on: it may be the last one that answers stale reads.
     func ask(_ role: Facilities.Role, stop: () -> Void) async throws(LocalAgentError) {
         if case .server(let server) = role, await !server.canLeave() {
             throw .failed(
@@ -27,7 +26,6 @@ final class Departure: Sendable {
         }
         self.state.withLock { $0.isAsked = true }
         stop()
-        guard case .server = role else { return }
         let end = SystemClock.now() + .seconds(45)
         while self.state.withLock({ $0.outcome == nil }), SystemClock.now() < end, !Task.isCancelled {
             try? await Task.sleep(nanoseconds: 20_000_000)
@@ -37,6 +35,11 @@ final class Departure: Sendable {
         case .success: return
         case .failure(let error): reason = "\(error)"
         case nil: reason = "no answer in time"
+        }
+        guard case .server = role else {
+            throw .failed(
+                "this agent stops, but is still in the catalog (\(reason)). When the servers are back, run on another node: "
+                    + "serai force-leave -prune \(role.cluster.identity.nodeName)")
         }
         throw .failed("this server stops, but may still be a member (\(reason)): check serai operator raft list-peers")
     }

@@ -3,6 +3,7 @@ import Cluster
 import ClusterAPI
 import NIOCore
 import NIOPosix
+import Registry
 import SnapshotArchive
 import Storage
 import Units
@@ -20,10 +21,13 @@ struct FormerStates: Sendable {
 
     init(_ server: Server, in dataDirectory: String) { (self.server, self.dataDirectory) = (server, dataDirectory) }
 
+    /// The file is named after the index at which its history began. So an attempt that has failed takes no place of its own.
     /// - Returns: the path of the backup, which is durable.
     func keepPresent() async throws(ClusterError) -> String {
         let unfinished: String = "\(self.folder)/\(Self.process)\(UInt64.random(in: .min ... .max)).tmp"
         do {
+            let history: UInt64 = try await self.server.view(.default, timeout: .seconds(10)).registry.restoreIndex
+            let path: String = "\(self.folder)/\(history)\(Self.ending)"
             let bytes: UInt64 = await self.server.storedBytes()
             try await Self.call { files in
                 try DiskRoom.demand(bytes, in: self.dataDirectory)
@@ -35,7 +39,8 @@ struct FormerStates: Sendable {
                 try await Self.call { [size] in try $0.write(unfinished, at: size, Array(piece.readableBytesView)) }
                 size += UInt64(piece.readableBytes)
             }
-            return try await Self.call { try self.publish(unfinished, $0) }
+            try await Self.call { try self.publish(unfinished, as: path, $0) }
+            return path
         } catch {
             // The first restore after a restart removes it otherwise.
             try? await Self.call { try $0.remove(unfinished) }
@@ -44,20 +49,23 @@ struct FormerStates: Sendable {
         }
     }
 
-    /// Numbers order the files, because a clock may be wrong.
-    private func publish(_ unfinished: String, _ files: PosixFileSystem) throws(StorageError) -> String {
-        let names: [String] = try files.list(self.folder)
-        let numbers: [UInt32] = names.filter { $0.hasSuffix(Self.ending) }
-            .compactMap { UInt32($0.dropLast(Self.ending.count)) }.sorted()
-        let path: String = "\(self.folder)/\(UInt64(numbers.last ?? 0) + 1)\(Self.ending)"
+    private func publish(_ unfinished: String, as path: String, _ files: PosixFileSystem) throws(StorageError) {
         try files.sync(unfinished)
         try files.rename(unfinished, to: path)
         try files.syncDirectory(self.folder)
-        let leftovers: [String] = names.filter { $0.hasSuffix(".tmp") && !$0.hasPrefix(Self.process) }
-        for name in numbers.dropLast(Self.kept - 1).map({ "\($0)\(Self.ending)" }) + leftovers {
+        for name in try files.list(self.folder) where name.hasSuffix(".tmp") && !name.hasPrefix(Self.process) {
             try files.remove("\(self.folder)/\(name)")
         }
-        return path
+    }
+
+    /// Call it only after a restore has succeeded: the restored file may be one of the old ones.
+    func removeOld(besides newest: String) async throws {
+        try await Self.call { files in
+            let paths: [String] = try files.list(self.folder).filter { $0.hasSuffix(Self.ending) }
+                .compactMap { UInt64($0.dropLast(Self.ending.count)) }.sorted()
+                .map { "\(self.folder)/\($0)\(Self.ending)" }
+            for path in paths.filter({ $0 != newest }).dropLast(Self.kept - 1) { try files.remove(path) }
+        }
     }
 
     private static func call<Value: Sendable>(_ body: @escaping @Sendable (PosixFileSystem) throws -> Value)

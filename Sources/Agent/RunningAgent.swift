@@ -157,7 +157,7 @@ package final class RunningAgent: Sendable {
         self.access = access
         var localSettings = Self.localSettings(configuration, identity, credentials)
         localSettings.slots = access.slots
-        localSettings.inheritsStatuses = hasTakenOver
+        (localSettings.inheritsStatuses, localSettings.hasLostRows) = (hasTakenOver, store.hasLostRows && !hasTakenOver)
         let local = LocalAgent(
             settings: localSettings, cluster: role.cluster,
             catalog: catalog, store: store,

@@ -5,6 +5,7 @@ import ClusterAPI
 import LocalAgent
 import Logging
 import NIOCore
+import Raft
 import Registry
 import SnapshotArchive
 import Units
@@ -20,7 +21,8 @@ struct ServerBackups: BackupSource {
         BackupScheduler(
             configuration.backups, cluster: server, clusterID: server.clusterID,
             source: ServerBackups(server: server, dataDirectory: configuration.dataDirectory),
-            dataDirectory: configuration.dataDirectory, leads: { server.isLeader }, logger: logger)
+            dataDirectory: configuration.dataDirectory, leads: { server.isLeader },
+            isMember: { name in server.currentConfiguration.allMembers.contains { $0.name == name } }, logger: logger)
     }
 
     func take() async throws -> TakenBackup {

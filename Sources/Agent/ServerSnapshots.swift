@@ -39,6 +39,10 @@ struct ServerSnapshots: SnapshotAccess {
             self.logger.notice("the state from before the restore is kept", metadata: ["file": "\(former)"])
             return (backup.state, floor)
         }
+        do { try await self.formerStates.removeOld(besides: former) } catch {
+            self.logger.warning(
+                "states from before earlier restores can't be removed", metadata: ["reason": "\(error)"])
+        }
         return former
     }
 

@@ -85,13 +85,14 @@ struct BackupAttempt: Sendable {
         return written
     }
 
-    private func succeed(_ success: BackupRecord.Success, _ began: Instant) async throws {
-        var success = success
+    /// A good backup, and the names that its folder had before it.
+    private typealias Made = (success: BackupRecord.Success, found: Set<String>?)
+
+    private func succeed(_ made: Made, _ began: Instant) async throws {
+        var success: BackupRecord.Success = made.success
+        self.scheduler.noteOwn(success.name)
         (success.finished, success.took) = (SystemClock.wallTime(), SystemClock.now().since(began).rawValue)
-        try await self.update { record in
-            (record.last, record.attempt, record.unverified) = (success, nil, nil)
-            (record.failures, record.lastFailure) = (0, nil)
-        }
+        try await self.update { $0.note(success, found: made.found, isMember: self.scheduler.isMember) }
         self.scheduler.logger.info(
             "a backup was saved and verified",
             metadata: [
@@ -117,7 +118,7 @@ struct BackupAttempt: Sendable {
 
     // MARK: - The store
 
-    private func make() async throws -> BackupRecord.Success {
+    private func make() async throws -> Made {
         let cluster = String(self.scheduler.clusterID.prefix(8))
         let store = try await self.schedule.place.open(sparing: self.scheduler.dataDirectory)
         let stored = try await store.backups(of: cluster)
@@ -156,7 +157,7 @@ struct BackupAttempt: Sendable {
         }
         success.kept = (stored.filter { !deleted.contains($0.name) } + [(name, bytes)]).suffix(Self.listedMax)
             .map { StoredBackup(name: "\($0.name)", bytes: $0.bytes) }
-        return success
+        return (success, store is FolderStore ? Set(stored.map { "\($0.name)" }) : nil)
     }
 
     /// - Returns: the size of the file.

@@ -10,6 +10,8 @@ package struct BackupRecord: Sendable, Equatable, Codable {
     /// When the first attempt began.
     package var since: UInt64
     package var last: Success?
+    /// The last good backup of each other server that has a folder of its own, the newest last.
+    package var elsewhere: [Success]?
     /// The newest attempt, unless it has succeeded.
     package var attempt: Attempt?
     /// The attempts that have failed since `last`.
@@ -104,6 +106,18 @@ package struct BackupRecord: Sendable, Equatable, Codable {
         let new = others.isEmpty ? [] : [String(UInt32.random(in: 0x1000_0000 ... .max), radix: 16)]
         record.series = Array((new + others + record.series).prefix(16))
         return record
+    }
+
+    /// Takes a new good backup.
+    /// - Parameter found: the names that its store had before it. Nil for S3, which all servers share.
+    package mutating func note(_ success: Success, found: Set<String>?, isMember: (_ server: String) -> Bool) {
+        let earlier: [Success] = (self.elsewhere ?? []) + [self.last].compactMap { $0 }
+        let others: [Success] = earlier.filter {
+            $0.server != success.server && isMember($0.server) && found?.contains($0.name) == false
+        }
+        self.elsewhere = others.isEmpty ? nil : Array(others.suffix(4))
+        (self.last, self.attempt, self.unverified) = (success, nil, nil)
+        (self.failures, self.lastFailure) = (0, nil)
     }
 
     // MARK: - Numbers and retention

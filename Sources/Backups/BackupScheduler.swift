@@ -17,6 +17,8 @@ package final class BackupScheduler: Sendable {
         var applied: LogIndex?
         /// True while the document is not that record, but what a restore has brought.
         var isRestored = false
+        /// The last backup that was looked for, and whether it is gone with the folder of its server.
+        var sought: (name: String, isGone: Bool)?
         var task: Task<Void, Never>?
         var warning: (text: String, at: Instant)?
     }
@@ -27,18 +29,21 @@ package final class BackupScheduler: Sendable {
     let dataDirectory: String
     let logger: Logger
     private let leads: @Sendable () -> Bool
+    let isMember: @Sendable (_ server: String) -> Bool
     private let state: Mutex<State>
 
     /// - Parameter leads: returns whether this server is the leader now.
     package init(
         _ schedule: BackupSchedule?, cluster: any ServerAccess, clusterID: String, source: any BackupSource,
-        dataDirectory: String, leads: @escaping @Sendable () -> Bool, logger: Logger
+        dataDirectory: String, leads: @escaping @Sendable () -> Bool,
+        isMember: @escaping @Sendable (_ server: String) -> Bool, logger: Logger
     ) {
         self.cluster = cluster
         self.clusterID = clusterID
         self.source = source
         self.dataDirectory = dataDirectory
         self.leads = leads
+        self.isMember = isMember
         self.logger = logger
         self.state = Mutex(State(schedule: schedule, times: BackupTimes(at: SystemClock.now())))
     }
@@ -62,10 +67,12 @@ package final class BackupScheduler: Sendable {
 
     package var status: BackupStatus {
         if let view = self.cluster.currentView { self.look(at: view) }
-        return self.state.withLock { state in
+        var status: BackupStatus = self.state.withLock { state in
             let age = state.applied == nil ? nil : state.times.age(at: SystemClock.now())
             return BackupStatus(state.schedule, state.times.record, age: age)
         }
+        status.elsewhere = status.elsewhere?.filter { self.isMember($0.server) }
+        return status
     }
 
     // MARK: - The schedule
@@ -90,6 +97,7 @@ package final class BackupScheduler: Sendable {
         if self.state.withLock({ $0.isRestored && $0.times.record != nil }) { try await self.change { $0 } }
         guard let schedule = self.state.withLock({ $0.schedule }) else { return nil }
         defer { self.state.withLock { if $0.schedule == schedule { $0.isChanged = false } } }
+        await self.lookForLast(schedule)
         let wait = self.wait(schedule)
         if wait > .zero { return wait }
         try await BackupAttempt(self, schedule).run()
@@ -98,9 +106,30 @@ package final class BackupScheduler: Sendable {
 
     func wait(_ schedule: BackupSchedule) -> Nanoseconds {
         let (server, leads) = (self.server, self.leads())
-        return self.state.withLock {
-            $0.times.wait(for: server, leads: leads, schedule, isChanged: $0.isChanged, at: SystemClock.now())
+        return self.state.withLock { state in
+            let isGone: Bool = state.sought?.isGone == true && state.sought?.name == state.times.record?.last?.name
+            return state.times.wait(
+                for: server, leads: leads, schedule, isChanged: state.isChanged, isLastGone: isGone,
+                at: SystemClock.now())
         }
+    }
+
+    /// This process has made the backup. An operator may move such files away, so it is never looked for.
+    func noteOwn(_ name: String) { self.state.withLock { $0.sought = (name, false) } }
+
+    /// A folder may have ended with its server. Another machine may also have taken the server's name.
+    private func lookForLast(_ schedule: BackupSchedule) async {
+        guard case .folder = schedule.place, let last = self.state.withLock({ $0.times.record?.last }),
+            self.state.withLock({ $0.sought?.name != last.name }),
+            last.server == self.server || !self.isMember(last.server)
+        else { return }
+        // The next attempt reports a folder that can't be read.
+        let isGone: Bool = (try? await schedule.place.open().files(beginning: last.name))?.isEmpty == true
+        self.state.withLock { $0.sought = (last.name, isGone) }
+        guard isGone else { return }
+        self.logger.notice(
+            "the last backup is gone, so the next one is due now",
+            metadata: ["name": "\(last.name)", "server": "\(last.server)"])
     }
 
     /// The same words are repeated every ten minutes at most.

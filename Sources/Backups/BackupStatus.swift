@@ -9,6 +9,8 @@ package struct BackupStatus: Sendable, Equatable, Codable {
     /// server's start until it has a state.
     package var ageSeconds: UInt64?
     package var last: Last?
+    /// The same for other servers that have backups in a folder of their own.
+    package var elsewhere: [Last]?
     /// The attempts that have failed since the last good backup.
     package var failures = 0
     package var lastFailure: Failure?
@@ -63,6 +65,7 @@ package struct BackupStatus: Sendable, Equatable, Codable {
         case schedule = "Schedule"
         case ageSeconds = "AgeSeconds"
         case last = "Last"
+        case elsewhere = "Elsewhere"
         case failures = "Failures"
         case lastFailure = "LastFailure"
     }
@@ -74,11 +77,12 @@ package struct BackupStatus: Sendable, Equatable, Codable {
             Schedule(store: "\($0.place)", intervalSeconds: $0.interval.rawValue / 1_000_000_000, retain: $0.retain)
         }
         if schedule != nil || record != nil { self.ageSeconds = age.map { $0.rawValue / 1_000_000_000 } }
-        self.last = record?.last.map {
+        func shown(_ it: BackupRecord.Success) -> Last {
             Last(
-                name: $0.name, server: $0.server, store: $0.place, index: $0.index, stored: $0.kept,
-                notDeleted: $0.notDeleted)
+                name: it.name, server: it.server, store: it.place, index: it.index, stored: it.kept,
+                notDeleted: it.notDeleted)
         }
+        (self.last, self.elsewhere) = (record?.last.map(shown), record?.elsewhere?.map(shown))
         self.failures = record?.failures ?? 0
         self.lastFailure = record?.lastFailure.map {
             let time = RFC3339.format(second: Int($0.time / 1_000_000_000))

@@ -57,9 +57,12 @@ package struct BackupTimes: Sendable {
     ///
     /// The server of the last good backup goes first, so that the backups stay in one folder. The others wait a little
     /// longer, and one that has just failed waits longest. The claim decides in any case.
-    /// - Parameter isChanged: true after a reload has changed the schedule. The operator then wants to see that it works.
+    /// - Parameters:
+    ///   - isChanged: true after a reload has changed the schedule. The operator then wants to see that it works.
+    ///   - isLastGone: true if the last good backup no longer exists.
     package func wait(
-        for server: String, leads: Bool, _ schedule: BackupSchedule, isChanged: Bool = false, at now: Instant
+        for server: String, leads: Bool, _ schedule: BackupSchedule, isChanged: Bool = false,
+        isLastGone: Bool = false, at now: Instant
     ) -> Nanoseconds {
         let other = Nanoseconds.seconds(leads ? 2 : 3)
         let due: Nanoseconds
@@ -73,7 +76,7 @@ package struct BackupTimes: Sendable {
                 due = Self.lease(schedule) + (attempt.server == server ? .zero : other)
             }
         } else if let last = self.record?.last {
-            if isChanged, last.place != schedule.place.description { return .zero }
+            if isLastGone || isChanged && last.place != schedule.place.description { return .zero }
             age = self.age(at: now)
             due = schedule.interval + (last.server == server ? .zero : other)
         } else {

@@ -32,6 +32,13 @@ static inline sqlite3_file *csqlite_wal(sqlite3 *connection) {
     return file && file->pMethods ? file : 0;
 }
 
+// Reads from the open file of the database.
+static inline int csqlite_read(sqlite3 *connection, void *bytes, int count, sqlite3_int64 offset) {
+    sqlite3_file *file = 0;
+    sqlite3_file_control(connection, "main", SQLITE_FCNTL_FILE_POINTER, &file);
+    return file && file->pMethods ? file->pMethods->xRead(file, bytes, count, offset) : SQLITE_MISUSE;
+}
+
 static inline int csqlite_sync(sqlite3_file *file) { return file->pMethods->xSync(file, SQLITE_SYNC_FULL); }
 
 static inline int csqlite_truncate(sqlite3_file *file) { return file->pMethods->xTruncate(file, 0); }

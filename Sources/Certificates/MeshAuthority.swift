@@ -261,9 +261,11 @@ public struct MeshAuthority: Sendable {
 
     /// The text of the refusal. `reason` is empty, or a sentence that ends with a space.
     public static func withoutCrossCertificate(_ reason: String) -> String {
-        "the current root can't sign the new one, so services would refuse each other until all have the new root. "
+        "\(Self.unsignedRoot), so services would refuse each other until all have the new root. "
             + "\(reason)Set ForceWithoutCrossSigning to accept this"
     }
+
+    package static let unsignedRoot: String = "the current root can't sign the new one"
 
     // MARK: - A root in Vault
 
@@ -313,6 +315,12 @@ public struct MeshAuthority: Sendable {
         var changes: Changes = []
         // This throws for the CA of another cluster, also if it has no key of a root.
         _ = try self.issuer()
+        for position in next.state.roots.indices.dropFirst() where next.state.roots[position].keptUntil == nil {
+            let root: MeshAuthorityState.Root = next.state.roots[position]
+            guard try MeshCertificate(pem: root.certificate).notBefore <= now else { continue }
+            next.state.roots[position].keptUntil = now.adding(seconds: 2 * root.longestLeaf).rawValue
+            changes.append("an old root is valid by this clock now, and stays for twice the life of a leaf")
+        }
         let before = next.state.roots.count
         next.state.roots.removeAll { ($0.keptUntil ?? .max) <= now.rawValue }
         if next.state.roots.count < before {
@@ -329,10 +337,7 @@ public struct MeshAuthority: Sendable {
                     to: GivenAuthority(kind: .nothing(nil), mark: next.state.given), withoutCrossSigning: false,
                     now: now)
                 // This clock may be the wrong one. The old root must then outlast its correction.
-                if isRootEarly {
-                    next.state.roots[1].keptUntil =
-                        root.certificate.notBefore.adding(seconds: 2 * next.state.roots[1].longestLeaf).rawValue
-                }
+                if isRootEarly { next.state.roots[1].keptUntil = nil }
                 changes.append(
                     "a new root was created, because the old one \(isRootEarly ? "is not valid yet" : "expires soon")")
             } else if Self.isEarly(signer, now, byDays: 365) && root.certificate.notBefore <= now

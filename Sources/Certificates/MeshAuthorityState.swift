@@ -48,7 +48,8 @@ public struct MeshAuthorityState: Sendable, Equatable, Codable {
         /// This root's key in a certificate signed by the previous root, in PEM. It leads services that only know the
         /// previous root to this one. "" when there is no previous root or it could not sign.
         var crossCertificate = ""
-        /// No leaf under this root is valid after this time, so the root can be removed. Nil for the active root.
+        /// No leaf under this root is valid after this time, so the root can be removed. Nil for the active root,
+        /// and for a replaced one that is not valid yet.
         var keptUntil: Int64?
         /// The longest life of any leaf that was issued under this root, in seconds.
         var longestLeaf: Int64

@@ -98,7 +98,7 @@ public struct NodeCredentials: Sendable {
 
     public static let certificateFileName = "node.pem"
     public static let authorityFileName = "ca.pem"
-    private static let crossFileName = "cross-signed.pem"
+    package static let crossFileName: String = "cross-signed.pem"
 
     /// Throws `.malformedKey` when the certificate belongs to another key. Does not check the expiry, because an
     /// expired certificate still names the node.
@@ -144,8 +144,18 @@ public struct NodeCredentials: Sendable {
         if now > self.expiry { throw .certificateExpired(notAfter: self.expiry, now: now) }
     }
 
+    /// True if nodes with this time refuse the certificate for its age.
+    package func hasEnded(at now: UnixSeconds) -> Bool {
+        self.expiry.adding(seconds: CertificatePolicy().clockSkew) <= now
+    }
+
     /// The number of the cluster's key whose CA has signed the certificate.
     public var keyNumber: UInt32 { self.authorities[0].number }
+
+    /// True if `secret` is a key of this cluster that was replaced before this certificate was signed.
+    package func isNewer(than secret: ClusterSecret) -> Bool {
+        self.identity.clusterID == secret.clusterID && self.keyNumber > secret.finalNumber
+    }
 
     /// Grows when a node trusts a new CA, when it gets a certificate of it, and when it forgets the old one.
     public var trustStep: UInt64 { Self.trustStep(issuer: self.keyNumber, trusted: self.authorities.map(\.number)) }
@@ -222,8 +232,12 @@ public struct NodeCredentials: Sendable {
             default: return (nil, "\(files) is damaged (\(error))")
             }
         }
-        let hadOne: Bool = (try? Self.readPEM("\(directory)/\(Self.authorityFileName)")) != nil
-        return (nil, hadOne ? "\(directory)/\(Self.certificateFileName) is missing" : nil)
+        do throws(CertificatesError) {
+            _ = try SecretFile.read("\(directory)/\(Self.authorityFileName)", secret: false)
+        } catch {
+            if case .fileMissing = error { return (nil, nil) }
+        }
+        return (nil, "\(directory)/\(Self.certificateFileName) is missing")
     }
 
     /// The certificates of the trusted CAs, which are no secret.

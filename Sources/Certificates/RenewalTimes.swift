@@ -53,7 +53,7 @@ public struct RenewalTimes: Sendable {
         self.lastWarning = now
         if left <= 0 {
             return
-                "this node's certificate has expired: other nodes refuse it. Restart it with a new join token or JWT"
+                "this node's certificate has expired: other nodes refuse it. Check its clock, or give it a new join token or JWT"
         }
         let time = left > UnixSeconds.day ? "\(left / UnixSeconds.day) days" : "\(left / UnixSeconds.hour + 1) hours"
         return "this node's certificate expires in \(time) and has not been renewed"

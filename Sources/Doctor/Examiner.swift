@@ -130,7 +130,10 @@ package final class Examiner: Sendable {
         guard let registry = self.server.currentView?.registry else { return nil }
         var facts: CatalogFacts = CatalogFacts(registry, datacenter: self.server.identity.datacenter)
         facts.authoritySeconds = self.authority?.endWithoutOperator.map { $0.rawValue - UnixSeconds.now().rawValue }
-        facts.vaultFailure = VaultTrouble(in: registry)?.reason
+        if let trouble = VaultTrouble(in: registry) {
+            (facts.vaultFailure, facts.isVaultSealed) = (trouble.reason, trouble.isSealed)
+            facts.vaultAwaitsNewRoot = trouble.awaitsNewRoot
+        }
         let contact: Nanoseconds = AutopilotSettings.stored(in: registry).settings.lastContactThreshold
         facts.slowCall = max(contact.inMilliseconds / 2, CatalogFacts.usualSlowCall)
         return facts

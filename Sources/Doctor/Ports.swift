@@ -73,6 +73,7 @@ extension CallFailure {
             case .beforeRecovery: .beforeRecovery
             case .shutOut: .shutOut(id: caller.nodeUUID)
             case .removed: .removed
+            case .notJoined: .notJoined
             case .oldKey: .oldKey(role: caller.role.rawValue)
             case .other, .serverBeforeRecovery, .serverOldKey, .distrusted, .dates, .unable: nil
             }

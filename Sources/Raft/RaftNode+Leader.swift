@@ -85,9 +85,9 @@ extension RaftNode {
             self.becomeFollower(term: term, leader: nil, at: now)
             return
         }
-        if self.hasFasterVoter(at: now) || self.isDiskFull {
-            self.handOver(because: self.isDiskFull ? "disk full" : "the disk does not respond", at: now)
-            return
+        if self.isDiskFull { return self.handOver(because: "disk full", at: now) }
+        if let voter = self.fasterVoter(leader, at: now) {
+            return self.handOver(because: "the disk does not respond", preferring: voter, at: now)
         }
         if let transfer = leader.transfer, now >= transfer.deadline {
             self.withLeader { $0.transfer = nil }
@@ -124,21 +124,27 @@ extension RaftNode {
     // MARK: - Going
 
     /// Steps down and asks the most suitable voter to start an election.
-    mutating func handOver(because reason: String, at now: Instant) {
+    /// - Parameter favourite: it wins among the voters with the longest log.
+    mutating func handOver(because reason: String, preferring favourite: NodeID? = nil, at now: Instant) {
         guard case .leader(let leader) = self.state else { return }
         let term = self.term
-        if let heir = self.bestHeir(leader, at: now) { self.send(.timeoutNow, to: heir, after: .nothing) }
+        if let heir = self.bestHeir(leader, preferring: favourite, at: now) {
+            self.send(.timeoutNow, to: heir, after: .nothing)
+        }
         self.trace(.steppedDown(term: term, reason: reason))
         self.becomeFollower(term: term, leader: nil, at: now)
     }
 
-    private func bestHeir(_ leader: LeaderState, at now: Instant) -> NodeID? {
+    func bestHeir(_ leader: LeaderState, preferring favourite: NodeID? = nil, at now: Instant) -> NodeID? {
         var best: (id: NodeID, match: LogIndex)?
         for (id, progress) in leader.peers
         where self.configuration.voters.contains(where: { $0.id == id }) && !progress.isQuarantined
             && now.since(progress.lastContact) < self.settings.electionTimeoutMin
         {
-            if best.map({ progress.matchIndex > $0.match }) ?? true { best = (id, progress.matchIndex) }
+            if let best, progress.matchIndex < best.match || progress.matchIndex == best.match && id != favourite {
+                continue
+            }
+            best = (id, progress.matchIndex)
         }
         return best?.id
     }

@@ -35,12 +35,14 @@ extension RaftNode {
         }
     }
 
-    /// True if this disk is stalled, and another voter has written the same entries much faster.
-    func hasFasterVoter(at now: Instant) -> Bool {
-        guard self.isStalled(at: now), let copy = self.batches.first?.firstCopy,
-            let contact = self.lastContact(with: copy.peer), now.since(contact) < self.settings.electionTimeoutMin
-        else { return false }
-        return copy.took.rawValue * Self.fasterBy <= self.diskWait(at: now).rawValue
+    /// If this disk is stalled: another voter that has written the same entries much faster. If that one has fallen silent, any
+    /// other takes over once this disk counts as dead.
+    func fasterVoter(_ leader: LeaderState, at now: Instant) -> NodeID? {
+        guard self.isStalled(at: now), let copy = self.batches.first?.firstCopy else { return nil }
+        let wait: UInt64 = self.diskWait(at: now).rawValue
+        guard let contact = self.lastContact(with: copy.peer), now.since(contact) < self.settings.electionTimeoutMin
+        else { return wait < 10 * self.settings.storageStallMax.rawValue ? nil : self.bestHeir(leader, at: now) }
+        return copy.took.rawValue * Self.fasterBy <= wait ? copy.peer : nil
     }
 
     // MARK: - Elections

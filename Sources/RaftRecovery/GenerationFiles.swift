@@ -36,10 +36,22 @@ package struct GenerationFiles: Sendable {
         let bytes = try self.fileSystem.read(path, at: 0, count: Self.bytesMax)
         let body = Array(bytes.dropFirst(32))
         guard bytes.starts(with: Self.checksum(body)), let generation = Generation(bytes: body) else {
-            let remedy = file == .log ? "copy the file from another server of this cluster" : "remove the file"
+            let remedy: String = file == .log ? "start the server, which mends it or says how" : "move it aside"
             throw .corrupt("\(path) is damaged: \(remedy)")
         }
         return generation.clusterID == cluster ? generation : nil
+    }
+
+    /// Like `read`, for a start. A damaged file is set aside: a node hears of the newest generation again from its peers.
+    /// - Returns: also what was wrong.
+    package func readNewest(of cluster: String) throws(StorageError) -> (generation: Generation?, damage: String?) {
+        do throws(StorageError) {
+            return (try self.read(.newest, of: cluster), nil)
+        } catch {
+            guard case .corrupt = error else { throw error }
+            try self.fileSystem.rename(self.path(.newest), to: self.path(.newest) + ".damaged")
+            return (nil, "\(self.path(.newest)) was damaged: this node hears of recoveries again from the others")
+        }
     }
 
     /// Durable when it returns. After a crash, the file has the old or the new content.

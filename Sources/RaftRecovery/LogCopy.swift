@@ -42,6 +42,17 @@ package struct LogCopy: Sendable {
         return copy
     }
 
+    /// Gives up a copy that `make` has just returned, if the copy before it is complete.
+    /// - Returns: the path of the one that counts.
+    func withdraw(_ copy: String) throws(StorageError) -> String {
+        let stem: String = "\(self.directory)/\(Self.namePrefix)"
+        guard let number = Int(copy.dropFirst(stem.count)), number > 1 else { return copy }
+        try self.fileSystem.write("\(copy)/\(Self.mark)", at: 0, [])
+        try self.fileSystem.syncDirectory(copy)
+        try self.empty(copy)
+        return "\(stem)\(number - 1)"
+    }
+
     private func freePath() throws(StorageError) -> String {
         var number: Int = 1
         while true {

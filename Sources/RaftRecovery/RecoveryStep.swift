@@ -45,8 +45,11 @@ package struct RecoveryStep: Sendable {
         as credentials: NodeCredentials, inviting invited: [NodeID], now: UInt64, from memory: HeldState? = nil,
         keeping shown: LogIndex = .zero
     ) throws -> (kept: LogIndex, copy: String) {
-        let copy: String = try LogCopy(in: self.directory, fileSystem: self.fileSystem).make()
+        let copies: LogCopy = LogCopy(in: self.directory, fileSystem: self.fileSystem)
+        var copy: String = try copies.make()
         do {
+            // The last run may have been killed before it named its copy. The way back leads to the log before that run.
+            if memory == nil, try self.isJustRecovered() { copy = try copies.withdraw(copy) }
             let kept = try self.write(as: credentials, inviting: invited, now: now, from: memory, keeping: shown)
             let (log, _, found) = try self.open()
             try self.finish(log, found)
@@ -54,6 +57,14 @@ package struct RecoveryStep: Sendable {
         } catch {
             throw StorageError.invalid("\(error). The log from before this attempt is in \(copy)")
         }
+    }
+
+    /// True if the log has got no entry since a recovery.
+    private func isJustRecovered() throws(StorageError) -> Bool {
+        let (log, _, found): (LogStorage, SnapshotStore, Recovery) = try self.open()
+        try self.finish(log, found)
+        guard let cluster = log.identity?.cluster, found.findings.isEmpty else { return false }
+        return try self.files.read(.log, of: cluster)?.index == log.lastIndex
     }
 
     private func write(

@@ -80,7 +80,7 @@ package struct Survey: Codable, Sendable {
     package var servers: [Survivor] = []
     /// True if a server says that the one who asks was removed from the cluster.
     package var isRemoved = false
-    /// The addresses at which a server runs, but refuses the one who asks or is refused by it.
+    /// The addresses at which a server runs, but refuses the one who asks, is refused by it, or is too busy.
     package var refusing: [String] = []
     /// The addresses at which a server is from before a recovery, or has a key that was replaced.
     package var outdated: [String] = []
@@ -100,7 +100,16 @@ package struct Survey: Codable, Sendable {
         self.outdated = answers.flatMap(\.outdated).sorted()
     }
 
+    /// A server that is too busy to tell about its log still runs. It names the members without asking its replica.
     private static func ask(_ address: String, _ pool: PeerPool) async -> Survey {
+        let question: PeerRequest = .with { $0.status = PeerStatus() }
+        async let status: PeerResponse? = try? pool.connection(to: address).call(question, timeout: .seconds(3))
+        var survey: Survey = await Self.askForLog(address, pool)
+        if await status?.status.peers.isEmpty == false, survey.servers.isEmpty { survey.refusing = [address] }
+        return survey
+    }
+
+    private static func askForLog(_ address: String, _ pool: PeerPool) async -> Survey {
         var (request, survey) = (PeerRequest(), Survey())
         request.raftAdmin.kind = .list
         do throws(TransportError) {

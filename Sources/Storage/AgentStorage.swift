@@ -11,6 +11,8 @@ public final class AgentStorage {
     private let removeRow: [Table: SQLiteStatement]
     private let putState: SQLiteStatement
     private let removeState: SQLiteStatement
+    /// True if the last process has not closed the file, and `local.db-wal` is missing or cut short. Changes may be lost then.
+    public let hasLostChanges: Bool
 
     private enum Table: String, CaseIterable {
         case services
@@ -59,6 +61,14 @@ public final class AgentStorage {
             try fileSystem.makeDurable(rewriting: path + "-wal")
             try fileSystem.makeDurable(path)
             try fileSystem.syncDirectory(directory)
+            let changes: WALCheck = WALCheck(path + "-wal", fileSystem)
+            let hasAllChanges: Bool = try changes.isComplete()
+            if try fileSystem.size(path) ?? 0 > 0 {
+                if let damage = try changes.prepare() { throw StorageError.corrupt(damage) }
+            } else if try fileSystem.size(path + "-wal") ?? 0 > 0 {
+                // SQLite would delete it.
+                try fileSystem.rename(path + "-wal", to: path + "-wal.damaged")
+            }
             let file = try SQLiteFile(
                 path: path, vfs: fileSystem.vfsName,
                 firstStatements: ["PRAGMA locking_mode=EXCLUSIVE", "PRAGMA page_size=4096"])
@@ -69,6 +79,10 @@ public final class AgentStorage {
             try file.pragma("journal_mode", "wal")
             try file.pragma("synchronous", "FULL", expecting: "2")
             try file.pragma("trusted_schema", "OFF", expecting: "0")
+            if let verdict = try file.text("PRAGMA quick_check(1)"), verdict != "ok" {
+                throw StorageError.corrupt(verdict)
+            }
+            self.hasLostChanges = try file.integer("PRAGMA application_id") == Self.openMark && !hasAllChanges
             if format == 0 {
                 try file.execute("BEGIN IMMEDIATE")
                 try file.execute("CREATE TABLE services(id TEXT PRIMARY KEY, json NOT NULL)")
@@ -93,6 +107,7 @@ public final class AgentStorage {
             self.putState = try file.prepare(
                 "INSERT OR REPLACE INTO check_state(id,status,output,expires) VALUES(?1,?2,?3,?4)")
             self.removeState = try file.prepare("DELETE FROM check_state WHERE id=?1")
+            try Self.markAsOpen(file)
             self.file = file
         } catch let failure as SQLiteFailure {
             throw Self.error(failure, "opening local.db")
@@ -100,6 +115,22 @@ public final class AgentStorage {
             throw error
         } catch {
             throw .fatal("opening local.db: \(error)")
+        }
+    }
+
+    // A failure leaves the mark, and the write-ahead log with it.
+    deinit { try? self.file.execute("PRAGMA application_id=0") }
+
+    /// The header of `local.db` has this application id while a process uses the file.
+    private static let openMark: Int64 = 1
+
+    /// The checkpoint puts the mark into the database itself. The write-ahead log then keeps its frames until the file is closed.
+    private static func markAsOpen(_ file: SQLiteFile) throws(SQLiteFailure) {
+        do throws(SQLiteFailure) {
+            try file.execute("PRAGMA application_id=\(Self.openMark)")
+            try file.execute("PRAGMA wal_checkpoint(PASSIVE)")
+        } catch {
+            if !error.isFull { throw error }
         }
     }
 

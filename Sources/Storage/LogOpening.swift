@@ -12,6 +12,8 @@ struct LogOpening {
     var promise = Promise()
     var findings: [String] = []
     var mustQuarantine = false
+    /// True while `raft.db` is as it was found, and no earlier start has begun to heal it.
+    var isAsFound: Bool = false
 
     struct Opened {
         var file: SQLiteFile
@@ -30,12 +32,15 @@ struct LogOpening {
 
     mutating func open() throws(StorageError) -> Opened {
         let hasDatabase = try self.fileSystem.size(self.path) != nil
+        self.isAsFound = hasDatabase
         try self.makeDurable()
         try self.openPromise(hasDatabase: hasDatabase)
         if !hasDatabase && !self.promise.isBlank {
             self.suspect("raft.db is missing, but this server had confirmed entries up to \(self.promise.index)")
         }
-        if hasDatabase { try self.judgeLog() }
+        if hasDatabase, let damage = try WALCheck(self.path + "-wal", self.fileSystem).prepare() {
+            self.suspect(damage)
+        }
         do {
             return try self.openDatabase(isNew: !hasDatabase)
         } catch {
@@ -59,20 +64,9 @@ struct LogOpening {
         try self.fileSystem.syncDirectory(self.directory)
     }
 
-    private mutating func judgeLog() throws(StorageError) {
-        let log = self.path + "-wal"
-        switch try WALCheck(log, self.fileSystem).verdict() {
-        case .sound: return
-        case .damaged(let finding): self.suspect(finding)
-        case .headless:
-            // SQLite treats such a log as empty. The check above has shown that the database contains everything in it.
-            try self.fileSystem.remove(log)
-            try self.fileSystem.syncDirectory(self.directory)
-        }
-    }
-
     /// Moves the old database aside and opens an empty one.
     mutating func openAnew() throws(StorageError) -> Opened {
+        self.isAsFound = false
         try self.setAside()
         do { return try self.openDatabase(isNew: true) } catch {
             switch error {
@@ -89,7 +83,9 @@ struct LogOpening {
 
     private mutating func openPromise(hasDatabase: Bool) throws(StorageError) {
         switch try self.promiseFile.read() {
-        case .promise(let promise): self.promise = promise
+        case .promise(let promise):
+            self.promise = promise
+            if promise.quarantinedUntil != nil { self.isAsFound = false }
         case .absent:
             if hasDatabase { self.suspect("the file promise is missing, but raft.db exists") }
             self.promise = Promise()

@@ -11,10 +11,12 @@ public struct Recovery: Sendable {
     public var findings: [String]
     /// True if entries were lost only now, because the snapshot before them is missing or damaged.
     public var lacksSnapshot: Bool = false
+    /// Says where the log from before this healing is, or why there is no copy. Nil if no healing has begun now.
+    public var aboutOldLog: String?
 }
 
 extension LogStorage {
-    /// What a start on `directory` would find and keep. It works on a copy of the log, so it changes nothing.
+    /// Returns what a start on `directory` would find and keep. It works on a copy of the log, so it changes nothing.
     /// - Parameter scratch: an empty directory. The caller removes it afterwards.
     /// - Throws: `.locked` while a server uses the directory.
     public static func rehearseStart(
@@ -72,12 +74,13 @@ extension LogStorage {
             self.reconcile(&scan, with: snapshot)
             self.compareWithPromise(&scan)
         }
+        let aboutOldLog: String? = try self.keepOldLog(scan)
         try self.settle(scan)
         if self.mustQuarantine, !scan.pagesDamaged { try self.emptyWriteAheadLog() }
         self.isRecovered = true
         return Recovery(
             restored: self.restoredState(scan, snapshot: snapshot), registry: nil, findings: scan.findings,
-            lacksSnapshot: scan.lacksSnapshot)
+            lacksSnapshot: scan.lacksSnapshot, aboutOldLog: aboutOldLog)
     }
 
     /// Ends the quarantine, so this server may vote again. The server must first have every entry that was committed

@@ -25,6 +25,8 @@ public final class LogStorage {
     /// The problems that were found while opening. `recover` adds its own.
     var openingFindings: [String]
     var mustQuarantine: Bool
+    /// See `LogOpening.isAsFound`.
+    let isAsFound: Bool
     var isRecovered = false
 
     /// The committed state of the log; see `LogPosition`.
@@ -66,6 +68,7 @@ public final class LogStorage {
         self.promise = opening.promise
         self.openingFindings = opening.findings
         self.mustQuarantine = opening.mustQuarantine
+        self.isAsFound = opening.isAsFound
         try self.loadIdentity()
         if settings.reserveBytes > ByteCount(0) { _ = self.hasRoom() }
     }

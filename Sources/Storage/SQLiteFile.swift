@@ -141,6 +141,13 @@ package final class SQLiteFile {
             code: self.failure(code).code, message: "\(action): \(String(cString: sqlite3_errstr(code)))")
     }
 
+    /// Reads the database file through SQLite's own descriptor. Closing another one would end the connection's locks.
+    /// - Returns: nil if the bytes can't be read.
+    func bytes(at offset: UInt64, count: Int) -> [UInt8]? {
+        var bytes: [UInt8] = [UInt8](repeating: 0, count: count)
+        return csqlite_read(self.connection, &bytes, CInt(count), Int64(offset)) == SQLITE_OK ? bytes : nil
+    }
+
     /// Prevents the connection from being closed. Closing writes a checkpoint, but after a failed sync nothing more may
     /// be written. The process is about to end.
     func abandon() {
@@ -246,6 +253,8 @@ final class SQLiteStatement {
     private static var transient: sqlite3_destructor_type { unsafeBitCast(-1, to: sqlite3_destructor_type.self) }
 
     // MARK: - Columns, counted from 0
+
+    var columnCount: Int { Int(sqlite3_column_count(self.handle)) }
 
     func isNull(_ column: CInt) -> Bool { sqlite3_column_type(self.handle, column) == SQLITE_NULL }
     func integer(_ column: CInt) -> Int64 { sqlite3_column_int64(self.handle, column) }

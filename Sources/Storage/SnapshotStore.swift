@@ -44,10 +44,11 @@ public struct SnapshotStore: Sendable {
     ///   - configurationIndex: the log index of `configuration`, which is the one in effect at `index`.
     ///   - journal: the path of the journal to include; nil for none.
     ///   - made: the wall time for a backup, in nanoseconds since 1970.
+    ///   - damaged: a snapshot to set aside, once the new file is complete.
     /// - Throws: `.diskFull`; the partial file is deleted, and the older snapshots stay.
     public func write(
         _ registry: Registry, index: LogIndex, term: Term, configuration: Configuration, configurationIndex: LogIndex,
-        chain: [UInt8], journal: String? = nil, made: UInt64? = nil
+        chain: [UInt8], journal: String? = nil, made: UInt64? = nil, replacing damaged: SnapshotMeta? = nil
     ) throws(StorageError) -> SnapshotMeta {
         invariant(
             registry.appliedIndex == index && registry.appliedTerm == term,
@@ -65,6 +66,7 @@ public struct SnapshotStore: Sendable {
             try self.fileSystem.sync(path)
             meta.totalBytes = try self.fileSystem.size(path) ?? 0
             meta.sha256 = try self.digest(path)
+            if let damaged { try self.setAside(damaged) }
             try self.publish(path, meta)
         } catch {
             try self.fileSystem.remove(path)

@@ -33,6 +33,32 @@ struct WALCheck {
         self.fileSystem = fileSystem
     }
 
+    private var name: Substring { self.path.split(separator: "/").last ?? "" }
+
+    /// True if the log exists, has a valid header, and ends with a whole frame.
+    func isComplete() throws(StorageError) -> Bool {
+        guard let size = try self.fileSystem.size(self.path), size > UInt64(Self.headerBytes) else { return false }
+        let header: [UInt8] = try self.fileSystem.read(self.path, at: 0, count: Self.headerBytes)
+        guard header.count == Self.headerBytes, let start = Self.start(header) else { return false }
+        let frameBytes: Int = Self.frameHeaderBytes + start.pageBytes
+        guard (Int(size) - Self.headerBytes).isMultiple(of: frameBytes) else { return false }
+        // A frame begins with the number of its page, which is never 0.
+        return try self.fileSystem.read(self.path, at: size - UInt64(frameBytes), count: 4).contains { $0 != 0 }
+    }
+
+    /// Removes a `headless` log. SQLite treats it as empty, and the database contains everything in it.
+    /// - Returns: a sentence about the damage, if there is any.
+    func prepare() throws(StorageError) -> String? {
+        switch try self.verdict() {
+        case .sound: return nil
+        case .damaged(let finding): return finding
+        case .headless:
+            try self.fileSystem.remove(self.path)
+            try self.fileSystem.syncDirectory(parentDirectory(self.path))
+            return nil
+        }
+    }
+
     private struct Sum: Equatable {
         var first: UInt32
         var second: UInt32
@@ -53,10 +79,10 @@ struct WALCheck {
         guard Self.start(header) != nil else {
             let isDamaged = try self.holdsMoreThanDatabase(size: size)
             return isDamaged
-                ? .damaged("the header of raft.db-wal is damaged, so the transactions after it are lost") : .headless
+                ? .damaged("the header of \(self.name) is damaged, so the transactions after it are lost") : .headless
         }
         guard let frame = try self.damagedFrame(header, size: size) else { return .sound }
-        return .damaged("raft.db-wal is damaged at frame \(frame), so the transactions after it are lost")
+        return .damaged("\(self.name) is damaged at frame \(frame), so the transactions after it are lost")
     }
 
     private struct Start {

@@ -14,6 +14,7 @@ public final class GenerationGate: Sendable {
         var newest: Generation?
         var follows: Bool
         var observer: (@Sendable () -> Void)?
+        var ignored: [NodeID] = []
     }
 
     /// What a peer has said in its greeting.
@@ -47,6 +48,14 @@ public final class GenerationGate: Sendable {
 
     /// `observer` is called on an event loop when `newest` has changed. Nil removes it.
     public func observe(_ observer: (@Sendable () -> Void)?) { self.state.withLock { $0.observer = observer } }
+
+    public static let ignoredMax: Int = 32
+
+    /// These servers can tell of no recovery. A client agent has no state from which it would know that they are shut out.
+    public var ignored: [NodeID] {
+        get { self.state.withLock { $0.ignored } }
+        set { self.state.withLock { $0.ignored = Array(newValue.suffix(Self.ignoredMax)) } }
+    }
 
     /// Call it before an empty log gets entries.
     /// - Parameter isFounder: true if the log is that of a new cluster, which has no generation.
@@ -98,7 +107,7 @@ public final class GenerationGate: Sendable {
             let survivor = try? NodeIdentity(
                 clusterID: own.clusterID, role: .server, name: heard.survivor.name, nodeID: heard.survivor.id)
             let isRevoked = [peer, survivor ?? peer].contains { security.refusal(of: $0, level: .max) != nil }
-            if !isRevoked { self.learn(heard) }
+            if !isRevoked, !self.ignored.contains(peer.nodeID) { self.learn(heard) }
         }
         return Claim(generation: heard, historyBegan: hello.historyBeganNs)
     }

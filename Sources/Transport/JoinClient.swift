@@ -150,10 +150,7 @@ public enum JoinClient {
             return .refused(address: address, reason: reason, code: .unable)
         }
         guard request.proof.isIntroduction else { return .joinRefused(response.error) }
-        let code: RefusalCode =
-            response.errorCode >= 500
-            ? .unable : RefusalCode(ofOlderServer: response.error, caller: request.identity.name)
-        return .refused(address: address, reason: response.error, code: code)
+        return .refused(address: address, reason: response.error, code: response.errorCode >= 500 ? .unable : .other)
     }
 
     private static func joined(

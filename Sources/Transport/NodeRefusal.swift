@@ -19,6 +19,8 @@ public enum RefusalCode: UInt32, Sendable {
     case dates = 9
     /// This server can't decide now. Another one may.
     case unable = 10
+    /// The caller has no certificate, and its join token or JWT does not get it one. No server sends this.
+    case notJoined = 11
 
     /// The same from the view of the other side. The checks of both sides speak of their peer as the caller.
     var reversed: RefusalCode {
@@ -28,7 +30,7 @@ public enum RefusalCode: UInt32, Sendable {
         case .oldKey: .serverOldKey
         case .serverOldKey: .oldKey
         case .removed, .shutOut: .other
-        case .other, .distrusted, .dates, .unable: self
+        case .other, .distrusted, .dates, .unable, .notJoined: self
         }
     }
 

@@ -1,7 +1,8 @@
 /// Serai's own version. Clients of Consul see a release of Consul in its place, because they enable features by it.
 public enum SeraiVersion {
-    /// The newest release in CHANGELOG.md. `+dev` marks a program that has changed since.
-    public static let number: String = "0.3.0+dev"
+    /// The newest release in CHANGELOG.md. `+dev` marks a program that has changed since. The number after it rises
+    /// when users have got such a program, so that `serai doctor` sees an unfinished upgrade.
+    public static let number: String = "0.3.0+dev.2"
     /// Each node writes its version under this key of its metadata. Releases up to 0.3.0 write none.
     public static let metaKey: String = "serai-version"
     /// The same in the tags of a member.

@@ -41,8 +41,16 @@ struct WrongClockTests {
                 "a new root was created, because the old one is not valid yet"
             ])
         #expect(try isTrusted(mesh.leaf(at: right).certificateChain, by: mesh.roots(), at: right))
-        for time in [right, start.adding(seconds: days(5))] {
-            #expect(try mesh.authority.maintain(at: 8, now: time).isEmpty)
+        #expect(try mesh.authority.maintain(at: 8, now: right).isEmpty)
+    }
+
+    @Test func aRootThatAClockBehindHasReplacedStaysTrustedAfterTheCorrection() throws {
+        var mesh = try Mesh()
+        let (old, right) = (mesh.authority.activeRoot, start.adding(seconds: days(20)))
+        #expect(try mesh.authority.maintain(at: 7, now: start.adding(seconds: -days(1))).count == 1)
+        for (later, isTrusted) in [(0, true), (days(5), true), (days(7), false)] {
+            _ = try mesh.authority.maintain(at: 8, now: right.adding(seconds: later))
+            #expect(mesh.authority.trusts(root: old) == isTrusted)
         }
     }
 

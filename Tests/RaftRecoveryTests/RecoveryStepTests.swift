@@ -70,14 +70,28 @@ struct RecoveryStepTests {
         #expect(kept == LogIndex(2) && recovered > 0 && recovered < points)
     }
 
-    @Test func theLogFromBeforeStaysAndOpens() throws {
+    @Test func theLogFromBeforeStaysAndASecondRunNamesTheSame() throws {
         let disk = try self.disk("recovery-copy")
         let step = RecoveryStep(in: "/d", fileSystem: disk)
-        let copies = try (1...2).map { try step.run(as: self.credentials, inviting: [], now: $0).copy }
-        #expect(copies == ["/d/raft.before-recovery-1", "/d/raft.before-recovery-2"])
+        let copies = try (1...3).map { try step.run(as: self.credentials, inviting: [], now: $0).copy }
+        #expect(Set(copies) == ["/d/raft.before-recovery-1"])
         let later = disk.crashedCopy(name: "recovery-copy-later", seed: 1, try #require(FaultDisk.Crash.allCases.first))
         let found = try LogStorage(directory: copies[0], fileSystem: later).recover(snapshot: nil)
         #expect(found.restored.lastIndex == LogIndex(2) && found.findings.isEmpty)
+    }
+
+    @Test func aRecoveryAfterFurtherEntriesKeepsAnotherCopy() throws {
+        let disk = try self.disk("recovery-further")
+        let step = RecoveryStep(in: "/d", fileSystem: disk)
+        _ = try step.run(as: self.credentials, inviting: [], now: 1)
+        do {
+            let log = try LogStorage(directory: "/d/raft", fileSystem: disk)
+            _ = try log.recover(snapshots: SnapshotStore(directory: "/d/raft/snapshots", fileSystem: disk))
+            let entry = Entry(term: log.lastTerm, index: log.lastIndex.next, payload: .noop)
+            try log.commit([PersistBatch(id: 0, truncateFrom: nil, entries: [entry], hardState: nil, commitHint: .zero)]
+            )
+        }
+        #expect(try step.run(as: self.credentials, inviting: [], now: 2).copy == "/d/raft.before-recovery-2")
     }
 
     @Test func itKeepsNoLessThanWasShown() throws {

@@ -58,6 +58,18 @@ struct SlowDiskTests {
         #expect(harness.leader == fast && self.commits(in: harness, within: 10_000))
     }
 
+    @Test func aLeaderWhoseDiskHangsGoesAlthoughTheFastestVoterIsAway() throws {
+        let (harness, leader) = try self.cluster(seed: 1, servers: 5)
+        let others = harness.ids.filter { $0 != leader }
+        harness.syncTimes[leader] = 3_600_000
+        for id in others.dropFirst() { harness.syncTimes[id] = 100 }
+        harness.step(leader, [.propose(token: 0, payloads: [[1]])])
+        harness.run(milliseconds: 300)
+        harness.servers[others[0]]?.group = 1
+        harness.run(milliseconds: 25_000)
+        #expect(others.dropFirst().contains { $0 == harness.leader })
+    }
+
     @Test func theOnlyServerLeadsWithASlowDisk() throws {
         let (harness, leader) = try self.cluster(seed: 1, servers: 1)
         harness.syncTimes[leader] = 2000

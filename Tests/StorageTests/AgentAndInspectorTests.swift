@@ -28,6 +28,32 @@ import Units
         #expect(try agent.checkStates() == [.init(id: "c1", status: "critical", output: "no\nanswer", expires: 77)])
     }
 
+    @Test func aLostWriteAheadLogIsNoticedOnlyAfterACrash() throws {
+        let disk = freshDisk()
+        func use(crashing: Bool) throws -> Bool {
+            let agent = try AgentStorage(directory: "/a", fileSystem: disk)
+            try agent.apply([.put(.init(kind: "service", id: "web", bytes: [1]))])
+            if crashing { disk.crash(seed: 1, .loseAll) }
+            return agent.hasLostChanges
+        }
+        #expect(try [false, true, true].map(use) == [false, false, false])
+        try disk.remove("/a/local.db-wal")
+        #expect(try [false, false].map(use) == [true, false])
+    }
+
+    @Test func rowsOfAnOlderVersionHaveNoChecksumAndAWrongOneIsRefused() throws {
+        let directory = try TemporaryDirectory()
+        func change(_ sql: String) throws { try SQLiteFile(path: "\(directory.path)/local.db").execute(sql) }
+        func rows() throws -> [AgentStorage.StoredRow] { try AgentStorage(directory: directory.path).rows() }
+        #expect(try rows().isEmpty)
+        try change("INSERT INTO rows(kind,id,json) VALUES('service',x'61',x'01')")
+        try AgentStorage(directory: directory.path).apply([.put(.init(kind: "service", id: "b", bytes: [2]))])
+        try change("INSERT OR REPLACE INTO rows(kind,id,json) VALUES('service',x'63',x'03')")
+        #expect(try rows().map(\.bytes) == [[1], [2], [3]])
+        try change("UPDATE rows SET json=x'06' WHERE id=x'62'")
+        #expect(throws: StorageError.self) { try rows() }
+    }
+
     @Test func onlyOneAgentHasTheDirectory() throws {
         let directory = try TemporaryDirectory()
         let agent = try AgentStorage(directory: directory.path)

@@ -155,6 +155,24 @@ import Units
         try log.commit([batch(entries(25...41, term: 2), commit: 41)])
     }
 
+    @Test(arguments: [false, true])
+    func healingKeepsTheLogAsItWasFound(checkpointed: Bool) throws {
+        let disk = try self.disk(checkpointed: checkpointed)
+        if checkpointed {
+            try self.flip("entry 25 of 2", on: disk)
+        } else {
+            #expect(disk.flipBit("/n1/raft.db-wal", at: 32 + 15 * 4120 + 2000, bit: 3))
+        }
+        func contents(_ name: String) throws -> [[UInt8]] {
+            try (checkpointed ? [""] : ["", "-wal"]).map { try disk.read("/n1/\(name)\($0)", at: 0, count: 1 << 24) }
+        }
+        let before = try contents("raft.db")
+        #expect(try open(disk).1.aboutOldLog == "the log from before the healing is kept as /n1/raft.db.damaged")
+        disk.crash(seed: 1, .loseAll)
+        #expect(try open(disk).1.aboutOldLog == nil)
+        #expect(try contents("raft.db.damaged") == before)
+    }
+
     @Test func aQuarantineOutlivesRestartsUntilItIsLifted() throws {
         let disk = try self.disk(checkpointed: false)
         _ = disk.flipBit("/n1/raft.db-wal", at: 32 + 15 * 4120 + 2000, bit: 3)

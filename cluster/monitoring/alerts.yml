@@ -3,8 +3,12 @@
 groups:
   - name: serai-servers
     rules:
+      # A server that restarts without a leader can't check the token of Prometheus. The alert then lasts until the next one fires.
       - alert: SeraiNoLeader
-        expr: min by (job, datacenter) (serai_raft_last_contact) > 5000
+        expr: >-
+          min by (job, datacenter) (serai_raft_last_contact) > 5000
+          or max by (job, datacenter) (max_over_time(serai_raft_last_contact[4m])) > 5000
+          unless on (job, datacenter) serai_raft_last_contact
         for: 30s
         labels: {severity: critical}
         annotations:
@@ -27,9 +31,11 @@ groups:
           summary: The server {{ $labels.server }} does not answer the leader, or its log is far behind.
           action: Run `serai doctor`, and `journalctl -u serai` on {{ $labels.server }}.
 
-      # A cluster of one server never has a reserve.
+      # A cluster that is meant to have one server never has a reserve.
       - alert: SeraiNoFailureTolerance
-        expr: max by (job, datacenter) (consul_autopilot_failure_tolerance and consul_raft_peers > 1) == 0
+        expr: >-
+          max by (job, datacenter)
+          (consul_autopilot_failure_tolerance and (consul_raft_peers > 1 or serai_raft_expected_peers > 1)) == 0
         for: 5m
         labels: {severity: critical}
         annotations:

@@ -22,6 +22,20 @@ tests:
               summary: No server has heard from a leader. Writes fail.
               action: Run `serai doctor`. Bring back the lost servers, and do not restart the others.
 
+  # The last server restarts, and answers no more.
+  - interval: 1m
+    input_series:
+      - series: serai_raft_last_contact{job="serai", instance="s1"}
+        values: 60000+60000x4 stale
+    alert_rule_test:
+      - alertname: SeraiNoLeader
+        eval_time: 6m
+        exp_alerts:
+          - exp_labels: {job: serai, severity: critical}
+            exp_annotations:
+              summary: No server has heard from a leader. Writes fail.
+              action: Run `serai doctor`. Bring back the lost servers, and do not restart the others.
+
   # One server that answers is enough.
   - interval: 1m
     input_series:
@@ -71,6 +85,24 @@ tests:
       - {alertname: SeraiNoFailureTolerance, eval_time: 14m, exp_alerts: []}
       - alertname: SeraiNoFailureTolerance
         eval_time: 15m
+        exp_alerts:
+          - exp_labels: {job: serai, severity: critical}
+            exp_annotations:
+              summary: The cluster stops if one more server fails.
+              action: Run `serai doctor`. Repair or replace the missing servers, and restart no other one until then.
+
+  # One of three servers is left after a recovery.
+  - interval: 1m
+    input_series:
+      - series: consul_autopilot_failure_tolerance{job="serai", instance="s1"}
+        values: 0x9
+      - series: consul_raft_peers{job="serai", instance="s1"}
+        values: 1x9
+      - series: serai_raft_expected_peers{job="serai", instance="s1"}
+        values: 3x9
+    alert_rule_test:
+      - alertname: SeraiNoFailureTolerance
+        eval_time: 6m
         exp_alerts:
           - exp_labels: {job: serai, severity: critical}
             exp_annotations:

@@ -1,6 +1,7 @@
 import Audit
 import Cluster
 import ClusterAPI
+import Diagnosis
 import HTTPAPI
 import LocalAgent
 import NIOPosix
@@ -83,6 +84,7 @@ struct Metrics {
         self.gauge("consul.raft.last_index", status.lastIndex)
         self.gauge("serai.raft.term", status.term)
         self.gauge("consul.raft.peers", ServerHealth.all(status).count)
+        self.gauge("serai.raft.expected_peers", server.raftStanding.expectedVoters)
         self.gauge("serai.raft.last_contact", server.lastLeaderContact.rawValue / 1_000_000)
         let elections = server.elections
         self.counter("consul.raft.state.candidate", elections.stoodFor)

@@ -23,6 +23,8 @@ struct AgentFiles: Sendable {
     var servers: [String]
     /// The newest one that this agent has heard of.
     var generation: Generation?
+    /// The servers that the cluster has last named as shut out.
+    var shutOut: [NodeID] = []
 
     static func open(_ settings: AgentLinkSettings, _ logger: Logger) throws(StartError) -> AgentFiles {
         guard NodeIdentity.isValid(name: settings.nodeName) else {
@@ -41,9 +43,10 @@ struct AgentFiles: Sendable {
             let token = try settings.joinToken.flatMap { try Self.read($0) }
             var credentials: NodeCredentials? = try Self.credentials(settings, logger)
             let key = try NodeKey.loadOrCreate(in: directory)
-            let generation = try credentials.flatMap {
-                try GenerationFiles(in: directory).read(.newest, of: $0.identity.clusterID)
+            let heard: (generation: Generation?, damage: String?)? = try credentials.map {
+                try GenerationFiles(in: directory).readNewest(of: $0.identity.clusterID)
             }
+            if let damage = heard?.damage { logger.warning("\(damage)") }
             if let found = credentials {
                 if let token, token.clusterID != found.identity.clusterID {
                     throw StartError.otherCluster(directory: found.identity.clusterID, key: token.clusterID)
@@ -53,10 +56,11 @@ struct AgentFiles: Sendable {
                         "the data directory belongs to cluster \(found.identity.clusterID), but ca_file has the CA of cluster "
                             + "\(trusted): to join that one, empty \(directory); otherwise use the right ca.pem")
                 }
-                // If the node has a new name or was away too long, the token admits it again.
-                let skew = CertificatePolicy().clockSkew
+                // If the node has a new name or was away too long, the token admits it again. Without a token the certificate
+                // stays, because this clock may be wrong.
+                let canJoin: Bool = token != nil || settings.introduction != nil
                 if found.identity.name != settings.nodeName || found.identity.role != .agent
-                    || found.expiry.adding(seconds: skew) <= .now()
+                    || canJoin && found.hasEnded(at: .now())
                 {
                     credentials = nil
                 }
@@ -73,9 +77,10 @@ struct AgentFiles: Sendable {
             if credentials == nil, try files.size(mode) == nil {
                 try SecretFile.write(Array("\(AccessMode.unknown)\n".utf8), to: mode)
             }
+            let known: (addresses: [String], shutOut: [NodeID]) = Self.servers(in: directory, files)
             return AgentFiles(
-                lock: lock, key: key, nodeID: nodeID, credentials: credentials,
-                servers: Self.servers(in: directory, files), generation: generation)
+                lock: lock, key: key, nodeID: nodeID, credentials: credentials, servers: known.addresses,
+                generation: heard?.generation, shutOut: known.shutOut)
         } catch let error as StartError {
             throw error
         } catch let error as StorageError {
@@ -116,16 +121,19 @@ struct AgentFiles: Sendable {
 
     private static let serversFile = "servers"
 
-    /// Empty when the file is missing or unreadable, because it only helps to find the servers faster.
-    private static func servers(in directory: String, _ files: PosixFileSystem) -> [String] {
-        guard let bytes = try? files.read("\(directory)/\(Self.serversFile)", at: 0, count: 16_384) else { return [] }
+    /// Empty when the file is missing or unreadable, because the next server tells it all again.
+    private static func servers(
+        in directory: String, _ files: PosixFileSystem
+    ) -> (addresses: [String], shutOut: [NodeID]) {
+        let bytes: [UInt8] = (try? files.read("\(directory)/\(Self.serversFile)", at: 0, count: 16_384)) ?? []
         let lines = String(decoding: bytes, as: UTF8.self).split(whereSeparator: \.isWhitespace).map(String.init)
-        return lines.filter { (try? PeerAddress($0)) != nil }
+        return (lines.filter { (try? PeerAddress($0)) != nil }, lines.compactMap { NodeID(uuid: $0) })
     }
 
-    static func save(servers: [String], in directory: String) throws(StorageError) {
-        try self.replace(
-            "\(directory)/\(self.serversFile)", by: servers.joined(separator: "\n") + "\n", PosixFileSystem())
+    /// Older versions skip the lines with ids, because they are no addresses.
+    static func save(servers: [String], shutOut: [NodeID], in directory: String) throws(StorageError) {
+        let text: String = (servers + shutOut.map(\.uuid)).joined(separator: "\n") + "\n"
+        try self.replace("\(directory)/\(self.serversFile)", by: text, PosixFileSystem())
         try PosixFileSystem().syncDirectory(directory)
     }
 

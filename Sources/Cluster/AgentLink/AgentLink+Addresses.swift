@@ -33,11 +33,23 @@ extension AgentLink {
             state.written = servers
             return true
         }
-        guard isNews else { return }
-        let directory = self.settings.dataDirectory
+        if isNews { self.saveServers() }
+    }
+
+    func learn(shutOut: [NodeID]) {
+        guard self.generations.ignored != shutOut else { return }
+        self.generations.ignored = shutOut
+        self.saveServers()
+    }
+
+    private func saveServers() {
         Task {
             do {
-                try await self.files?.run { try AgentFiles.save(servers: servers, in: directory) }
+                try await self.files?.run {
+                    try AgentFiles.save(
+                        servers: self.state.withLock { $0.written }, shutOut: self.generations.ignored,
+                        in: self.settings.dataDirectory)
+                }
             } catch {
                 self.logger.debug("the servers' addresses could not be saved", metadata: ["reason": "\(error)"])
             }
@@ -100,13 +112,19 @@ extension AgentLink {
         }
     }
 
+    private func withoutCertificate(at address: String) -> TransportError {
+        let failure: TransportError? = self.state.withLock { $0.joinFailure }
+        guard case .refused(_, let reason, let code) = failure else {
+            return failure ?? .refused(address: address, reason: "this agent has not joined the cluster yet")
+        }
+        return .refused(address: address, reason: reason, code: code == .dates || code == .unable ? code : .notJoined)
+    }
+
     /// Calls any server. A connection that is opened for this is closed after the last such call.
     package func call(
         _ request: PeerRequest, at address: String, timeout: Nanoseconds
     ) async throws(TransportError) -> PeerResponse {
-        guard let wire = self.state.withLock({ $0.wire }) else {
-            throw .refused(address: address, reason: "this agent has not joined the cluster yet")
-        }
+        guard let wire = self.state.withLock({ $0.wire }) else { throw self.withoutCertificate(at: address) }
         let isExtra: Bool = self.state.withLock { state in
             if state.extraCalls[address] == nil, wire.pool.addresses.contains(address) { return false }
             state.extraCalls[address, default: 0] += 1

@@ -8,10 +8,14 @@ import Units
 struct WantedTrust {
     /// The `NodeCredentials.trustStep` that the server has named with the last lease.
     var step: UInt64 = 0
+    /// True from the start until the first renewal.
+    var doubtsFiles: Bool
     private var last: (step: UInt64, time: Instant)?
 
+    init(doubtsFiles: Bool = false) { self.doubtsFiles = doubtsFiles }
+
     mutating func attemptIsDue(_ credentials: NodeCredentials, at now: Instant) -> Bool {
-        guard self.step > credentials.trustStep else { return false }
+        guard self.step > credentials.trustStep || self.doubtsFiles else { return false }
         if let last, last.step == self.step, now.since(last.time) < .seconds(5) { return false }
         self.last = (self.step, now)
         return true
@@ -27,22 +31,46 @@ extension AgentLink {
     func joinAfterNewKeys(_ wire: Wire) async {
         var told: String = ""
         for await _ in wire.security.newerAuthorities where self.serverInUse.isEmpty {
-            do {
-                try await self.joinAgain(wire.security.credentials)
-                told = ""
-            } catch {
-                if told != "\(error)", !Task.isCancelled {
-                    self.logger.warning("can't join with the cluster's new key yet", metadata: ["reason": "\(error)"])
-                }
-                told = "\(error)"
-            }
+            await self.attemptJoin(wire, "with the cluster's new key", &told)
             try? await Task.sleep(nanoseconds: 2_000_000_000)
         }
     }
 
-    private func joinAgain(_ present: NodeCredentials) async throws {
+    /// The same while the certificate has expired by this clock. Runs until cancelled.
+    func joinAfterExpiry(_ wire: Wire) async {
+        var told: String = ""
+        while (try? await Task.sleep(nanoseconds: 10_000_000_000)) != nil {
+            guard wire.security.credentials.hasEnded(at: .now()), self.serverInUse.isEmpty else { continue }
+            await self.attemptJoin(wire, "after the end of the certificate", &told)
+        }
+    }
+
+    /// - Parameter told: the last failure, which is not logged again.
+    private func attemptJoin(_ wire: Wire, _ occasion: String, _ told: inout String) async {
+        do {
+            try await self.joinAgain(wire.security.credentials)
+            self.logger.notice(
+                "joined the cluster \(occasion)", metadata: ["key": "\(wire.security.credentials.keyNumber)"])
+            told = ""
+        } catch {
+            if told != "\(error)", !Task.isCancelled {
+                self.logger.warning("can't join \(occasion) yet", metadata: ["reason": "\(error)"])
+            }
+            told = "\(error)"
+        }
+    }
+
+    /// With the join token that the file has now.
+    func latestSettings() async throws -> AgentLinkSettings {
         var settings: AgentLinkSettings = self.settings
-        if let read = settings.readJoinToken { settings.joinToken = try await self.files?.run(read) ?? nil }
+        guard let read = settings.readJoinToken, let files = self.files else { return settings }
+        // A tool that replaces the file may leave it missing or empty for a moment.
+        if let text = try await files.run(read), !text.isEmpty { settings.joinToken = text }
+        return settings
+    }
+
+    private func joinAgain(_ present: NodeCredentials) async throws {
+        let settings: AgentLinkSettings = try await self.latestSettings()
         guard settings.joinToken != nil || settings.introduction != nil else {
             throw TransportError.joinRefused(
                 settings.joinTokenFile.map { "join_token_file \($0) does not exist" }
@@ -54,12 +82,14 @@ extension AgentLink {
             key: self.key,
             wishes: settings.servedNames, group: self.group, settings: settings.transport, logger: self.logger)
         // An old token may still lie in the file, and whoever has the old key can pose as a server for it.
-        guard present.isSucceeded(by: joined.credentials) else {
+        guard
+            present.isSucceeded(by: joined.credentials)
+                || present.hasEnded(at: .now()) && present.authorities[0] == joined.credentials.authorities[0]
+        else {
             throw TransportError.joinRefused("the join token was made with a key that was replaced")
         }
         try await self.files?.run { [directory = settings.dataDirectory] in try joined.credentials.save(in: directory) }
         try self.use(joined.credentials)
         self.learn(joined.serverAddresses)
-        self.logger.notice("joined the cluster with its new key", metadata: ["key": "\(joined.credentials.keyNumber)"])
     }
 }

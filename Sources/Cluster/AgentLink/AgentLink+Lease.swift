@@ -114,7 +114,10 @@ extension AgentLink {
             if self.settings.hasCoordinates, response.error.isEmpty {
                 self.coordinates.begin(at: response.ack.hasCoordinate ? Coordinate(response.ack.coordinate) : nil)
             }
-            if response.error.isEmpty { self.state.withLock { $0.trust.step = response.ack.trustStep } }
+            if response.error.isEmpty {
+                self.state.withLock { $0.trust.step = response.ack.trustStep }
+                self.learn(shutOut: response.ack.shutOut.suffix(GenerationGate.ignoredMax).map { NodeID($0) })
+            }
             return .success(response)
         } catch {
             return .failure(error)

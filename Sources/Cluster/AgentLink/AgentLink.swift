@@ -54,6 +54,8 @@ public final class AgentLink: Sendable {
         var hasGivenUp: Bool = false
         var renewalTimes: RenewalTimes = RenewalTimes()
         var trust: WantedTrust = WantedTrust()
+        /// Why the last attempt to get the first certificate has failed.
+        var joinFailure: TransportError?
         /// The wishes that the last renewal did not bring.
         var missingNames: [String] = []
         /// The addresses in the file of known servers.
@@ -95,11 +97,14 @@ public final class AgentLink: Sendable {
         self.key = files.key
         self.nodeID = files.nodeID
         self.generations = GenerationGate(newest: files.generation)
+        self.generations.ignored = files.shutOut
         var candidates = ServerCandidates(given: settings.join.shuffled())
         candidates.learn(files.servers.shuffled())
         let core: LinkCore = LinkCore(
             candidates: candidates, position: saved?.position ?? HistoryPosition(), seed: .random(in: .min ... .max))
-        self.state = Mutex(State(core: core, written: files.servers))
+        // Nothing vouches for the stored cross certificates, so an agent that may have some fetches them once more.
+        let trust: WantedTrust = WantedTrust(doubtsFiles: files.credentials?.keyNumber ?? 0 > 1)
+        self.state = Mutex(State(core: core, trust: trust, written: files.servers))
     }
 
     /// Reads the data directory and continues in the background: it requests a certificate if there is none, and
@@ -233,6 +238,7 @@ public final class AgentLink: Sendable {
                     self.logger.warning("could not join yet", metadata: ["reason": "\(error)"])
                 }
                 (told, attempts) = ("\(error)", attempts + 1)
+                self.state.withLock { $0.joinFailure = error as? TransportError }
                 // Servers count the refusals of each address.
                 if case TransportError.refused = error { try? await Task.sleep(nanoseconds: 1_000_000_000) }
             }
@@ -243,10 +249,9 @@ public final class AgentLink: Sendable {
     /// Gets the first certificate from one of these servers.
     func enter(at addresses: [String]) async throws {
         let joined = try await JoinClient.join(
-            addresses, proof: try await self.settings.proof(), name: self.settings.nodeName, nodeID: self.nodeID,
-            key: self.key,
-            wishes: self.settings.servedNames, group: self.group, settings: self.settings.transport,
-            logger: self.logger)
+            addresses, proof: try await self.latestSettings().proof(), name: self.settings.nodeName,
+            nodeID: self.nodeID, key: self.key, wishes: self.settings.servedNames, group: self.group,
+            settings: self.settings.transport, logger: self.logger)
         let directory = self.settings.dataDirectory
         try await self.files?.run { try joined.credentials.save(in: directory) }
         try self.use(joined.credentials)
@@ -272,7 +277,17 @@ public final class AgentLink: Sendable {
             if renewed.trustStep < wire.security.credentials.trustStep { return }
             try renewed.checkDates(at: .now())
             let directory = self.settings.dataDirectory
+            let before: NodeCredentials = wire.security.credentials
+            let isCheck: Bool =
+                self.state.withLock { exchange(&$0.trust.doubtsFiles, with: false) }
+                && renewed.trustStep == before.trustStep
+            // A server that has just taken its key from a join token has no cross certificates yet.
+            if isCheck, renewed.crossCertificatesDER.isEmpty { return }
             try await self.files?.run { try renewed.save(in: directory) }
+            if isCheck, renewed.crossCertificatesDER != before.crossCertificatesDER {
+                self.logger.warning(
+                    "\(directory)/\(NodeCredentials.crossFileName) was missing or damaged: a server has sent it again")
+            }
             try self.use(renewed)
             self.logger.info("certificate renewed", metadata: ["until": "\(renewed.expiry)"])
             self.warnOfMissingNames(in: renewed)
@@ -314,6 +329,7 @@ public final class AgentLink: Sendable {
         guard let wire = self.state.withLock({ $0.wire }) else { return }
         self.keep(Task { await self.maintain(wire) })
         self.keep(Task { await self.joinAfterNewKeys(wire) })
+        if self.files != nil { self.keep(Task { await self.joinAfterExpiry(wire) }) }
         await self.keepLease(wire)
     }
 

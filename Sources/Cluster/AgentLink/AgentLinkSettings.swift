@@ -23,7 +23,7 @@ public struct AgentLinkSettings: Sendable {
     public var joinToken: String?
     /// The file from which the token was read. It is part of the error if the file was missing.
     public var joinTokenFile: String?
-    /// Reads the join token again, for an agent that has missed a new key of the cluster. It may block.
+    /// Reads the join token again, for each attempt to join. It may block.
     public var readJoinToken: (@Sendable () throws -> String?)?
     /// Returns the JWT that replaces the join token. It is called for each attempt to get the first certificate.
     public var introduction: (@Sendable () async throws -> JoinProof)?

@@ -87,22 +87,30 @@ extension Server: JoinTokenIssuer {
 
     /// Runs until cancelled. It works only after the records have changed.
     func obeyAdmissionRecords() async {
+        var listed: UInt64?
         var (obeyed, counted, ticks): (UInt64?, UInt64?, Int) = (nil, nil, 0)
         while (try? await EverySecond.shared.next()) != nil {
             ticks += 1
-            guard self.isLeader, let view = self.currentView else { continue }
+            guard let view = self.currentView else { continue }
             let (shutOuts, joins) = view.reading { registry in
                 (
                     registry.documentIndex(ShutOut.kind),
                     max(registry.documentIndex(Join.kind), registry.documentIndex(KnownToken.kind))
                 )
             }
+            if exchange(&listed, with: shutOuts) != shutOuts { self.listShutOutServers(view.registry) }
+            guard self.isLeader else { continue }
             if shutOuts != obeyed, await self.removeShutOutServers(view.registry) { obeyed = shutOuts }
             if joins != counted, ticks.isMultiple(of: 60) {
                 counted = joins
                 await self.removeOldRecords(view.registry)
             }
         }
+    }
+
+    private func listShutOutServers(_ registry: Registry) {
+        let servers: [ShutOut] = Ledger(registry).shutOuts.filter { $0.role == .server }.sorted { $0.time < $1.time }
+        self.shutOutServers.withLock { $0 = servers.suffix(GenerationGate.ignoredMax).map(\.nodeID.rawValue) }
     }
 
     /// - Returns: true if nothing is left to do.

@@ -1,3 +1,4 @@
+import Certificates
 import ClusterAPI
 import Diagnosis
 import Protocol
@@ -20,10 +21,18 @@ extension Server {
     private func clock(of member: Member) async -> Int64? {
         var request: PeerRequest = PeerRequest()
         request.status = PeerStatus()
-        guard let time = await self.call(request, of: member, timeout: .seconds(2))?.status.wallTimeNs, time > 0 else {
-            return nil
-        }
-        return Int64(time / 1_000_000) - Int64(SystemClock.wallTime() / 1_000_000)
+        guard let sent = await self.call(request, of: member, timeout: .seconds(2))?.status.wallTimeNs,
+            let time = sent > 0 ? Int64(sent / 1_000_000) : await self.clock(ofOlder: member)
+        else { return nil }
+        return time &- Int64(SystemClock.wallTime() / 1_000_000)
+    }
+
+    /// Older versions tell their time only to the doctor.
+    private func clock(ofOlder member: Member) async -> Int64? {
+        var request: PeerRequest = PeerRequest()
+        (request.http.method, request.http.target) = ("GET", NodePath.doctor.description)
+        guard let response = await self.call(request, of: member, timeout: .seconds(2)) else { return nil }
+        return MeshWire.decode(ServerAnswer.self, response.http.body).map { max(0, $0.standing.wallTime) }
     }
 }
 

@@ -1,10 +1,12 @@
 import Admission
 import Certificates
 import ClusterAPI
+import Diagnosis
 import KeyRotation
 import Logging
 import Protocol
 import Raft
+import RaftRecovery
 import Synchronization
 import Transport
 import Units
@@ -119,10 +121,21 @@ extension Server: KeyRotationPorts, KeyAccess {
 
 extension ServerFiles {
     /// The stored secret, or that of the join token if the cluster's key was replaced while this server was away.
-    static func newest(_ stored: ClusterSecret, _ settings: ServerSettings) throws(StartError) -> ClusterSecret {
+    /// - Parameter id: this server's, if it is the only one since a recovery.
+    static func newest(
+        _ stored: ClusterSecret, _ settings: ServerSettings, recoveredAs id: NodeID?
+    ) throws(StartError) -> ClusterSecret {
         guard let offered = settings.joinToken.flatMap({ try? JoinToken.parse($0, expecting: .server) })?.clusterSecret,
             offered.number > stored.number
         else { return stored }
+        if let id, offered.clusterID == stored.clusterID {
+            let directory: String = settings.dataDirectory
+            throw .key(
+                "this server was recovered, but other servers have replaced the key without it. With that key it would stop them, "
+                    + "and their writes would be lost. If you want that, copy their cluster.key into \(directory). To keep their "
+                    + "writes, give up the recovery, and start again:\n  \(Self.putLogAside(of: id, in: directory)) && rm -f "
+                    + Words.quoted("\(directory)/\(GenerationFiles.File.newest.rawValue)"))
+        }
         let secret = stored.merged(with: offered)
         do throws(CertificatesError) {
             try secret.save(to: "\(settings.dataDirectory)/\(ClusterSecret.fileName)")
@@ -130,6 +143,19 @@ extension ServerFiles {
             throw .key("\(error)")
         }
         return secret
+    }
+
+    /// An older key would not open the stored secrets, and the server would then replace the mesh's CA.
+    static func refuseRetired(_ secret: ClusterSecret, from source: String, _ settings: ServerSettings)
+        throws(StartError)
+    {
+        guard let last = try? NodeCredentials.load(from: settings.dataDirectory), last.isNewer(than: secret) else {
+            return
+        }
+        throw .key(
+            "\(source) has a key of the cluster that was replaced. Put the newest cluster.key into \(settings.dataDirectory), from "
+                + "another server or from your safe copy. Or make a token on another server, and put it into the join_token_file of "
+                + "this one:\n  serai cluster token -role server")
     }
 
     /// A server signs its own certificate, because it has the secret. With a new secret it also makes a new key for itself:

@@ -57,7 +57,17 @@ extension Server {
                 stored = await self.store(newest) ? newest : stored
             }
             guard let successor else { continue }
-            if successor.invites(self.nodeID), stored == successor, self.rejoin() { return }
+            if successor.invites(self.nodeID), stored == successor, await self.secureFiles() == nil, self.rejoin() {
+                return
+            }
+            if successor.survivor.id == self.nodeID {
+                self.logger.error(
+                    """
+                    this server is from before its own recovery, and serves nothing any more. If you have gone back from that \
+                    recovery, stop all nodes, remove DATA/generation on each, and start them
+                    """)
+                continue
+            }
             self.logger.error(
                 """
                 this server is from before \(successor), and serves nothing any more. To join as a new server, run: \
@@ -113,7 +123,9 @@ extension Server {
         let finding = Finding(
             "server-outdated", .warning, subjects: names,
             summary: "The cluster refuses \(Words.list(names)), whose log is from before \(newest).",
-            remedy: "The command makes such a server join as a new one. With version 0.3.0 or older, upgrade it first."
+            remedy:
+                "The command makes such a server join as a new one. Correct the path if its data_dir is another. "
+                + "With version 0.3.0 or older, upgrade it first."
                 + (self.authority.secret.hasOlderKeys ? key : ""),
             command: Words.command(
                 Words.rejoin(in: self.settings.dataDirectory), on: returned.map { Words.host(of: $0.address) }))
@@ -126,12 +138,18 @@ extension Server {
     /// A lost server usually calls the survivor, and learns of the recovery so. One that was recovered itself calls nobody, so the
     /// leader calls them all. Runs until cancelled.
     func callFormerServers() async {
+        // A clock that was behind at the recovery must not end the search when it is set right.
+        var (end, hasMadeIt): (Instant, Bool) = (.start, self.generations.own?.survivor.id == self.nodeID)
         while (try? await Task.sleep(nanoseconds: 5_000_000_000)) != nil {
             var returned: [Member] = []
             defer { self.life.withLock { $0.returned = returned } }
-            guard self.isLeader, let own = self.generations.own,
-                SystemClock.wallTime() < own.time + Self.lookingTime.rawValue
-            else { continue }
+            guard let own = self.generations.own else { continue }
+            let (wall, last): (UInt64, UInt64) = (SystemClock.wallTime(), own.time &+ Self.lookingTime.rawValue)
+            if wall < last { end = max(end, SystemClock.now() + min(Nanoseconds(last - wall), Self.lookingTime)) }
+            if exchange(&hasMadeIt, with: false), self.currentConfiguration.allMembers.count == 1 {
+                end = SystemClock.now() + Self.lookingTime
+            }
+            guard self.isLeader, SystemClock.now() < end else { continue }
             let members = self.currentConfiguration.allMembers
             let former = own.former.filter { old in !members.contains { $0.address == old.address } }
             let survey = await Survey(of: former.map(\.address), through: self.pool)
@@ -146,7 +164,10 @@ extension Server {
     func answerOperator() async {
         let directory = self.settings.dataDirectory
         var ticket: (number: UInt64, until: Instant, shown: Situation) = (0, .start, Situation(own: nil))
+        var seconds: Int = 0
         while (try? await EverySecond.shared.next()) != nil {
+            seconds += 1
+            if seconds.isMultiple(of: 60) { await self.watchKey() }
             let taken = try? await self.files.run { RequestFile.take(in: directory).map { ($0, $0.request) } }
             guard let (file, request) = taken else { continue }
             var answer: OperatorAnswer? = .failed("the server has restarted, or has waited too long: try again")
@@ -161,7 +182,11 @@ extension Server {
                 answer = await self.recover(
                     inviting: invited.map { NodeID($0) }, after: ticket.shown, answering: file)
             case .rejoin(ticket.number) where self.generations.successor != nil:
-                if self.rejoin(answering: file) { answer = nil }
+                if let failure = await self.secureFiles() {
+                    answer = .failed("\(failure): nothing was changed")
+                } else if self.rejoin(answering: file) {
+                    answer = nil
+                }
             case .recover, .rejoin: break
             case nil: answer = .failed("the server does not know this request: use the program of its version")
             }
@@ -183,33 +208,18 @@ extension Server {
         return await Survey(of: others.map(\.address), through: self.pool)
     }
 
-    /// A restart would lose what only the memory has. So this writes a snapshot, and makes sure that the recovery has room.
-    /// - Returns: why that has failed.
-    private func secureState() async -> String? {
-        let (directory, needed): (String, UInt64) = (self.settings.dataDirectory, 3 * (await self.storedBytes()))
-        if let free = try? await self.files.run({ DiskSpace(of: directory)?.free }), free < needed {
-            return "the disk of \(directory) has \(Words.size(free)) free, and the recovery needs \(Words.size(needed))"
-        }
-        if self.loop.published.withLock({ $0.registry.appliedIndex == .zero }) { return nil }
-        let asked: Instant = SystemClock.now()
-        self.snapshotLoop.inbox.post(.verify, always: true)
-        self.loop.report(.rewriteSnapshot)
-        while SystemClock.now() < asked + .seconds(300), (try? await Task.sleep(nanoseconds: 20_000_000)) != nil {
-            guard let write = self.snapshotLoop.lastWrite.withLock({ $0 }), write.began >= asked else { continue }
-            return write.failure.map { "the server can't write a snapshot (\($0))" }
-        }
-        return "the server has written no snapshot in time"
-    }
-
     /// Nil if the answer follows.
     private func recover(inviting invited: [NodeID], after shown: Situation, answering file: RequestFile) async
         -> OperatorAnswer?
     {
         let began: Instant = SystemClock.now()
+        self.storageLoop.isSparing.store(true, ordering: .relaxed)
+        defer { self.storageLoop.isSparing.store(self.life.withLock { $0.lastStep != nil }, ordering: .relaxed) }
         if let failure = await self.secureState() { return .failed("\(failure): nothing was changed") }
         // A large state takes minutes to write.
         let survey: Survey = SystemClock.now().since(began) > .seconds(3) ? await self.surveyOthers() : shown.survey
-        guard self.leader == nil, self.generations.successor == nil, survey.servers.allSatisfy({ $0.leader == 0 }),
+        guard self.leader == nil, self.generations.successor == nil,
+            survey.servers.allSatisfy({ $0.leader == 0 && shown.survey.servers.map(\.id).contains($0.id) }),
             survey.refusing.allSatisfy(shown.survey.refusing.contains)
         else {
             return .failed("other servers have come back meanwhile: nothing was changed")

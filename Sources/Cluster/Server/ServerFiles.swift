@@ -54,6 +54,13 @@ final class OpenedLog: @unchecked Sendable {
     /// A server's name in the newest configuration. Nil if it is not in there.
     func name(of id: NodeID) -> String? { self.recovery.restored.newestConfiguration?.member(id)?.name }
 
+    /// True if this server is the only one since a recovery.
+    var isRecoveredAlone: Bool {
+        let restored: RestoredState = self.recovery.restored
+        return restored.newestConfiguration?.allMembers.count == 1
+            && restored.lastIndex.rawValue > RecoveryStep.indexGap
+    }
+
     /// True if nothing was ever written: no entry and no snapshot, and nothing was lost.
     var isEmpty: Bool {
         let restored = self.recovery.restored
@@ -85,6 +92,7 @@ struct ServerFiles: Sendable {
         let (log, warning) = try Self.openLog(settings)
         if let warning { logger.warning("\(warning)") }
         for finding in log.recovery.findings { logger.warning("data directory: \(finding)") }
+        if let text = log.recovery.aboutOldLog { logger.notice("\(text)") }
         if log.isEmpty { try FirstKey.keepTerms(settings) }
         let isFirstStart: Bool
         do throws(StorageError) {
@@ -102,10 +110,12 @@ struct ServerFiles: Sendable {
                 "the data directory belongs to the server '\(name)', not to '\(settings.nodeName)': to rename a server, run "
                     + "serai leave under the old name, and start it with an empty data directory")
         }
-        var files = try Self.certified(log, Self.newest(secret, settings), identity, settings, logger)
+        let newest: ClusterSecret = try Self.newest(
+            secret, settings, recoveredAs: log.isRecoveredAlone ? identity : nil)
+        try Self.refuseRetired(newest, from: keyPath, settings)
+        var files = try Self.certified(log, newest, identity, settings, logger)
         do throws(StorageError) {
-            let (stored, cluster) = (GenerationFiles(in: settings.dataDirectory), files.credentials.identity.clusterID)
-            files.generations = (try stored.read(.log, of: cluster), try stored.read(.newest, of: cluster))
+            files.generations = try files.storedGenerations(in: settings.dataDirectory, logger)
         } catch {
             throw .storage("\(error)")
         }
@@ -133,6 +143,41 @@ struct ServerFiles: Sendable {
         }
     }
 
+    /// A wrong generation would mix two logs. Only the server that has made one knows that its log belongs to it.
+    private func storedGenerations(
+        in directory: String, _ logger: Logger
+    ) throws(StorageError) -> (own: Generation?, newest: Generation?) {
+        let stored: GenerationFiles = GenerationFiles(in: directory)
+        let cluster: String = self.credentials.identity.clusterID
+        let path: String = "\(directory)/\(GenerationFiles.File.log.rawValue)"
+        let (newest, damage): (Generation?, String?) = try stored.readNewest(of: cluster)
+        if let damage { logger.warning("\(damage)") }
+        let made: Generation? = newest.flatMap {
+            $0.survivor.id == self.nodeID && $0.index <= self.log.recovery.restored.lastIndex ? $0 : nil
+        }
+        do throws(StorageError) {
+            let own: Generation? = try stored.read(.log, of: cluster)
+            if own != nil || made == nil { return (own, newest) }
+        } catch {
+            guard case .corrupt = error else { throw error }
+        }
+        guard let made else {
+            throw .corrupt(
+                "\(path) is damaged. Each server of the cluster has the same file, so copy it. Or move the log aside, and this "
+                    + "server joins as a new one:\n  \(Self.putLogAside(of: self.nodeID, in: directory))"
+            )
+        }
+        try stored.write(made, to: .log)
+        logger.warning("\(path) was missing or damaged: this server has written it again")
+        return (made, newest)
+    }
+
+    /// A line for a shell.
+    static func putLogAside(of id: NodeID, in dataDirectory: String) -> String {
+        let folder: String = Self.logDirectory(dataDirectory)
+        return "mv -T \(Words.quoted(folder)) \(Words.quoted("\(folder).left-\(id)"))"
+    }
+
     static func logDirectory(_ dataDirectory: String) -> String { "\(dataDirectory)/raft" }
 
     /// The cluster's key: from the directory, or else from the join token. A server that forms a cluster alone creates
@@ -147,6 +192,9 @@ struct ServerFiles: Sendable {
                 throw .otherCluster(directory: secret.clusterID, key: token.clusterID)
             }
             return secret
+        }
+        if let offered = settings.joinToken.flatMap({ try? JoinToken.parse($0, expecting: .server) })?.clusterSecret {
+            try Self.refuseRetired(offered, from: "the join token", settings)
         }
         do throws(CertificatesError) {
             if let text = settings.joinToken {
@@ -222,14 +270,18 @@ struct ServerFiles: Sendable {
         do throws(CertificatesError) {
             let authority = try CertificateAuthority(secret)
             let keyDamage: CertificatesError? = try NodeKey.setAsideIfDamaged(in: settings.dataDirectory)
-            let last: (credentials: NodeCredentials?, damage: String?)? = try? NodeCredentials.loadUnlessDamaged(
-                from: settings.dataDirectory)
+            let last: (credentials: NodeCredentials?, damage: String?)
+            do throws(CertificatesError) {
+                last = try NodeCredentials.loadUnlessDamaged(from: settings.dataDirectory)
+            } catch {
+                last = (nil, "\(error)")
+            }
             let key = try NodeKey.loadOrCreate(in: settings.dataDirectory)
             let identity = try NodeIdentity(
                 clusterID: secret.clusterID, role: .server, name: settings.nodeName, nodeID: id)
             let (credentials, unsaved) = try Self.certify(
-                identity, by: authority, key: key, keyNumber: last?.credentials?.keyNumber ?? 0, settings)
-            if let damage = keyDamage?.description ?? last?.damage {
+                identity, by: authority, key: key, keyNumber: last.credentials?.keyNumber ?? 0, settings)
+            if let damage = keyDamage?.description ?? last.damage {
                 logger.warning("\(damage): this server has made itself another certificate")
             }
             return ServerFiles(log: log, authority: authority, credentials: credentials, nodeID: id, unsaved: unsaved)

@@ -24,7 +24,7 @@ final class ReplicaLoop: Sendable {
     /// The elections since the start in which this server was a candidate, and those that it won.
     let campaigns = Atomic<UInt64>(0)
     let victories = Atomic<UInt64>(0)
-    /// What the replica held when the thread ended.
+    /// The replica held this state when the thread ended.
     let lastState: Mutex<HeldState?> = Mutex(nil)
 
     /// True from `start` to the end. Items are accepted only in this time, and each gets a reply.

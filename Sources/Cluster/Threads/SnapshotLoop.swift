@@ -64,7 +64,7 @@ final class SnapshotLoop: Sendable {
         case .readChunk(let peer, let meta, let offset, let maxBytes):
             let maySend: Bool = self.watch.maySend(meta, from: offset)
             let chunk = maySend ? try? self.store.readChunk(meta, offset: offset, maxBytes: maxBytes) : nil
-            if chunk?.isLast == true { self.watch.noteLastChunk() }
+            if chunk?.isLast ?? maySend { self.watch.endTrust() }
             self.report(
                 .snapshotChunkRead(
                     peer: peer, meta: meta, offset: offset, data: chunk?.data, checksum: chunk?.checksum ?? 0,
@@ -84,12 +84,16 @@ final class SnapshotLoop: Sendable {
 
     private func take(_ request: SnapshotRequest, chain: [UInt8]) {
         let started = SystemClock.now()
+        if let meta = self.watch.sound(at: request.index) {
+            self.lastWrite.withLock { $0 = (started, nil) }
+            return self.report(.snapshotWritten(meta))
+        }
         do {
             self.journal.flush()
-            try self.watch.setDamagedAside(before: request.index)
             let meta = try self.store.write(
                 request.registry, index: request.index, term: request.term, configuration: request.configuration,
-                configurationIndex: request.configurationIndex, chain: chain, journal: self.journal.path)
+                configurationIndex: request.configurationIndex, chain: chain, journal: self.journal.path,
+                replacing: self.watch.damaged(before: request.index))
             self.logger.info(
                 "snapshot written",
                 metadata: [

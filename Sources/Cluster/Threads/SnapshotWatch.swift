@@ -33,7 +33,7 @@ final class SnapshotWatch: Sendable {
         self.rewrite = rewrite
     }
 
-    /// What is wrong with the newest snapshot, until a new one is written.
+    /// The newest snapshot has this flaw, until a new one is written.
     var damage: String? {
         self.state.withLock { state in
             state.newest.flatMap { meta in state.flaw.map { "\(self.store.path(of: meta)): \($0)" } }
@@ -61,19 +61,28 @@ final class SnapshotWatch: Sendable {
         return self.state.withLock { $0.newest != meta || $0.flaw == nil }
     }
 
-    /// A transfer that begins again after its last chunk was probably refused.
-    func noteLastChunk() { self.state.withLock { $0.trustedUntil = .start } }
+    /// Call it after the last chunk, and after one that can't be read. A transfer that then begins again has probably failed.
+    func endTrust() { self.state.withLock { $0.trustedUntil = .start } }
 
-    /// Call it before a snapshot is written. A file that only could not be read may be sound. It stays, unless the new one needs its name.
-    func setDamagedAside(before index: LogIndex) throws(StorageError) {
-        guard case (let meta?, let flaw?) = self.state.withLock({ ($0.newest, $0.flaw) }) else { return }
+    /// Returns the newest snapshot if it has this index and is sound. Writing it again could only lose it.
+    func sound(at index: LogIndex) -> SnapshotMeta? {
+        guard let meta = self.state.withLock({ $0.newest }), meta.index == index else { return nil }
+        return self.verify(meta) == nil ? meta : nil
+    }
+
+    /// Returns the snapshot that a new one with this index sets aside. A file that only could not be read may be sound. It
+    /// stays, unless the new one needs its name.
+    func damaged(before index: LogIndex) -> SnapshotMeta? {
+        guard case (let meta?, let flaw?) = self.state.withLock({ ($0.newest, $0.flaw) }) else { return nil }
         let isCorrupt: Bool = if case .corrupt = flaw { true } else { false }
-        guard isCorrupt || meta.index == index else { return }
-        try self.store.setAside(meta)
+        return isCorrupt || meta.index == index ? meta : nil
     }
 
     func read() {
-        guard let meta = self.state.withLock({ $0.newest }) else { return }
+        if let meta = self.state.withLock({ $0.newest }), self.verify(meta) != nil { self.rewrite() }
+    }
+
+    private func verify(_ meta: SnapshotMeta) -> StorageError? {
         let began: Instant = SystemClock.now()
         PosixFileSystem().dropFromCache(self.store.path(of: meta))
         var flaw: StorageError?
@@ -84,12 +93,11 @@ final class SnapshotWatch: Sendable {
             state.due = now + max(Self.interval, Nanoseconds(1000 * now.since(began).rawValue))
             return exchange(&state.flaw, with: flaw) == nil
         }
-        guard let flaw else { return }
-        if wasSound {
+        if let flaw, wasSound {
             self.logger.warning(
                 "the newest snapshot is damaged: writing a new one from memory. Check the disk",
                 metadata: ["file": "\(self.store.path(of: meta))", "reason": "\(flaw)"])
         }
-        self.rewrite()
+        return flaw
     }
 }

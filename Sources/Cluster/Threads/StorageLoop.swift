@@ -37,6 +37,8 @@ final class StorageLoop: @unchecked Sendable {
     let syncTimes = TimeSamples()
     /// True if the disk is full. Writes wait then.
     let isWithoutRoom = Atomic(false)
+    /// True while a recovery saves the state. The log may be damaged, so nothing reads more of it than it must.
+    let isSparing: Atomic<Bool> = Atomic(false)
     private let directory: String
     private let logger: Logger
     private let report: @Sendable (ReplicaInput) -> Void
@@ -84,13 +86,14 @@ final class StorageLoop: @unchecked Sendable {
                 }
             }
             self.commit(storage)
-            self.afterAcknowledging(storage)
+            if !self.isSparing.load(ordering: .relaxed) { self.afterAcknowledging(storage) }
+            self.writePromise(storage, always: false)
         }
     }
 
     /// How long to sleep while there are no requests.
     private var pause: Nanoseconds {
-        if self.compactThrough > .zero { return .zero }
+        if self.compactThrough > .zero, !self.isSparing.load(ordering: .relaxed) { return .zero }
         return self.isFull ? .milliseconds(250) : .milliseconds(500)
     }
 
@@ -137,7 +140,8 @@ final class StorageLoop: @unchecked Sendable {
                     reply(false)
                 }
             case .chain(let index, let reply):
-                reply(try storage.chain(at: index))
+                let isSparing: Bool = self.isSparing.load(ordering: .relaxed)
+                reply(try isSparing ? storage.chainDespiteDamage(at: index) : storage.chain(at: index))
             case .replaceLog(let meta, let reply):
                 // Writes that wait for free disk space would end up in the new log.
                 guard self.waiting.isEmpty else { return reply(false) }
@@ -174,7 +178,6 @@ final class StorageLoop: @unchecked Sendable {
         } catch {
             self.fatal("the log could not be compacted: \(error)")
         }
-        self.writePromise(storage, always: false)
     }
 
     private func writePromise(_ storage: LogStorage, always: Bool) {

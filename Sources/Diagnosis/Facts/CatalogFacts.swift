@@ -26,6 +26,9 @@ package struct CatalogFacts: Sendable, Equatable, Codable {
     package var authoritySeconds: Int64?
     /// Why the leader can't use Vault.
     package var vaultFailure: String?
+    package var isVaultSealed: Bool?
+    /// True if Vault has a new root, and the old one can't sign it.
+    package var vaultAwaitsNewRoot: Bool?
     /// A link is slow if each call takes so long.
     package var slowCall: UInt64 = Self.usualSlowCall
 

@@ -36,7 +36,7 @@ package struct ServerStanding: Sendable, Equatable, Codable {
     package var isQuarantined: Bool = false
     /// What the server found wrong with its files at its start.
     package var damage: String?
-    /// What is wrong with its newest snapshot, until it has written another one.
+    /// Its newest snapshot has this flaw, until it has written another one.
     package var damagedSnapshot: String?
     /// The ids of the servers that lacked acknowledged entries in the last `memory`, as this one saw while it led.
     package var rolledBack: [String]?
@@ -62,7 +62,7 @@ package struct ServerStanding: Sendable, Equatable, Codable {
 package struct CallFailure: Error, Sendable, Equatable, Codable {
     /// Why a server wants nothing to do with the node that calls.
     package enum Refusal: Sendable, Equatable, Codable {
-        case beforeRecovery, shutOut(id: String), removed
+        case beforeRecovery, shutOut(id: String), removed, notJoined
         case oldKey(role: String)
     }
 

@@ -15,14 +15,23 @@ extension Picture {
     }
 
     private var failingVault: Finding? {
-        self.catalog?.vaultFailure.map { reason in
-            Finding(
-                "vault-failing", .warning, subjects: [],
-                summary: "The leader can't use Vault, so it can't renew the mesh's intermediate: \(reason).",
-                remedy:
-                    "Unseal Vault, or mend its address or token. Services get certificates until the intermediate ends.",
-                command: reason.hasSuffix("sealed") ? "vault operator unseal" : "serai connect ca get-config")
-        }
+        guard let catalog = self.catalog, let reason = catalog.vaultFailure else { return nil }
+        let advice: (remedy: String, command: String) =
+            if catalog.vaultAwaitsNewRoot == true {
+                (
+                    "Vault has a new root. Make one with another name, and let the old one sign it. Or accept that services "
+                        + "refuse each other for a moment, and run this with operator:write.",
+                    "serai connect ca get-config | serai connect ca set-config -force-without-cross-signing -config-file -"
+                )
+            } else if catalog.isVaultSealed == true {
+                ("Unseal Vault.", "vault operator unseal")
+            } else {
+                ("Start or unseal Vault, or mend its address or token.", "serai connect ca get-config")
+            }
+        return Finding(
+            "vault-failing", .warning, subjects: [],
+            summary: "The leader can't use Vault, so it can't renew the mesh's intermediate: \(reason).",
+            remedy: "\(advice.remedy) Services get certificates until the intermediate ends.", command: advice.command)
     }
 
     private var deadRoutes: Finding? {

@@ -95,6 +95,11 @@ extension Picture {
         return kind == .syncStuck && (!self.hasLeader || server != nil && server?.standing?.leader == nil)
     }
 
+    /// `ssh` does not take the operator's token along.
+    private static func token(_ rights: String, in file: String = "operator.token") -> String {
+        "The command reads a token with \(rights) from \(file) there. Without access control, leave out -token-file."
+    }
+
     private static func advice(_ trouble: Trouble) -> Advice? {
         let object: String = Words.quoted(trouble.object)
         let renewal: String =
@@ -137,14 +142,16 @@ extension Picture {
             Advice(
                 code: "token-refused", headline: "The catalog lacks services, because their tokens are refused, of",
                 remedy: "Register them with a token that has service:write for their names. The agent tries again "
-                    + "within 30 s. A job of Nomad gets new tokens by nomad job restart -reschedule.",
-                command: "serai acl status")
+                    + "within 30 s. A job of Nomad gets new tokens by nomad job restart -reschedule. "
+                    + Self.token("agent:read for that node, and service:read"),
+                command: "serai acl status -token-file operator.token")
         case .ownTokenRefused:
             Advice(
                 code: "token-refused", headline: "The servers refuse a token in the configuration of",
                 remedy:
-                    "Put a valid token into the file \(trouble.object).token on that node, and into its configuration.",
-                command: "serai acl set-agent-token \(object) @\(object).token")
+                    "Put a valid token into the file \(trouble.object).token on that node, and into its configuration. "
+                    + Self.token("agent:write for that node"),
+                command: "serai acl set-agent-token -token-file operator.token \(object) @\(object).token")
         case .clientTokenRefused:
             Advice(
                 code: "token-refused", headline: "A client keeps sending unknown tokens to",
@@ -157,18 +164,21 @@ extension Picture {
             Advice(
                 code: "proxy-unconfigured", headline: "Proxies get no configuration, because they are refused, on",
                 remedy:
-                    "Start each with the id of a registered proxy, and a token that has service:write for its service.",
-                command: "serai connect status")
+                    "Start each with the id of a registered proxy, and a token that has service:write for its service. "
+                    + Self.token("agent:read for that node, and service:read"),
+                command: "serai connect status -token-file operator.token")
         case .proxyIncomplete:
             Advice(
                 code: "proxy-unconfigured", headline: "Proxies lack a part of their configuration on",
-                remedy: "Mend the config entry or the registration that the text names.",
-                command: "serai connect status")
+                remedy: "Mend the config entry or the registration that the text names. "
+                    + Self.token("agent:read for that node, and service:read"),
+                command: "serai connect status -token-file operator.token")
         case .proxyAbsent:
             Advice(
                 code: "proxy-unconfigured", headline: "Registered proxies don't ask for their configuration on",
-                remedy: "Start their Envoys. If they run, their logs say why they don't reach the agent's gRPC port.",
-                command: "serai connect envoy -proxy-id \(object)")
+                remedy: "Start their Envoys. If they run, their logs say why they don't reach the agent's gRPC port. "
+                    + Self.token("service:write for the proxy's service", in: "service.token"),
+                command: "serai connect envoy -token-file service.token -proxy-id \(object)")
         case .serverSilent, .unknown: nil
         }
     }

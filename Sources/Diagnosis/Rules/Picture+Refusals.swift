@@ -75,6 +75,13 @@ extension Picture {
                 "A rebuilt machine joins with an empty data directory and a new join token. After a mistake, run this on "
                     + "another node.", "serai cluster shut-out -undo \(Words.quoted(id))"
             )
+        case .notJoined:
+            (
+                "its join token is for another cluster or a replaced key, or its JWT is not accepted",
+                "Its log has the reason. Make a join token on another node, and put it into the join_token_file of this one. "
+                    + "With auto_config, give it the cluster's ca.pem and a valid JWT instead.",
+                "serai cluster token -role agent"
+            )
         case .removed:
             (
                 "it was removed from the cluster",

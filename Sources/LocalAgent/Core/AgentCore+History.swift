@@ -1,5 +1,6 @@
 import ClusterAPI
 import Protocol
+import Registry
 import Units
 
 // After a restore, the catalog has this node as it was at the time of the backup, or not at all.
@@ -16,11 +17,22 @@ extension AgentCore {
 
     /// Removes the rows that were deregistered here and have come back with a backup. No check would ever fail for them.
     mutating func removeRevived(in catalog: CatalogNode) {
+        var past: RecentTable<RowKey, String> = self.pastRemovals
+        self.removeUnknown(in: catalog) { past[$0] == $1 }
+    }
+
+    /// The same for all rows that this agent does not know, after it has lost a part of its registrations.
+    mutating func removeForgotten(in catalog: CatalogNode) {
+        let kept: [RowKey] = [.service("consul"), .check(Registry.agentCheckID)]
+        self.removeUnknown(in: catalog) { key, _ in !kept.contains(key) }
+    }
+
+    private mutating func removeUnknown(in catalog: CatalogNode, where isMeant: (RowKey, _ owner: String) -> Bool) {
         let rows: [(key: RowKey, owner: String)] =
             catalog.services.map { (RowKey.service($0.id), $0.name) }
             + catalog.checks.map { (RowKey.check($0.id), $0.serviceName) }
         for (key, owner) in rows where self.rows.mark(of: key) == nil && self.rows.removals[key] == nil {
-            guard self.pastRemovals[key] == owner else { continue }
+            guard isMeant(key, owner) else { continue }
             self.noteRemoval(key)
             self.rows.removalOwners[key] = owner
         }

@@ -145,6 +145,9 @@ extension AgentCore {
             }
             if self.sync.readsNewHistory, !isAnother, let found { self.removeRevived(in: found) }
             self.sync.readsNewHistory = false
+            if self.settings.hasLostRows, self.sync.fullSyncs == 0, !isAnother, let found {
+                self.removeForgotten(in: found)
+            }
             if self.settings.inheritsStatuses, self.sync.fullSyncs == 0, !isAnother {
                 for row in found?.checks ?? [] where self.rows.checks[ByteKey(row.id)] == nil {
                     self.sync.inherited[ByteKey(row.id)] = row

@@ -27,5 +27,8 @@ package struct VaultTrouble: Sendable, Equatable {
         return Document(kind: Self.kind, name: Self.name, body: body.encoded())
     }
 
-    var isSealed: Bool { self.reason.hasSuffix("Vault is sealed") }
+    // Servers of all versions store only the text.
+    package var isSealed: Bool { self.reason.hasSuffix("Vault is sealed") }
+    /// True if Vault has a new root, and the old one can't sign it.
+    package var awaitsNewRoot: Bool { self.reason.hasPrefix(MeshAuthority.unsignedRoot) }
 }

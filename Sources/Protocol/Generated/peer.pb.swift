@@ -995,6 +995,9 @@ public nonisolated struct PeerAck: Sendable {
   /// to a report of leases: how many agents the server sends there in this second
   public var moves: UInt32 = 0
 
+  /// the ids of the servers that were last shut out
+  public var shutOut: [UInt64] = []
+
   public var unknownFields = SwiftProtobuf.UnknownStorage()
 
   public init() {}
@@ -3665,7 +3668,7 @@ nonisolated extension PeerResponse: SwiftProtobuf.Message, SwiftProtobuf._Messag
 
 nonisolated extension PeerAck: SwiftProtobuf.Message, SwiftProtobuf._MessageImplementationBase, SwiftProtobuf._ProtoNameProviding {
   public static let protoMessageName: String = _protobuf_package + ".Ack"
-  public static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{1}coordinate\0\u{1}history\0\u{1}applied\0\u{3}last_contact_ns\0\u{3}spread_ms\0\u{1}servers\0\u{3}move_to\0\u{1}moves\0\u{4}%trust_step\0")
+  public static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{1}coordinate\0\u{1}history\0\u{1}applied\0\u{3}last_contact_ns\0\u{3}spread_ms\0\u{1}servers\0\u{3}move_to\0\u{1}moves\0\u{3}shut_out\0\u{4}$trust_step\0")
 
   public mutating func decodeMessage<D: SwiftProtobuf.Decoder>(decoder: inout D) throws {
     while let fieldNumber = try decoder.nextFieldNumber() {
@@ -3681,6 +3684,7 @@ nonisolated extension PeerAck: SwiftProtobuf.Message, SwiftProtobuf._MessageImpl
       case 6: try { try decoder.decodeRepeatedStringField(value: &self.servers) }()
       case 7: try { try decoder.decodeSingularStringField(value: &self.moveTo) }()
       case 8: try { try decoder.decodeSingularUInt32Field(value: &self.moves) }()
+      case 9: try { try decoder.decodeRepeatedFixed64Field(value: &self.shutOut) }()
       case 45: try { try decoder.decodeSingularUInt64Field(value: &self.trustStep) }()
       default: break
       }
@@ -3716,6 +3720,9 @@ nonisolated extension PeerAck: SwiftProtobuf.Message, SwiftProtobuf._MessageImpl
     if self.moves != 0 {
       try visitor.visitSingularUInt32Field(value: self.moves, fieldNumber: 8)
     }
+    if !self.shutOut.isEmpty {
+      try visitor.visitPackedFixed64Field(value: self.shutOut, fieldNumber: 9)
+    }
     if self.trustStep != 0 {
       try visitor.visitSingularUInt64Field(value: self.trustStep, fieldNumber: 45)
     }
@@ -3732,6 +3739,7 @@ nonisolated extension PeerAck: SwiftProtobuf.Message, SwiftProtobuf._MessageImpl
     if lhs.servers != rhs.servers {return false}
     if lhs.moveTo != rhs.moveTo {return false}
     if lhs.moves != rhs.moves {return false}
+    if lhs.shutOut != rhs.shutOut {return false}
     if lhs.unknownFields != rhs.unknownFields {return false}
     return true
   }

@@ -76,6 +76,7 @@ struct RaftRecover: AsyncParsableCommand {
         while true {
             let server = try await RemainingServer.look(at: self.directory, asksOthers: !self.newCluster)
             try self.refuseOutdated(server)
+            if !self.newCluster { try await server.demandKey() }
             let plan = RecoveryPlan(
                 chosen: try Self.log(of: server), answering: server.situation.survey.servers, named: named)
             let isAlone = plan.chosen.members.count == 1
@@ -125,8 +126,8 @@ struct RaftRecover: AsyncParsableCommand {
                 """
                 Error! Other servers run and refuse this one: \
                 \(refusing.map { "\($0.name) at \($0.address)" }.joined(separator: ", ")). Nothing was changed.
-                This server may have been shut out, may have missed a replacement of the cluster's key, or a clock may be \
-                wrong. Its log says why while it runs. If the others have no leader, recover one of them. To give up all that they hold, stop them, \
+                This server may have been shut out, may have missed a replacement of the cluster's key, a clock may be \
+                wrong, or they may be overloaded. Its log says why while it runs. If the others have no leader, recover one of them. To give up all that they hold, stop them, \
                 and run this command again. If you can't stop them, use -force.
                 """)
         }
@@ -198,6 +199,7 @@ struct RaftRejoin: AsyncParsableCommand {
                     + "server, let it reach the recovered one, and try again. If the cluster's key was replaced since, it needs a new "
                     + "join token first: its log says how.")
         }
+        try await server.demandRecovery()
         let path = try await server.putLogAside()
         if self.format == .json { return Output.line(try JSONText.of(["OldLog": path])) }
         Output.line(

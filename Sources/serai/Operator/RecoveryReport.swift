@@ -60,7 +60,10 @@ struct RecoveryReport: Encodable {
         let generation: String = Words.quoted("\(directory)/generation")
         // After `rejoin`, a server has no log until it starts.
         let aside: String = "mv -T --backup=numbered \(present) \(Words.quoted(log + ".undone"))"
-        return "test -d \(old) && mkdir -p \(present) && \(aside) && mv -T \(old) \(present) && rm -f \(generation)"
+        let isStopped: String =
+            "flock -n \(Words.quoted("\(directory)/raft/lock")) true || ! echo 'Stop the server first.'"
+        return
+            "test -d \(old) && mkdir -p \(present) && (\(isStopped)) && \(aside) && mv -T \(old) \(present) && rm -f \(generation)"
     }
 
     private mutating func noteWayBack(to copy: String, then more: String = "", after steps: String) {

@@ -47,7 +47,8 @@ struct RemainingServer {
         try await Self.working(in: self.directory) {
             guard let ticket else {
                 let done: (kept: LogIndex, copy: String) = try RecoveryStep(in: self.directory).run(
-                    as: try self.credentials(), inviting: invited.map { NodeID($0) }, now: SystemClock.wallTime(),
+                    as: self.renewed(try self.credentials()), inviting: invited.map { NodeID($0) },
+                    now: SystemClock.wallTime(),
                     keeping: LogIndex(self.situation.own?.lastIndex ?? 0))
                 return (done.kept.rawValue, done.copy)
             }
@@ -137,6 +138,57 @@ struct RemainingServer {
         return credentials
     }
 
+    /// Throws unless a stopped server has the key that it will need at its start.
+    func demandKey() async throws {
+        if self.isRunning { return }
+        try await Self.working(in: self.directory) {
+            let path: String = "\(self.directory)/\(ClusterSecret.fileName)"
+            let flaw: String
+            do throws(CertificatesError) {
+                let secret: ClusterSecret = try ClusterSecret.load(from: path)
+                guard try NodeCredentials.load(from: self.directory)?.isNewer(than: secret) == true else { return }
+                flaw = "\(path) has a key that was replaced"
+            } catch {
+                flaw = "\(error)"
+            }
+            throw CommandFailure(
+                "Error! \(flaw). Nothing was changed. Put a copy of the newest cluster.key there. Or start the server, which says "
+                    + "how to mend its files, and run this command while it runs.")
+        }
+    }
+
+    /// Throws if the server that has made the newest recovery has gone back to its log from before.
+    func demandRecovery() async throws {
+        try await Self.working(in: self.directory) {
+            let credentials: NodeCredentials = try self.credentials()
+            let files: GenerationFiles = GenerationFiles(in: self.directory)
+            guard let newest = try self.successor ?? files.read(.newest, of: credentials.identity.clusterID) else {
+                return
+            }
+            if newest.survivor.id != credentials.identity.nodeID {
+                let gate: GenerationGate = GenerationGate(follows: false)
+                let survey: Survey = try await self.survey(of: [newest.survivor.address], as: credentials, gate)
+                guard !survey.outdated.isEmpty, gate.newest == newest else { return }
+            }
+            throw CommandFailure(
+                "Error! The recovery on \(newest.survivor.name) was undone, so there is nothing to join. Nothing was changed. A node "
+                    + "has kept its file DATA/generation. Stop all servers and client agents, remove that file on each, and start them."
+            )
+        }
+    }
+
+    private func survey(of addresses: [String], as credentials: NodeCredentials, _ gate: GenerationGate) async throws
+        -> Survey
+    {
+        let pool: PeerPool = try PeerPool(
+            security: try TransportSecurity(self.renewed(credentials)),
+            local: LocalPeer(featureLevel: Server.featureLevel, generations: gate),
+            group: MultiThreadedEventLoopGroup.singleton,
+            logger: Logger(label: "") { _ in SwiftLogNoOpLogHandler() })
+        defer { pool.shutdown() }
+        return await Survey(of: addresses, through: pool)
+    }
+
     /// A certificate that is valid now, in memory only. With the stored one, the others may refuse, which still shows that they run.
     private func renewed(_ stored: NodeCredentials) -> NodeCredentials {
         if (try? stored.checkDates(at: .now())) != nil { return stored }
@@ -151,15 +203,9 @@ struct RemainingServer {
         let generations = GenerationGate(
             own: try files.read(.log, of: own.cluster), newest: try files.read(.newest, of: own.cluster), follows: false
         )
-        let pool = try PeerPool(
-            security: try TransportSecurity(self.renewed(credentials)),
-            local: LocalPeer(featureLevel: Server.featureLevel, generations: generations),
-            group: MultiThreadedEventLoopGroup.singleton,
-            logger: Logger(label: "") { _ in SwiftLogNoOpLogHandler() })
-        defer { pool.shutdown() }
         let addresses = own.members.filter { $0.id != own.id }.map(\.address)
         let former = generations.own?.former.map(\.address) ?? []
-        self.situation.survey = await Survey(of: addresses + former, through: pool)
+        self.situation.survey = try await self.survey(of: addresses + former, as: credentials, generations)
         self.successor = generations.successor
         self.situation.successor = self.successor?.description
     }

@@ -125,9 +125,14 @@ struct SnapshotList: AsyncParsableCommand {
         if self.api.format == .json { return Output.line(answer.text) }
         let status = try answer.decoded(BackupStatus.self)
         if let last = status.last {
-            Self.show(
-                last.stored.compactMap { one in BackupName(one.name).map { Row($0, bytes: one.bytes, in: last.store) } }
-            )
+            let folders: [BackupStatus.Last] = (status.elsewhere ?? []) + [last]
+            let found: [(name: BackupName, row: Row)] = folders.flatMap { folder in
+                let store: String = folders.count > 1 ? "\(folder.server):\(folder.store)" : folder.store
+                return folder.stored.compactMap { one in
+                    BackupName(one.name).map { (name: $0, row: Row($0, bytes: one.bytes, in: store)) }
+                }
+            }
+            Self.show(found.sorted { $0.name < $1.name }.map(\.row))
             let age = TimeText.span(seconds: status.ageSeconds ?? 0)
             Output.line("\nThe last good backup is \(age) old. \(last.server) has made and verified it.")
             if let reason = last.notDeleted {

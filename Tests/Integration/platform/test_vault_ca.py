@@ -7,6 +7,7 @@ import json
 import ssl
 import time
 
+import advice
 import doctor
 import pages
 import pytest
@@ -248,6 +249,22 @@ def test_doctor_and_a_real_prometheus_tell_of_a_sealed_vault(vault, folder):
         vault.unseal()
         eventually(lambda: not fires(), seconds=90, pause=1)
         assert "vault-failing" not in str(doctor.ask(agent))
+
+
+def test_the_advice_of_doctor_after_a_new_root_under_the_same_name(vault, folder):
+    vault.root_at("renamed")
+    vault.ask("sys/mounts/renamed/tune", {"max_lease_ttl": "60s", "default_lease_ttl": "60s"})
+    config = vault.in_files("renamed", Token=vault.token(vault.policy("renamed", SIGN, LEAVE)))
+    with Cluster(folder, PRODUCTION.sized(servers=1, agents=1), config) as cluster:
+        cluster.expect("Vault fails")
+        agent = cluster.agent()
+        old = eventually(lambda: active_root(agent))["ID"]
+        vault.ask("sys/mounts/renamed/tune", {"max_lease_ttl": "8760h"})
+        made = vault.ask("renamed/root/generate/internal", {"common_name": "renamed", "ttl": "8760h"})
+        vault.ask("renamed/config/issuers", {"default": made["data"]["issuer_id"]})
+        advice.follow(cluster, agent, doctor.finds(agent, "vault-failing", Remedy="Vault has a new root"))
+        eventually(lambda: active_root(agent)["ID"] != old)
+        doctor.is_well(agent)
 
 
 def test_files_move_a_running_cluster_and_bring_fresh_tokens(vault, folder):

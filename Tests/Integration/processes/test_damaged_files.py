@@ -1,4 +1,4 @@
-# takes: 90 s
+# takes: 200 s
 # needs: envoy
 """Each file of a data directory gets each kind of damage, while the node runs and while it is stopped.
 
@@ -8,12 +8,14 @@ that don't depend on each other.
 
 import dataclasses
 import itertools
+import json
 import pathlib
 import re
+import shutil
 
 import pytest
-from harness import PRODUCTION, Cluster, Mesh, eventually, run
-from machines import followers
+from harness import PRODUCTION, SERAI, Cluster, Mesh, eventually, run
+from keys import new_join_token
 
 SETTING = PRODUCTION.sized(servers=3, agents=1)
 
@@ -53,10 +55,12 @@ def cache(pattern, *unsaid):
 
 
 CERTIFICATES = [Row("node-key.pem"), Row("node.pem"), Row("ca.pem")]
+GENERATION = cache("generation")
 LOCAL = [
-    # SQLite has no checksums, and takes the pages in the write-ahead log first.
+    # SQLite takes the pages in the write-ahead log first.
     Row("local.db", unsaid=ALL - {"missing", "empty"}),
-    Row("local.db-wal", unsaid=ALL),
+    # A wrong bit in the last change looks like a write that was never finished.
+    Row("local.db-wal", unsaid={"a bit elsewhere"}),
     Row("local.lock", unsaid=ALL),
     cache("acl-tokens.json", "a bit elsewhere"),
     cache("proxies/node-key.pem"),
@@ -72,8 +76,11 @@ SERVER = [
         Row("raft/snapshots/snapshot-*.db", "data directory: snapshot-"),
         Row("raft/snapshots/snapshot-*.meta", "data directory", {"missing"}),
         Row("raft/reserve", unsaid=ALL),
+        Row("raft/generation"),
     ],
     [Row("cluster.key"), *CERTIFICATES, cache("mesh-certificates"), Row("raft/lock", unsaid=ALL)],
+    # A server writes its cross certificates at each start.
+    [GENERATION, Row("cross-signed.pem", unsaid=ALL)],
     [
         Row("raft/journal.db", unsaid=ALL),
         Row("raft/journal.db-wal", unsaid=ALL),
@@ -84,7 +91,8 @@ SERVER = [
 ]
 AGENT = [
     [Row("node-id"), *CERTIFICATES, cache("mesh-certificates"), cache("views")],
-    [Row("lock", unsaid=ALL), Row("servers", unsaid=ALL)],
+    # An agent that joins again reads neither the first file nor the last, so they come in other turns.
+    [GENERATION, Row("servers", unsaid=ALL), Row("lock", unsaid=ALL), Row("lock", unsaid=ALL), Row("cross-signed.pem")],
     [cache("access-mode"), cache("proxy-rights.json", "a bit elsewhere")],
     LOCAL,
 ]
@@ -95,10 +103,29 @@ def node_config():
     return {"raft": {"snapshot_threshold": 30, "trailing_logs": 5}, "acl": {"enable_token_persistence": True}}
 
 
+def recovered(cluster):
+    """Returns the server that has made a recovery, once the others are back."""
+    cluster.expect("refus", "is reserved by node")
+    survivor, *others = cluster.servers
+    for server in others:
+        server.wipe()
+    survivor.kill()
+    report = run(SERAI, "operator", "raft", "recover", "-data-dir", survivor.data, "-allow-data-loss", "-format=json")
+    shutil.rmtree(json.loads(report.stdout)["OldLog"])
+    survivor.start()
+    cluster.start()
+    return survivor
+
+
 @pytest.fixture(scope="module")
 def victims(cluster: Cluster, envoy):
     """A server and a client agent that have all their files."""
-    server, agent = followers(cluster)[0], cluster.agent()
+    server, agent = recovered(cluster), cluster.agent()
+    server.serai("cluster", "rotate-key")
+    for node in (server, agent):
+        new_join_token(server, "server" if node is server else "agent", node)
+    if cluster.leader() is server:
+        server.serai("operator", "raft", "transfer-leader")
     for number in range(40):
         agent.put(f"/v1/kv/stock/{number}", number)
     mesh = Mesh(cluster, envoy)
@@ -178,6 +205,29 @@ def prepare(cluster, node, row, originals):
     return path
 
 
+def wait_until_named(node, row, start):
+    name = (row.said or row.pattern.split("/")[-1]).encode()
+    eventually(lambda: name in node.log.read_bytes()[start:], what=f"{node} names {row}")
+
+
+def test_a_wrong_bit_in_a_registration_stops_the_agent(cluster, victims):
+    agent = cluster.agent()
+    agent.put("/v1/agent/service/register", {"Name": "ledger", "Port": 4711})
+    cluster.expect("damaged")
+    # An agent that leaves would take its services along.
+    agent.config["leave_on_terminate"] = False
+    agent.kill()
+    agent.start()
+    agent.stop()
+    assert cluster.leader().get("/v1/catalog/service/ledger")
+    path = agent.data / "local.db"
+    path.write_bytes(path.read_bytes().replace(b"4711", b"4710"))
+    assert "local.db is damaged (local.db, reading rows" in agent.refusal_to_start()
+    bring_up(agent, ["local.db"])
+    # Nobody checks it any more.
+    eventually(lambda: agent.get("/v1/catalog/service/ledger?consistent") == [])
+
+
 @pytest.mark.parametrize("damage", DAMAGES)
 @pytest.mark.parametrize("is_running", [False, True], ids=["stopped", "running"])
 def test_the_node_heals_or_names_a_command(cluster, victims, originals, is_running, damage):
@@ -202,9 +252,10 @@ def test_the_node_heals_or_names_a_command(cluster, victims, originals, is_runni
             assert len(node.get("/v1/kv/stock/?keys&stale")) == 40
             node.put("/v1/agent/service/register", {"Name": "cart", "Port": 80 + turn})
             eventually(lambda node=node: node.get("/v1/agent/connect/ca/leaf/cart"))
-            said = node.log.read_bytes()[logged[node] :].decode()
             for row in rows[node]:
-                name = row.said or row.pattern.split("/")[-1]
-                assert is_running or damage in row.unsaid or name in said, (node, row)
+                if not is_running and damage not in row.unsaid:
+                    wait_until_named(node, row, logged[node])
         server = next(iter(victims))
+        # A join token lacks the cross certificates. The leader sends them.
+        eventually(lambda: len({(one.data / "cluster.key").read_text() for one in cluster.servers}) == 1)
         eventually(lambda server=server: "quarantinedUntil" not in server.get("/v1/internal/debug/log"))

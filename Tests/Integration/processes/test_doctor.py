@@ -5,6 +5,7 @@ import functools
 import signal
 import uuid
 
+import advice
 import doctor
 import pages
 import pytest
@@ -67,7 +68,7 @@ def test_a_paused_server_is_named_by_the_others_and_its_own_command_gives_up(clu
         finding = doctor.finds(node, "server-unreachable", paused, token=reader, only=True, Command="restart")
         assert finding["Command"] == f"ssh {paused.host} sudo systemctl restart serai"
     doctor.finds(paused, "doctor-failed", token=reader, Summary="does not answer in time")
-    paused.send(signal.SIGCONT)
+    advice.follow(cluster, other, finding)
     doctor.is_well(cluster.agent(), reader)
 
 
@@ -75,8 +76,8 @@ def test_dead_agents_are_one_finding(cluster, reader):
     for agent in cluster.agents:
         agent.kill()
     doctor.finds(cluster.agent(), "doctor-failed", token=reader, Summary="connection refused")
-    doctor.finds(cluster.servers[0], "agent-unreachable", *cluster.agents, token=reader, only=True)
-    cluster.start()
+    finding = doctor.finds(cluster.servers[0], "agent-unreachable", *cluster.agents, token=reader, only=True)
+    advice.follow(cluster, cluster.servers[0], finding)
     doctor.is_well(cluster.servers[0], reader)
 
 
@@ -85,7 +86,7 @@ def test_a_node_that_is_shut_out_is_told_how_to_come_back(cluster, reader):
     agent = cluster.agent(2)
     cluster.leader().serai("cluster", "shut-out", agent.name)
     finding = doctor.finds(agent, "node-refused", token=reader, only=True, Summary="an operator has shut it out")
-    cluster.leader().serai(*finding["Command"].split()[1:])
+    advice.follow(cluster, cluster.leader(), finding)
     doctor.is_well(cluster.agent(), reader)
     eventually(lambda: agent.get("/v1/catalog/node/agent-2"), seconds=90)
 
@@ -119,6 +120,5 @@ def test_without_a_leader_and_without_servers(cluster):
     # After a start without a leader, a server knows no token but its own.
     survivor.start(wait=False)
     doctor.finds(survivor, "no-leader", *addresses, token=token)
-    doctor.finds(survivor, "no-leader", *lost, token=RECOVERY)
-    cluster.start()
+    advice.follow(cluster, survivor, doctor.finds(survivor, "no-leader", *lost, token=RECOVERY))
     doctor.is_well(agent, token)

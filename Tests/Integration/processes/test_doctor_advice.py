@@ -1,17 +1,10 @@
-# takes: 50 s
+# takes: 100 s
 """Causes a fault, follows doctor's advice, and sees the finding go."""
 
-import shlex
-
+import advice
 import doctor
-from harness import PRODUCTION, SERAI, Cluster, Mesh, eventually, run
+from harness import OPEN, PRODUCTION, SERAI, Cluster, Mesh, eventually, run
 from machines import followers
-
-
-def follow(command, node):
-    """Runs a printed command of Serai. All machines are this one, and the test's user owns their files."""
-    words = shlex.split(command)
-    return node.serai(*words[words.index("serai") + 1 :]).stdout
 
 
 def test_a_server_that_has_missed_a_new_key(folder):
@@ -22,7 +15,7 @@ def test_a_server_that_has_missed_a_new_key(folder):
         cluster.agent().serai("cluster", "rotate-key", "-force")
         late.start(wait=False)
         finding = doctor.finds(cluster.agent(), "server-unreachable", late, Remedy="has missed a new key")
-        (late.folder / "join.token").write_text(follow(finding["Command"], cluster.agent()))
+        (late.folder / "join.token").write_text(advice.follow(cluster, cluster.agent(), finding))
         late.config["join_token_file"] = str(late.folder / "join.token")
         late.stop()
         late.start()
@@ -41,10 +34,62 @@ def test_two_of_three_machines_were_replaced(folder):
         for server in others:
             server.start(wait=False)
         finding = doctor.finds(survivor, "no-leader", Command="raft recover")
-        run(SERAI, *follow(finding["Command"], survivor).split("\n  serai ")[-1].split())
+        run(SERAI, *advice.follow(cluster, survivor, finding).split("\n  serai ")[-1].split())
         eventually(survivor.voters, lambda names: len(names) == 3, seconds=60)
         assert eventually(lambda: others[0].get("/v1/kv/kept?raw")) == 1
         doctor.is_well(survivor)
+
+
+def test_a_new_agent_with_the_token_of_a_replaced_key(folder):
+    with Cluster(folder, OPEN.sized(1, 0)) as cluster:
+        cluster.expect("refus")
+        server, agent = cluster.servers[0], cluster.add("agent")
+        server.serai("cluster", "rotate-key")
+        agent.start(wait=False)
+        finding = doctor.finds(agent, "node-refused", Summary="a replaced key")
+        # Without access control, only the key makes tokens.
+        finding["Command"] += " -key data/cluster.key"
+        (folder / "keys/agent.token").write_text(advice.follow(cluster, server, finding))
+        agent.wait_for_leader()
+        doctor.is_well(agent)
+
+
+def test_all_servers_are_down(folder):
+    with Cluster(folder, PRODUCTION.sized(3, 1)) as cluster:
+        for server in cluster.servers:
+            server.kill()
+        finding = doctor.finds(cluster.agent(), "no-server", Command="for host in")
+        advice.follow(cluster, cluster.agent(), finding)
+        doctor.is_well(cluster.agent())
+
+
+def test_the_leader_keeps_changing_and_then_two_servers_are_left(folder):
+    with Cluster(folder, PRODUCTION.sized(3, 1)) as cluster:
+        agent = cluster.agent()
+
+        def hand_over():
+            agent.serai("operator", "raft", "transfer-leader", check=False)
+            return [one for one in doctor.ask(agent)["Findings"] if one["Code"] == "leader-unstable"]
+
+        assert "leader" in advice.follow(cluster, agent, eventually(hand_over)[0])
+        doctor.is_well(agent)
+        gone = followers(cluster)[0]
+        gone.serai("leave")
+        (folder / "keys/server.token").write_text(advice.follow(cluster, agent, doctor.finds(agent, "few-voters")))
+        gone.wipe()
+        gone.start()
+        doctor.is_well(agent)
+
+
+def test_a_replacement_of_the_key_that_has_waited_for_a_node(folder):
+    with Cluster(folder, PRODUCTION.sized(1, 2)) as cluster:
+        agent, away = cluster.agents
+        away.kill()
+        assert agent.serai("cluster", "rotate-key", "-timeout=1s", check=False).returncode == 2
+        finding = doctor.finds(agent, "key-replacement-unfinished")
+        advice.follow(cluster, agent, doctor.finds(agent, "agent-unreachable", away))
+        advice.follow(cluster, agent, finding)
+        doctor.is_well(agent)
 
 
 def test_an_instance_without_weight_gets_no_calls_and_all_say_so(folder):

@@ -1,9 +1,11 @@
 # takes: 130 s
 """`serai doctor` when something is behind or near its end: a server, a backup, the mesh's CA."""
 
+import json
 import shutil
 import time
 
+import advice
 import doctor
 from backups import into, wait_for_more
 from harness import PRODUCTION, SERAI, Cluster, Node, eventually, run
@@ -23,7 +25,7 @@ def test_a_server_that_needs_long_for_a_snapshot(folder):
         late.program = ["env", library, f"SYNC_CONTROL={folder}/sync", "SYNC_ONLY=raft/snapshots/", SERAI]
         (folder / "sync").write_text("15000")
         late.start(wait=False)
-        doctor.finds(agent, "server-lagging", late, Summary="entries behind")
+        advice.follow(cluster, agent, doctor.finds(agent, "server-lagging", late, Summary="entries behind"))
         (folder / "sync").unlink()
         doctor.is_well(agent)
 
@@ -43,7 +45,7 @@ def test_a_server_that_starts_from_a_copy_of_its_data_directory(folder):
         shutil.rmtree(server.data)
         shutil.move(copy, server.data)
         server.start(wait=False)
-        doctor.finds(cluster.agent(), "disk-rolled-back", server)
+        advice.follow(cluster, server, doctor.finds(cluster.agent(), "disk-rolled-back", server))
         assert cluster.leader().logged("lacks entries that it has acknowledged")
         doctor.is_well(cluster.agent())
         assert server.get("/v1/kv/colour?raw&stale") == 1
@@ -60,7 +62,8 @@ def test_backups_that_stop_without_a_failure(folder):
             server.kill()
         # A backup is old after two intervals and a minute.
         time.sleep(60)
-        doctor.finds(last, "backup-old", Summary="One is due every 1s")
+        finding = doctor.finds(last, "backup-old", Summary="One is due every 1s")
+        assert "The last good backup is" in advice.follow(cluster, last, finding)
         for server in others:
             server.start(wait=False)
         assert "The last good backup" in str(doctor.is_well(last))
@@ -76,7 +79,8 @@ def test_a_root_of_the_mesh_that_ends_soon(folder):
         for days in (20, 2000):
             run("openssl", "req", "-x509", "-key", key, "-subj", "/CN=root", "-days", days, *extensions, "-out", root)
             settings = {"PrivateKey": key.read_text(), "RootCert": root.read_text()}
-            agent.put("/v1/connect/ca/configuration", {"Provider": "consul", "Config": settings})
             if days == 20:
-                doctor.finds(agent, "mesh-ca-expiring", only=True, Severity="warning")
+                agent.put("/v1/connect/ca/configuration", {"Provider": "consul", "Config": settings})
+        finding = doctor.finds(agent, "mesh-ca-expiring", only=True, Severity="warning")
+        advice.follow(cluster, agent, finding, {"ca.json": json.dumps({"Provider": "consul", "Config": settings})})
         doctor.is_well(agent)

@@ -1,9 +1,10 @@
-# takes: 60 s
+# takes: 80 s
 # root: it sets rules of nftables
 """`serai doctor` when the network fails between nodes that run."""
 
 import contextlib
 
+import advice
 import doctor
 import pytest
 from harness import eventually, run
@@ -48,21 +49,24 @@ def test_a_link_that_works_one_way_is_found_from_both_ends_and_from_an_agent(clu
     with no_calls(caller, callee):
         for node in (cluster.agent(), caller, callee):
             summary = f"{caller} can't call {callee}, but"
-            doctor.finds(node, "link-one-way", caller, callee, token=reader, only=True, Summary=summary)
+            finding = doctor.finds(node, "link-one-way", caller, callee, token=reader, only=True, Summary=summary)
+        assert "reject with tcp reset" in advice.follow(cluster, callee, finding)
     doctor.is_well(cluster.agent(), reader)
 
 
 def test_two_servers_that_cannot_call_each_other(cluster, reader):
     one, other = followers(cluster)
     with no_calls(one, other), no_calls(other, one):
-        doctor.finds(cluster.agent(), "link-down", one, other, token=reader, only=True)
+        finding = doctor.finds(cluster.agent(), "link-down", one, other, token=reader, only=True)
+        assert "reject with tcp reset" in advice.follow(cluster, cluster.agent(), finding)
     doctor.is_well(cluster.agent(), reader)
 
 
 def test_lost_packets(cluster, reader):
     one, other = followers(cluster)
     with arriving(one, f"ip saddr {other.host} numgen random mod 100 < 20 drop"):
-        doctor.finds(cluster.agent(), "link-lossy", one, other, token=reader)
+        finding = doctor.finds(cluster.agent(), "link-lossy", one, other, token=reader)
+        assert "20 packets transmitted" in advice.follow(cluster, cluster.agent(), finding)
     doctor.is_well(cluster.agent(), reader)
 
 
@@ -72,5 +76,6 @@ def test_an_agent_tells_of_the_server_that_it_has_lost(cluster, reader):
     server = next(server for server in cluster.servers if address.startswith(f"{server.host}:"))
     with no_calls(agent, server):
         for node in (agent, cluster.agent(1)):
-            doctor.finds(node, "agent-link-down", agent, server, token=reader, only=True)
+            finding = doctor.finds(node, "agent-link-down", agent, server, token=reader, only=True)
+        assert "reject with tcp reset" in advice.follow(cluster, agent, finding)
     doctor.is_well(cluster.agent(1), reader)

@@ -2,6 +2,7 @@
 # root: it mounts small disks
 """`serai doctor` when disks and clocks fail."""
 
+import advice
 import doctor
 import pytest
 from disks import fill, mount_small_disk
@@ -29,7 +30,8 @@ def reader(cluster):
 def test_slow_syncs_of_an_idle_server(cluster, reader):
     slow = followers(cluster)[0]
     (slow.folder / "sync").write_text("300")
-    doctor.finds(cluster.agent(), "disk-slow", slow, token=reader, only=True)
+    finding = doctor.finds(cluster.agent(), "disk-slow", slow, token=reader, only=True)
+    assert "writes" in advice.follow(cluster, slow, finding)
     (slow.folder / "sync").unlink()
     doctor.is_well(cluster.agent(), reader)
 
@@ -39,11 +41,13 @@ def test_the_disks_of_a_server_and_of_an_agent_fill_up(cluster, reader):
     nodes, asked = [followers(cluster)[0], cluster.agent()], cluster.leader()
     fillers = [fill(node.data) for node in nodes]
     for node in nodes:
-        assert doctor.finds(asked, "disk-full", node, token=reader)["Severity"] == "critical"
+        finding = doctor.finds(asked, "disk-full", node, token=reader, Severity="critical")
+        assert str(node.data) in advice.follow(cluster, asked, finding)
     with fillers[1].open("r+b") as file:
         file.truncate(fillers[1].stat().st_size - (4 << 20))
     fillers[0].unlink()
-    doctor.finds(asked, "disk-low", nodes[1], token=reader, only=True, Summary="of 128 MiB are free")
+    finding = doctor.finds(asked, "disk-low", nodes[1], token=reader, only=True, Summary="of 128 MiB are free")
+    assert "128M" in advice.follow(cluster, asked, finding)
     fillers[1].unlink()
     doctor.is_well(asked, reader)
 
@@ -61,9 +65,8 @@ def test_the_clocks_of_the_leader_and_of_an_agent(cluster, reader):
     set_clock(leader, 600)
     set_clock(cluster.agent(), -300)
     summary = f"{leader} is 10 minutes ahead; agent-1 is 5 minutes behind."
-    doctor.finds(asked, "clock-skew", leader, cluster.agent(), token=reader, only=True, Summary=summary)
-    for node in cluster.nodes:
-        set_clock(node, 0)
+    finding = doctor.finds(asked, "clock-skew", leader, cluster.agent(), token=reader, only=True, Summary=summary)
+    advice.follow(cluster, asked, finding)
     doctor.is_well(asked, reader)
 
 
@@ -81,9 +84,9 @@ def test_a_damaged_log_is_named_until_the_leader_has_restored_it(cluster, reader
     (damaged.data / "raft/promise").write_bytes(b"?" * (damaged.data / "raft/promise").stat().st_size)
     (damaged.data / "raft/raft.db-wal").unlink(missing_ok=True)
     damaged.start(wait=False)
-    doctor.finds(other, "disk-damaged", damaged, token=reader, Severity="critical")
-    doctor.finds(other, "no-leader", damaged, leader, token=reader)
-    leader.start()
+    finding = doctor.finds(other, "disk-damaged", damaged, token=reader, Severity="critical")
+    assert "the log from before the healing is kept" in advice.follow(cluster, other, finding)
+    advice.follow(cluster, other, doctor.finds(other, "no-leader", damaged, leader, token=reader))
     doctor.is_well(other, reader)
 
 

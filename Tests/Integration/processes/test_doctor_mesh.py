@@ -4,6 +4,7 @@
 
 import uuid
 
+import advice
 import doctor
 import pytest
 from harness import Token, eventually
@@ -19,6 +20,12 @@ def blind(cluster):
     return cluster.token('operator = "read"')
 
 
+def on_node(cluster, node, right):
+    """The file with the token that a remedy asks for."""
+    services = 'service_prefix "" { policy = "read" }' if right == "read" else ""
+    return {"operator.token": cluster.token(f'agent "{node}" {{ policy = "{right}" }}\n{services}').secret}
+
+
 def test_a_split_to_a_subset_without_instances(mesh, reader, blind):
     asked = mesh.cluster.agent(2)
     mesh.use_http()
@@ -29,7 +36,7 @@ def test_a_split_to_a_subset_without_instances(mesh, reader, blind):
     mesh.write({"Kind": "service-resolver", "Name": "api", "Subsets": subsets})
     mesh.write({"Kind": "service-splitter", "Name": "api", "Splits": splits})
     finding = doctor.finds(asked, "route-nowhere", "api", token=reader, only=True, Summary="subset v2 of api")
-    assert '"v2"' in asked.serai(*finding["Command"].split()[1:], token=reader).stdout
+    assert "service-splitter" in advice.follow(mesh.cluster, asked, finding)
     assert "api" not in str(doctor.is_well(asked, blind))
     mesh.service("api", id="api-2", Meta={"version": "2"})
     doctor.is_well(asked, reader)
@@ -49,13 +56,14 @@ def test_a_proxy_that_does_not_run_and_then_has_the_wrong_token(mesh, reader, bl
     mesh.cluster.expect("refused a proxy", "the catalog refused", "lacks permission")
     asked, web = mesh.cluster.servers[0], mesh.register("web")
     finding = doctor.finds(asked, "proxy-unconfigured", web.node, token=reader, only=True, Command="web-sidecar")
-    assert finding["Command"].endswith("serai connect envoy -proxy-id web-sidecar-proxy")
+    assert finding["Command"].endswith("serai connect envoy -token-file service.token -proxy-id web-sidecar-proxy")
 
     refused, token = mesh.sidecar(web), f"/v1/acl/token/{web.token.accessor}"
     mesh.healthy("web")
     doctor.is_well(asked, reader)
     asked.put(token, {"ServiceIdentities": []})
-    doctor.finds(asked, "proxy-unconfigured", token=reader, Summary="refuses")
+    finding = doctor.finds(asked, "proxy-unconfigured", token=reader, Summary="refuses")
+    assert "web" in advice.follow(mesh.cluster, asked, finding, on_node(mesh.cluster, web.node, "read"))
     assert "web" not in str(doctor.ask(asked, blind))
     refused.process.kill()
     asked.put(token, {"ServiceIdentities": [{"ServiceName": "web"}]})
@@ -71,7 +79,8 @@ def test_a_service_in_a_file_whose_token_lacks_the_right(cluster, reader, blind)
     agent.config["service"] = {"name": "billing", "token": cluster.service_token("other").secret}
     agent.write_config()
     agent.serai("reload", check=False)
-    doctor.finds(asked, "token-refused", agent, token=reader, only=True, Summary="billing")
+    finding = doctor.finds(asked, "token-refused", agent, token=reader, only=True, Summary="billing")
+    assert "billing" in advice.follow(cluster, asked, finding, on_node(cluster, agent, "read"))
     assert "billing" not in str(doctor.finds(asked, "token-refused", agent, token=blind))
     del agent.config["service"]
     agent.reload()
@@ -82,9 +91,9 @@ def test_an_agents_own_token_is_deleted(cluster, blind):
     agent, asked, token = cluster.agent(2), cluster.servers[0], cluster.token('node_prefix "" { policy = "read" }')
     agent.put("/v1/agent/token/dns", {"Token": token.secret})
     asked.delete(f"/v1/acl/token/{token.accessor}")
-    doctor.finds(asked, "token-refused", agent, token=blind, only=True, Summary="acl.tokens.dns")
+    finding = doctor.finds(asked, "token-refused", agent, token=blind, only=True, Summary="acl.tokens.dns")
     assert token.secret not in str(doctor.ask(asked, blind))
-    agent.put("/v1/agent/token/dns", {"Token": cluster.dns_secret})
+    advice.follow(cluster, asked, finding, on_node(cluster, agent, "write") | {"dns.token": cluster.dns_secret})
     doctor.is_well(asked, blind)
 
 
@@ -97,4 +106,5 @@ def test_a_client_that_keeps_sending_an_unknown_token(cluster, blind):
         return [(one["Code"], one["Subjects"]) for one in doctor.ask(asked, blind)["Findings"]]
 
     eventually(look, lambda found: found == [("token-refused", ["agent-2"])])
+    advice.follow(cluster, asked, doctor.finds(asked, "token-refused", token=blind))
     doctor.is_well(asked, blind)

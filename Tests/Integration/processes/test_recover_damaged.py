@@ -1,12 +1,15 @@
-# takes: 110 s
+# takes: 170 s
 """`raft recover` where a second thing is broken, and the way back from it."""
 
 import json
 import re
+import shutil
 
+import advice
 import doctor
 import pytest
 from harness import PRODUCTION, SERAI, Cluster, eventually, run
+from keys import new_join_token
 from machines import DAY, equip, followers, set_clock
 
 SNAPSHOTS = {"raft": {"snapshot_threshold": 40, "trailing_logs": 5}}
@@ -55,6 +58,22 @@ def test_a_running_server_keeps_what_its_memory_has(folder, files):
         assert (survivor.data / "raft/snapshots/damaged.db").exists()
 
 
+def test_a_running_server_whose_files_are_all_zeroed(folder):
+    with Cluster(folder, PRODUCTION.sized(3, 0), SNAPSHOTS) as cluster:
+        survivor = leave_one_server(cluster)
+        key = (survivor.data / "cluster.key").read_text()
+        (folder / "keys/server.token").unlink()
+        for path in [survivor.data / "cluster.key", *survivor.data.glob("raft/snapshots/*")]:
+            path.write_bytes(bytes(path.stat().st_size))
+        with (survivor.data / "raft/raft.db").open("r+b") as file:
+            file.write(bytes(4096))
+        done = recover(survivor, "-allow-data-loss")
+        assert done.returncode == 0, done
+        survivor.kill()
+        survivor.start()
+        assert count(survivor) == KEYS and (survivor.data / "cluster.key").read_text() == key
+
+
 def test_a_stopped_server_says_what_its_damaged_snapshot_costs(folder):
     with Cluster(folder, PRODUCTION.sized(3, 0), SNAPSHOTS) as cluster:
         survivor = leave_one_server(cluster)
@@ -86,16 +105,65 @@ def test_the_printed_way_back_brings_the_lost_servers_writes_back(folder):
         others[0].start()
         eventually(survivor.voters, lambda names: len(names) == 2)
 
+        assert "Stop the server first" in run("sh", "-c", report["WayBack"], check=False).stdout
         for node in cluster.nodes:
             node.kill()
-            if node is not survivor:
-                (node.data / "generation").unlink(missing_ok=True)
         for line in (report["WayBack"], said.splitlines()[-1]):
             run("sh", "-c", line)
+
+        # The agent has kept its file, and stops the servers again.
+        cluster.expect("is from before")
+        for node in cluster.nodes:
+            node.start(wait=False)
+        eventually(lambda: survivor.logged("before its own recovery") and others[1].logged("serves nothing"))
+        for server in (survivor, others[1]):
+            refused = run(SERAI, "operator", "raft", "rejoin", "-data-dir", server.data, check=False)
+            assert refused.returncode == 1 and "was undone" in refused.stderr, refused
+        for node in cluster.nodes:
+            node.kill()
+        for node in cluster.nodes:
+            (node.data / "generation").unlink(missing_ok=True)
         cluster.start()
         for node in cluster.nodes:
             eventually(lambda node=node: node.get("/v1/kv/order?raw") == 1)
         doctor.is_well(cluster.agent())
+
+
+def test_a_lost_key_is_not_replaced_by_the_one_before(folder):
+    with Cluster(folder, PRODUCTION.sized(1, 0)) as cluster:
+        server = cluster.servers[0]
+        root = eventually(lambda: server.get("/v1/connect/ca/roots")["ActiveRootID"])
+        server.serai("cluster", "rotate-key")
+        server.kill()
+        key = server.data / "cluster.key"
+        key.rename(folder / "safe.key")
+        done = recover(server, "-confirm")
+        assert done.returncode == 1 and "Put a copy of the newest cluster.key there" in done.stderr, done
+        assert "the join token has a key of the cluster that was replaced" in server.refusal_to_start()
+        assert not key.exists()
+        shutil.copy(folder / "keys/cluster.key", key)
+        assert f"{key} has a key of the cluster that was replaced" in server.refusal_to_start()
+        (folder / "safe.key").rename(key)
+        server.start()
+        assert server.get("/v1/connect/ca/roots")["ActiveRootID"] == root
+
+
+def test_a_new_key_does_not_let_a_recovered_server_stop_those_that_have_made_it(folder):
+    with Cluster(folder, PRODUCTION.sized(3, 0)) as cluster:
+        cluster.expect("refus", "key was replaced")
+        leader, (late, other) = cluster.leader(), followers(cluster)
+        late.kill()
+        leader.serai("cluster", "rotate-key", "-force")
+        for server in (leader, other):
+            server.kill()
+        assert recover(late, "-allow-data-loss").returncode == 0
+        for server in (leader, other):
+            server.start(wait=False)
+        eventually(lambda: leader.put("/v1/kv/kept", 1))
+        new_join_token(leader, "server", late)
+        run("sh", "-c", re.search(r"(?m)^  (mv .*)$", late.refusal_to_start())[1])
+        cluster.start()
+        assert late.get("/v1/kv/kept?raw") == 1
 
 
 def test_a_server_whose_certificate_the_others_refuse_is_not_recovered(folder):
@@ -131,9 +199,8 @@ def test_the_advice_of_doctor_after_two_logs_were_lost(folder):
         eventually(lambda: not survivor.known_leader())
         for server in others:
             server.start(wait=False)
-        command = doctor.finds(survivor, "no-leader", Command="raft recover")["Command"]
-        assert command == f"ssh {survivor.host} sudo serai operator raft recover -data-dir {survivor.data}"
-        following = run(SERAI, *command.split()[4:]).stdout.split("\n  serai ")[-1]
+        finding = doctor.finds(survivor, "no-leader", Command="raft recover")
+        following = advice.follow(cluster, survivor, finding).split("\n  serai ")[-1]
         run(SERAI, *following.split())
         eventually(survivor.voters, lambda names: len(names) == 3, seconds=60)
         assert eventually(lambda: others[0].get("/v1/kv/kept?raw")) == 1

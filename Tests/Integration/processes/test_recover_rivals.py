@@ -1,6 +1,7 @@
-# takes: 110 s
+# takes: 130 s
 """A recovery keeps the key, so servers from before it have valid certificates. They must not win agents or servers."""
 
+import advice
 import doctor
 import pytest
 from harness import PRODUCTION, SERAI, Cluster, eventually, run, stays
@@ -87,8 +88,41 @@ def test_lost_servers_stop_although_they_have_missed_a_new_key(cluster):
     new_join_token(survivor, "server", lost[0])
     lost[0].start(wait=False)
     finding = doctor.finds(lost[0], "node-refused", Command="raft rejoin")
-    run(SERAI, *finding["Command"].split()[2:])
+    advice.follow(cluster, lost[0], finding)
     reads(lost[0], "side", 0)
+
+
+def test_a_lost_server_that_runs_again_joins_by_the_advice_of_doctor(cluster):
+    returned, gone, survivor = cluster.servers
+    for server in (returned, gone):
+        server.kill()
+    recover(survivor)
+    returned.start(wait=False)
+    finding = doctor.finds(cluster.agent(), "server-outdated", returned)
+    # On real machines, all servers have the same path.
+    finding["Command"] = finding["Command"].replace(str(survivor.data), str(returned.data))
+    advice.follow(cluster, cluster.agent(), finding)
+    eventually(survivor.voters, lambda names: len(names) == 2)
+
+
+def test_agents_ignore_the_recovery_of_a_server_that_was_shut_out(cluster):
+    cluster.expect("shut out", "unusable recovery")
+    agent, leader = cluster.agent(), cluster.leader()
+    stolen, other = (server for server in cluster.servers if server is not leader)
+    stolen_id = stolen.get("/v1/agent/self")["Config"]["NodeID"]
+    stolen.kill()
+    leader.serai("cluster", "shut-out", stolen.name)
+    eventually(lambda: stolen_id in (agent.data / "servers").read_text())
+    for node in (agent, leader, other):
+        node.kill()
+    recover(stolen, "-force")
+    stolen.start()
+    agent.start(wait=False)
+    eventually(lambda: agent.logged("unusable recovery"))
+    for server in (leader, other):
+        server.start(wait=False)
+    eventually(lambda: agent.put("/v1/kv/side", 1))
+    assert leader.get("/v1/kv/side?raw") == 1 and not agent.logged(FOLLOWS)
 
 
 def test_of_two_recoveries_the_later_one_wins(cluster):

@@ -25,6 +25,15 @@ def test_a_restore_is_undone_with_the_file_that_it_names(cluster, node, folder):
     assert node.get(f"/v1/kv/late/{node}?raw") == 1
 
 
+def test_the_oldest_state_can_be_restored(cluster, folder):
+    server = cluster.servers[0]
+    server.serai("snapshot", "save", folder / "old.snap")
+    server.put("/v1/kv/oldest", 1)
+    kept = [restore(server, folder / "old.snap")[1] for _ in range(3)]
+    restore(server, kept[0])
+    assert server.get("/v1/kv/oldest?raw") == 1
+
+
 def test_only_three_states_stay_and_a_refused_backup_adds_none(cluster, folder):
     server = cluster.servers[0]
     server.serai("snapshot", "save", folder / "old.snap")

@@ -1,10 +1,11 @@
-# takes: 90 s
+# takes: 120 s
 # needs: envoy
 """A clock is wrong by days, and is set right. All works again, without a restart."""
 
 import datetime
 import json
 
+import advice
 import doctor
 import pytest
 from harness import PRODUCTION, Cluster, Mesh, Node, eventually, stays
@@ -60,15 +61,38 @@ def test_a_server_that_started_with_a_wrong_clock(cluster, days):
     wrong.kill()
     set_clock(wrong, days * DAY)
     wrong.start(wait=False)
-    doctor.finds(cluster.agent(), "server-unreachable", wrong, Command="timedatectl set-ntp true")
+    finding = doctor.finds(cluster.agent(), "server-unreachable", wrong, Command="timedatectl set-ntp true")
+    advice.follow(cluster, cluster.agent(), finding)
+    doctor.is_well(cluster.agent())
 
 
-def test_an_agent_that_is_far_behind_is_told_of_its_clock(cluster):
+@pytest.mark.parametrize("days", [-100, 4000])
+def test_an_agent_that_is_far_off_is_told_of_its_clock(cluster, days):
+    """By a clock that is far ahead, its certificate and its join token have expired."""
     agent = cluster.agent(2)
     agent.kill()
-    set_clock(agent, -100 * DAY)
+    set_clock(agent, days * DAY)
     agent.start(wait=False)
-    doctor.finds(agent, "node-refused", Command="sudo timedatectl set-ntp true")
+    advice.follow(cluster, agent, doctor.finds(agent, "node-refused", Command="sudo timedatectl set-ntp true"))
+    doctor.is_well(agent)
+
+
+def test_all_clocks_were_so_far_behind_that_the_new_certificates_have_expired(cluster):
+    renewals = {agent: len(agent.logged("certificate renewed")) for agent in cluster.agents}
+    for node in cluster.nodes:
+        set_clock(node, -100 * DAY)
+    eventually(lambda: all(len(node.logged("certificate renewed")) > before for node, before in renewals.items()))
+    # An agent that stays connected renews its certificate in time.
+    agent = cluster.agent(2)
+    agent.kill()
+    for node in cluster.nodes:
+        set_clock(node, 0)
+    token = cluster.folder / "keys/agent.token"
+    token.rename(token.with_suffix(".away"))
+    agent.start(wait=False)
+    eventually(lambda: agent.logged("agent.token does not exist"))
+    token.with_suffix(".away").rename(token)
+    eventually(lambda: agent.logged("joined the cluster after the end of the certificate"))
 
 
 def test_all_clocks_jump_past_the_renewal_of_all_certificates(cluster, envoy):
