@@ -22,6 +22,14 @@ package struct AWSMachine {
         return nil
     }
 
+    /// For another store than AWS. The region of the machine means nothing there.
+    func regionOfSettings() async throws -> String? {
+        if let region = try self.regionOfEnvironment() { return region }
+        // A store whose keys are configured has never needed a profile.
+        let text: String? = try? await AWSProfile(self.surroundings).values["region"]
+        return try text.map { try AWSSession.region($0, from: "the region of the profile") }
+    }
+
     /// The region of the machine comes before that of a profile, because go-discover knows only the former.
     /// - Parameter advice: how to name the region, for the error.
     package func region(advice: String) async throws -> String {

@@ -14,7 +14,8 @@ package struct S3Folder: Sendable {
     private let surroundings: Surroundings
     private let client: WebClient
 
-    /// An upload holds one part in memory. S3 demands at least 5 MiB of each part but the last.
+    /// An upload holds one part in memory. S3 demands at least 5 MiB of each part but the last. R2 also demands that they are
+    /// equal (developers.cloudflare.com/r2/objects/multipart-objects).
     private static let partBytes = 8 << 20
     /// Each page has 1,000 objects.
     private static let pagesMax = 100
@@ -29,7 +30,7 @@ package struct S3Folder: Sendable {
                 region
             } else if custom != nil {
                 // Other stores accept this one, unless they were given a region.
-                try machine.regionOfEnvironment() ?? "us-east-1"
+                try await machine.regionOfSettings() ?? "us-east-1"
             } else {
                 try await machine.region(advice: "set s3_region or AWS_REGION")
             }
@@ -85,7 +86,8 @@ package struct S3Folder: Sendable {
 
     /// The object appears whole or not at all.
     package func write(_ name: String, _ pieces: Pieces) async throws {
-        var part = try await Self.part(of: pieces)
+        var rest: ByteBuffer = ByteBuffer()
+        var part = try await Self.part(of: pieces, after: &rest)
         if part.readableBytes < Self.partBytes {
             _ = try await self.send("PutObject", self.creating(self.request("PUT", name, body: part)))
             return
@@ -102,7 +104,7 @@ package struct S3Folder: Sendable {
                     !tag.contains(where: "<&".contains)
                 else { throw self.unreadable("UploadPart") }
                 parts.append("<Part><PartNumber>\(number)</PartNumber><ETag>\(tag)</ETag></Part>")
-                part = try await Self.part(of: pieces)
+                part = try await Self.part(of: pieces, after: &rest)
             }
             let list = ByteBuffer(string: "<CompleteMultipartUpload>\(parts.joined())</CompleteMultipartUpload>")
             var request = self.request("POST", name, ["uploadId": upload], body: list)
@@ -125,9 +127,12 @@ package struct S3Folder: Sendable {
     }
 
     /// Shorter than `partBytes` only at the end.
-    private static func part(of pieces: Pieces) async throws -> ByteBuffer {
-        var part = ByteBuffer()
-        while part.readableBytes < Self.partBytes, var piece = try await pieces() { part.writeBuffer(&piece) }
+    /// - Parameter rest: the bytes of the last piece that did not fit into the part before.
+    private static func part(of pieces: Pieces, after rest: inout ByteBuffer) async throws -> ByteBuffer {
+        var all: ByteBuffer = exchange(&rest, with: ByteBuffer())
+        while all.readableBytes < Self.partBytes, var piece = try await pieces() { all.writeBuffer(&piece) }
+        guard let part = all.readSlice(length: Self.partBytes) else { return all }
+        rest = ByteBuffer(bytes: all.readableBytesView)
         return part
     }
 
@@ -178,11 +183,15 @@ package struct S3Folder: Sendable {
 
     /// Throws unless the status is a success.
     private func send(_ action: String, _ request: WebRequest) async throws -> WebResponse {
+        try await PassingFailure.repeating { try await self.sendOnce(action, request) }
+    }
+
+    private func sendOnce(_ action: String, _ request: WebRequest) async throws -> WebResponse {
         var request = request
         self.signer.sign(&request, at: self.surroundings.wallTime())
         let response: WebResponse
         do { response = try await self.client.send(request) } catch let error as WebError {
-            throw self.failure(action, error)
+            throw PassingFailure.marking(self.failure(action, error), after: error)
         }
         if (200..<300).contains(response.status.code) { return response }
         let body = (try? await response.body.collect(upTo: 1 << 16)).map { Array($0.readableBytesView) } ?? []
@@ -190,21 +199,29 @@ package struct S3Folder: Sendable {
         if let region = response.headers.first(name: "X-Amz-Bucket-Region"), region != self.signer.region {
             words.append("the bucket's region is \(region), not \(self.signer.region)")
         }
-        throw self.failure(action, words.joined(separator: ": "))
+        throw PassingFailure.marking(
+            self.failure(action, words.joined(separator: ": ")), status: response.status.code,
+            code: AWSSession.complaint(body).first)
     }
 
     /// S3 may report an error with the status 200, if it has begun to answer before.
     private func document(_ action: String, _ root: String, _ request: WebRequest) async throws -> XMLTexts {
-        let response = try await self.send(action, request)
+        try await PassingFailure.repeating { try await self.documentOnce(action, root, request) }
+    }
+
+    private func documentOnce(_ action: String, _ root: String, _ request: WebRequest) async throws -> XMLTexts {
+        let response = try await self.sendOnce(action, request)
         let body: [UInt8]
         do {
             body = Array(try await response.body.collect(upTo: Self.answerMax).readableBytesView)
         } catch let error as WebError {
-            throw self.failure(action, error)
+            throw PassingFailure.marking(self.failure(action, error), after: error)
         }
         if let document = XMLTexts(body), document.root == root { return document }
         let words = AWSSession.complaint(body)
-        throw words.isEmpty ? self.unreadable(action) : self.failure(action, words.joined(separator: ": "))
+        if words.isEmpty { throw self.unreadable(action) }
+        throw PassingFailure.marking(
+            self.failure(action, words.joined(separator: ": ")), status: 200, code: words.first)
     }
 
     private func failure(_ action: String, _ text: String) -> AWSError {

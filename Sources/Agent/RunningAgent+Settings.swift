@@ -40,6 +40,7 @@ extension RunningAgent {
         settings.reservedNames = configuration.extraNames
         settings.domains = configuration.domains
         settings.expect = configuration.bootstrapExpect
+        settings.hasAccessControl = configuration.access.isEnabled
         settings.hasCoordinates = configuration.hasCoordinates
         settings.join = configuration.joinsOnlyItself ? [] : self.addresses(configuration)
         settings.search = self.joinSearch(configuration)

@@ -58,7 +58,7 @@ package enum Words {
         let remote: String = isPlain ? command : self.quoted(command)
         guard let first = words.first else { return command }
         return words.count == 1
-            ? "ssh \(first) \(remote)" : "for host in \(words.joined(separator: " ")); do ssh $host \(remote); done"
+            ? "ssh \(first) \(remote)" : "for host in \(words.joined(separator: " ")); do ssh \"$host\" \(remote); done"
     }
 
     /// The host of `host:port` or `[host]:port`.

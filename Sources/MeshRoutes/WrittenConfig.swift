@@ -14,22 +14,24 @@ enum WrittenConfig {
         self.replacingSecrets(config) { _, value in value == .string("") ? value : self.hidden }
     }
 
-    /// Puts the stored secret in place of each `hidden`. A request that names another Vault gets none of them.
+    /// Puts the stored secret in place of each `hidden`, if it is stored at the same place. Vault repeats the values of other
+    /// fields in its errors. A request that names another Vault gets no secret.
     /// - Returns: also the name of a secret for Vault that is not known.
     static func resolving(_ config: JSONValue, from stored: JSONValue?) -> (config: JSONValue, unknown: String?) {
-        var known: [String: JSONValue] = [:]
+        var known: [[String]: JSONValue] = [:]
         if let stored, self.address(stored) == self.address(config) {
-            _ = self.replacingSecrets(stored) { name, value in
-                known[self.folded(name)] = value
+            _ = self.replacingSecrets(stored) { place, value in
+                known[place.map(self.folded)] = value
                 return value
             }
         }
         var unknown: String?
-        let whole = self.replacingSecrets(config) { name, value in
+        let whole = self.replacingSecrets(config) { place, value in
             guard value == self.hidden else { return value }
+            let key: [String] = place.map(self.folded)
             // The CA itself knows its key, also without a stored `Config`.
-            if known[self.folded(name)] == nil, self.folded(name) != "privatekey" { unknown = name }
-            return known[self.folded(name)] ?? value
+            if known[key] == nil, key != ["privatekey"] { unknown = place.last }
+            return known[key] ?? value
         }
         return (whole, unknown)
     }
@@ -38,16 +40,20 @@ enum WrittenConfig {
         (try? JSONFields(config, type: "", snake: true))?["Address"]
     }
 
-    private static func replacingSecrets(_ value: JSONValue, _ replace: (String, JSONValue) -> JSONValue) -> JSONValue {
+    private static func replacingSecrets(
+        _ value: JSONValue, at place: [String] = [], _ replace: ([String], JSONValue) -> JSONValue
+    ) -> JSONValue {
         switch value {
-        case .array(let elements): return .array(elements.map { self.replacingSecrets($0, replace) })
+        case .array(let elements): return .array(elements.map { self.replacingSecrets($0, at: place, replace) })
         case .object(let fields):
             return .object(
                 fields.map { field in
+                    let inner: [String] = place + [field.name]
                     let isSecret = self.secrets.contains(self.folded(field.name)) && !field.value.isNull
                     return JSONValue.Field(
                         name: field.name,
-                        value: isSecret ? replace(field.name, field.value) : self.replacingSecrets(field.value, replace)
+                        value: isSecret
+                            ? replace(inner, field.value) : self.replacingSecrets(field.value, at: inner, replace)
                     )
                 })
         case .null, .bool, .number, .string: return value

@@ -97,7 +97,15 @@ enum AdmissionHandlers {
 
     private static func shutOuts(_ api: HTTPAPI, _ request: APIRequest) async throws(APIError) -> APIResponse {
         let ledger = try await self.ledger(api, request)
-        return self.answer(request, ledger.listed(ledger.shutOuts, now: .now()))
+        return self.answer(request, self.shown(ledger.listed(ledger.shutOuts, now: .now()), to: request))
+    }
+
+    private static func shown(_ shutOuts: [ListedShutOut], to request: APIRequest) -> [ListedShutOut] {
+        shutOuts.map { shutOut in
+            var shown: ListedShutOut = shutOut
+            shown.services.removeAll { !request.caller.permits(.read(.service, $0)) }
+            return shown
+        }
     }
 
     private static func node(_ request: APIRequest) throws(APIError) -> String {
@@ -107,11 +115,15 @@ enum AdmissionHandlers {
 
     private static func shutOut(_ api: HTTPAPI, _ request: APIRequest) async throws(APIError) -> APIResponse {
         let node = try self.node(request)
-        return try await self.change(api, request) { changes throws(ClusterError) in try await changes.shutOut(node) }
+        return try await self.change(api, request) { changes throws(ClusterError) in
+            self.shown(try await changes.shutOut(node), to: request)
+        }
     }
 
     private static func letIn(_ api: HTTPAPI, _ request: APIRequest) async throws(APIError) -> APIResponse {
         let node = try self.node(request)
-        return try await self.change(api, request) { changes throws(ClusterError) in try await changes.letIn(node) }
+        return try await self.change(api, request) { changes throws(ClusterError) in
+            self.shown(try await changes.letIn(node), to: request)
+        }
     }
 }

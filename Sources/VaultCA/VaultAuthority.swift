@@ -55,6 +55,8 @@ package final class VaultAuthority: Sendable {
         _ settings: MeshAuthoritySettings, _ wish: Wish, withoutCrossSigning: Bool
     ) async throws(ClusterError) {
         if let complaint = settings.complaint { throw .refused(status: 400, text: complaint) }
+        // The operator may have mended the role in Vault.
+        self.sessions.withLock { $0.removeAll { $0.settings == wish.settings && $0.refused != nil } }
         try await self.repeating { stored throws(ClusterError) in
             let present = stored.flatMap { self.settings(of: $0.authority) }
             try self.checkFiles(of: wish.settings, besides: present)
@@ -150,9 +152,15 @@ package final class VaultAuthority: Sendable {
     func connect(_ settings: VaultSettings) async throws(ClusterError) -> (client: VaultClient, session: VaultSession) {
         var session = self.sessions.withLock { $0.first { $0.settings == settings } } ?? VaultSession(settings)
         let wasEnding = session.isEnding
-        let client = try await session.connect()
-        let latest = session
-        self.sessions.withLock { $0 = $0.filter { $0.settings != settings }.suffix(2) + [latest] }
+        func keep(_ latest: VaultSession) {
+            self.sessions.withLock { $0 = $0.filter { $0.settings != settings }.suffix(2) + [latest] }
+        }
+        let client: VaultClient
+        do { client = try await session.connect() } catch {
+            if session.refused != nil { keep(session) }
+            throw error
+        }
+        keep(session)
         if session.isEnding, !wasEnding {
             self.service.logger.warning(
                 "mesh CA: the token for Vault ends and can't be renewed: set a periodic token or an AuthMethod",

@@ -30,8 +30,7 @@ struct VaultClient: Sendable {
         /// What Vault has answered, in one line.
         var complaint: String {
             let errors = (try? JSONValue.parse(self.body))?.fields["errors"]?.elements.compactMap(\.text) ?? []
-            var words = errors.joined(separator: "; ").split(whereSeparator: \.isWhitespace).joined(separator: " ")
-            for secret in self.secrets { words = words.replacing(secret, with: "<hidden>") }
+            let words: String = Redaction.repeating(errors.joined(separator: "; "), hiding: self.secrets)
             let advice = self.status == 403 ? ". Check that the token is valid, and that its policy has this path" : ""
             return "\(self.request): \(self.status) \(words.prefix(300))".trimmed + advice
         }

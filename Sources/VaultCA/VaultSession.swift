@@ -1,5 +1,6 @@
 import ClusterAPI
 import JSON
+import Units
 
 /// Keeps a token of Vault usable: it renews the token, and logs in again when that no longer helps. The token of a login
 /// stays in this server's memory.
@@ -10,6 +11,7 @@ struct VaultSession: Sendable {
     private(set) var lease: Int64?
     /// True if nothing here can keep the token from ending.
     private(set) var isEnding = false
+    var refused: RefusedLogin?
 
     init(_ settings: VaultSettings) {
         self.settings = settings
@@ -32,7 +34,13 @@ struct VaultSession: Sendable {
         var parameters = login.parameters
         for (name, path) in login.files { parameters[name] = .string(try await VaultClient.credential(in: path)) }
         client.token = ""
+        try self.refused?.demandTurn(for: parameters, at: SystemClock.now())
         let reply = try await client.send("auth/\(login.mount)/login", parameters, namespace: self.settings.namespace)
+        if parameters["role_id"] != nil, [400, 403].contains(reply.status) {
+            self.refused = RefusedLogin(parameters, reply.complaint, after: self.refused, at: SystemClock.now())
+        } else if reply.status == 200 {
+            self.refused = nil
+        }
         self.token = try reply.demandText("auth", "client_token")
         self.lease = reply["auth", "lease_duration"]?.integer.flatMap { $0 > 0 ? $0 : nil }
         client.token = self.token

@@ -10,6 +10,7 @@ import Raft
 import Registry
 import Replica
 import Testing
+import Transport
 import Units
 
 /// A cluster of one server, with real files.
@@ -21,13 +22,14 @@ import Units
     }
 
     private func withServer(
-        directory: String = Self.freshDirectory(), _ body: (Server) async throws -> Void
+        directory: String = Self.freshDirectory(), hasAccessControl: Bool = false, _ body: (Server) async throws -> Void
     ) async throws {
         var settings = ServerSettings(
             dataDirectory: directory, nodeName: "alone", advertiseAddress: Self.address,
             fatal: { Issue.record("the server ended: \($0)") })
         settings.bindAddress = Self.address
         settings.expect = 1
+        settings.hasAccessControl = hasAccessControl
         settings.autopilot.minQuorum = 7
         settings.replica.raft.heartbeatInterval = .milliseconds(20)
         settings.replica.raft.electionTimeoutMin = .milliseconds(100)
@@ -68,6 +70,28 @@ import Units
             try await Task.sleep(nanoseconds: 50_000_000)
         }
         return nil
+    }
+
+    @Test(arguments: [false, true])
+    func anAgentWritesOnlyWhenTheServerKnowsWhoMay(hasAccessControl: Bool) async throws {
+        try await self.withServer(hasAccessControl: hasAccessControl) { server in
+            _ = try await self.firstSettings(server)
+            let key = NodeKey.generate()
+            let agent = try NodeIdentity(clusterID: server.clusterID, role: .agent, name: "n1", nodeID: key.nodeID)
+            let pool = try PeerPool(
+                security: TransportSecurity(server.authority.issue(agent, key: key)),
+                local: LocalPeer(featureLevel: Server.featureLevel), group: MultiThreadedEventLoopGroup.singleton,
+                logger: Logger(label: "test") { _ in SwiftLogNoOpLogHandler() })
+            defer { pool.shutdown() }
+            var request = PeerRequest()
+            request.propose.envelope.format = 1
+            request.propose.envelope.command.register.node.name = "n1"
+            request.propose.envelope.command.register.node.address = "10.0.0.1"
+            let response = try await pool.connection(to: "\(Self.address):8300").call(request, timeout: .seconds(20))
+            #expect(response.error == (hasAccessControl ? "this server is starting" : ""))
+            let registry = try await server.view(.default, timeout: .seconds(20)).registry
+            #expect((registry.node(named: "n1").value == nil) == hasAccessControl)
+        }
     }
 
     @Test func theFirstLeaderStoresAutopilotsSettingsAsItWasToldThem() async throws {

@@ -28,7 +28,7 @@ import Testing
         #expect(ward.report.worst == .critical)
         #expect(
             ward.report.findings.first?.command
-                == "for host in 10.0.0.1 10.0.0.2; do ssh $host sudo systemctl start serai; done")
+                == #"for host in 10.0.0.1 10.0.0.2; do ssh "$host" sudo systemctl start serai; done"#)
     }
 
     @Test func aServerThatReachesNoOtherSaysThatItMayBeTheOneThatIsCutOff() {

@@ -9,7 +9,7 @@ extension Server: AgentPorts {
     var agentService: AgentService<Server> { AgentService(self) }
 
     package var clusterID: String { self.presentAuthority.withLock { $0.clusterID } }
-    package var guardsViews: Bool { self.handlers.withLock { $0.callers != nil } }
+    package var guardsViews: Bool { self.settings.hasAccessControl }
 
     package func withLeases<Value: Sendable>(_ body: (inout AgentLeases) -> Value) -> Value {
         self.agents.withLock { body(&$0) }

@@ -10,7 +10,7 @@ extension Server {
     public func propose(
         _ command: LogCommand, identity: String, token: String, timeout: Nanoseconds
     ) async throws(ClusterError) -> LogResult {
-        guard let callers = self.handlers.withLock({ $0.callers }) else {
+        guard let callers = try self.callers() else {
             return try await self.propose(command, identity: identity, timeout: timeout)
         }
         do throws(CallerFailure) {

@@ -85,7 +85,7 @@ extension Server {
         var reply = reply
         if peer.role == .agent {
             // A leader answers at once. Another server has to forward the write.
-            guard self.isLeader, self.handlers.withLock({ $0.callers == nil }) else { return false }
+            guard self.isLeader, !self.settings.hasAccessControl else { return false }
             guard self.mayWrite(envelope.command, peer) else {
                 reply(Self.onlyOwnNode)
                 return true
@@ -299,8 +299,10 @@ extension Server {
     ) async -> PeerResponse {
         var envelope = envelope
         guard self.mayWrite(envelope.command, peer) else { return Self.onlyOwnNode }
+        let callers: (any CallerDirectory)?
+        do { callers = try self.callers() } catch { return .failure(503, "this server is starting", notProposed: true) }
         do throws(CallerFailure) {
-            try await self.handlers.withLock { $0.callers }?.admit(envelope.command, token: token, to: self)
+            try await callers?.admit(envelope.command, token: token, to: self)
         } catch .refused(let refusal) {
             return .failure(403, refusal.text, notProposed: true)
         } catch {
@@ -337,7 +339,7 @@ extension Server {
     private func author(
         _ standing: WriterStanding, of command: LogCommand, token: String
     ) async throws(ClusterError) -> WriteAuthor? {
-        guard let callers = self.handlers.withLock({ $0.callers }) else {
+        guard let callers = try self.callers() else {
             return standing == .agent ? Self.agentWithoutToken(command) : nil
         }
         return try await callers.author(standing, token: token, in: self)

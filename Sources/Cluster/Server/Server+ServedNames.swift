@@ -28,7 +28,7 @@ extension Server {
         func isReserved(_ name: String) -> Bool {
             reserved.dns.contains(name) || reserved.dns.contains("*\(name.drop { $0 != "." })")
         }
-        let dns = wishes.dns.filter { name in
+        func isGranted(_ name: String) -> Bool {
             let complaint = ServedNames.complaint(
                 about: name, of: own, role: identity.role, datacenter: self.settings.datacenter,
                 domains: self.settings.domains)
@@ -37,10 +37,11 @@ extension Server {
             let isOfOther = ends.contains { isTaken(String(name[..<$0])) }
             return complaint == nil && !isOfOther && !isReserved(name)
         }
-        let granted = ServedNames(dns: dns, addresses: wishes.addresses.filter { !addresses.contains($0.unmapped) })
+        let granted = ServedNames(
+            dns: wishes.dns.filter(isGranted), addresses: wishes.addresses.filter { !addresses.contains($0.unmapped) })
         var served = ServedNames(of: identity, datacenter: self.settings.datacenter, wishes: granted)
         // An agent chooses its node name, too.
-        if isTaken(own) || isReserved(own) { served.dns.removeAll { $0 == own } }
+        if !isGranted(own) { served.dns.removeAll { $0 == own } }
         return served
     }
 }

@@ -75,8 +75,8 @@ public final class Server: Sendable {
         var dns: DNSHandler?
         var introductions: IntroductionHandler?
         var audit: AuditTrail?
-        /// Nil while access control is off.
-        var callers: (any CallerDirectory)?
+        /// Read it through `Server.callers`.
+        fileprivate var callers: (any CallerDirectory)?
     }
 
     struct Life {
@@ -177,9 +177,17 @@ public final class Server: Sendable {
         self.handlers.withLock { $0.introductions = handler }
     }
 
-    /// From now on, client agents need the rights of a token to register services.
+    /// With `ServerSettings.hasAccessControl`, other nodes can write from now on, with the rights of their tokens.
     public func take(_ callers: any CallerDirectory) {
-        self.handlers.withLock { $0.callers = callers.isEnabled ? callers : nil }
+        self.handlers.withLock { $0.callers = callers }
+    }
+
+    /// Nil if access control is off.
+    /// - Throws: while it is on and this server can't check a token yet. Senders try again after this error.
+    func callers() throws(ClusterError) -> (any CallerDirectory)? {
+        guard self.settings.hasAccessControl else { return nil }
+        guard let callers = self.handlers.withLock({ $0.callers }) else { throw .noLeader }
+        return callers
     }
 
     public var isLeader: Bool { self.loop.published.withLock { $0.isLeader } }

@@ -36,6 +36,8 @@ public struct ServerSettings: Sendable {
     public var joinToken: String?
     /// The file that should contain the token. Error messages name it if it does not exist.
     public var joinTokenFile: String?
+    /// If true, the server takes no write of another node until it has got its `CallerDirectory`.
+    public var hasAccessControl: Bool = false
     /// False if this server does not measure its network coordinates.
     public var hasCoordinates = true
     /// How long the journal of changes goes back.

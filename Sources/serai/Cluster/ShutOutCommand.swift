@@ -91,11 +91,9 @@ struct ClusterShutOut: AsyncParsableCommand {
             "Its disk has its ACL tokens and those of its services. Find their accessors, and delete them:\n"
                 + "    serai acl token list\n    serai acl token delete -id ACCESSOR"
         )
-        if !services.isEmpty {
-            steps.append(
-                "Mesh certificates of its services stay valid until they expire. Deny their calls with intentions. It ran "
-                    + services.joined(separator: ", ") + ".")
-        }
+        steps.append(
+            "Mesh certificates of its services stay valid until they expire. Deny their calls with intentions. It ran "
+                + (services.isEmpty ? "none that your token may read" : services.joined(separator: ", ")) + ".")
         return "If the machine is in the wrong hands (see docs/guides/leaks.md):\n"
             + steps.map { "- \($0)" }.joined(separator: "\n")
     }

@@ -300,6 +300,9 @@ def test_files_move_a_running_cluster_and_bring_fresh_tokens(vault, folder):
         eventually(lambda: not status(server)["VaultError"])
         # What the API has set wins over the files.
         assert server.get(CONFIGURATION)["Config"]["Token"] == "hidden"
+        # Vault would repeat a value of the wrong type in its error.
+        elsewhere = {"Type": "jwt", "Params": {"jwt": "none", "role": {"token": "hidden"}}}
+        assert "none is stored" in configure(server, vault.settings("later", AuthMethod=elsewhere)).text
         assert configure(server, {"Address": vault.url, "Token": "hidden"}, "consul").ok
         assert server.get(CONFIGURATION)["Config"]["Token"] == "hidden"
         eventually(lambda: server.logged("connect.ca_config names another CA"))

@@ -265,7 +265,7 @@ def test_further_names_are_served_and_follow_the_configuration(cluster, issuer, 
     assert own - {"192.0.2.7"} <= served_names(agent, "grpc_tls", "api.example")
 
 
-@pytest.mark.parametrize("name", ["servers.example", "b.all.example"])
+@pytest.mark.parametrize("name", ["servers.example", "b.all.example", "server-2.example"])
 def test_a_node_name_brings_no_name_of_the_servers(issuer, new_agent, name):
     agent = new_agent(name)
     introduce(agent, issuer, name)

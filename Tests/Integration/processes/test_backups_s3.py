@@ -10,6 +10,7 @@ import contextlib
 import hashlib
 import http.client
 import http.server
+import itertools
 import json
 import os
 import sys
@@ -76,11 +77,14 @@ class Relay(http.server.BaseHTTPRequestHandler):
             self.server.waiting.set()
             self.server.ended.wait(120)
             return
-        code, answer = 200, b""
+        code, answer, tag = 200, b"", ""
         if body:
             self.server.checksums.add(self.headers["Content-MD5"] == md5(body))
         if fault == "repeats":
             code, answer = 403, f"<Error><Code>No</Code><Message>{self.headers}</Message></Error>".encode()
+        elif fault == "stumbles" and (turn := next(self.server.turns)) % 2 == 0:
+            code, name = [(500, "InternalError"), (503, "SlowDown"), (400, "RequestTimeout")][turn // 2 % 3]
+            answer = f"<Error><Code>{name}</Code></Error>".encode()
         elif fault in ("keeps", "damages") and self.command == "DELETE":
             code = 503
         elif not (fault == "forgets" and self.command == "PUT"):
@@ -89,17 +93,20 @@ class Relay(http.server.BaseHTTPRequestHandler):
             with contextlib.closing(http.client.HTTPConnection("127.0.0.1", self.server.behind, timeout=60)) as moto:
                 moto.request(self.command, self.path, body, dict(self.headers))
                 response = moto.getresponse()
-                code, answer = response.status, response.read()
+                code, answer, tag = response.status, response.read(), response.getheader("ETag", "")
+            if "partNumber" in self.path:
+                self.server.parts.append(len(body))
         if fault == "stale" and self.command == "GET" and is_object:
             answer = self.server.first
         elif self.command == "PUT" and is_object and not self.server.first:
             self.server.first = body
         self.send_response(code)
         self.send_header("Content-Length", str(len(answer)))
+        self.send_header("ETag", tag)
         self.end_headers()
         self.wfile.write(answer)
 
-    do_GET = do_PUT = do_DELETE = relay
+    do_GET = do_PUT = do_POST = do_DELETE = relay
 
     def log_message(self, *_):
         pass
@@ -123,7 +130,7 @@ def moto(tmp_path_factory):
 def relay(moto):
     with http.server.ThreadingHTTPServer(("127.0.0.1", 0), Relay) as server:
         server.behind, server.fault, server.first = moto.port, "", b""
-        server.checksums = set()
+        server.checksums, server.turns, server.parts = set(), itertools.count(), []
         server.waiting, server.ended = threading.Event(), threading.Event()
         server.url = f"http://127.0.0.1:{server.server_port}"
         threading.Thread(target=server.serve_forever, daemon=True).start()
@@ -197,6 +204,20 @@ def test_a_bucket_with_object_lock_takes_backups(folder, moto):
     with Cluster(folder, OPEN, schedule("1s", retain=1, aws_storage=storage)) as cluster:
         wait_for_more(cluster.any_server(), 2)
         eventually(lambda: len(moto.keys(storage)) == 1, pause=0.05)
+
+
+def test_each_request_is_repeated_after_a_passing_error_and_parts_are_equal(folder, moto, relay):
+    storage, relay.fault = moto.storage(s3_endpoint=relay.url), "stumbles"
+    with Cluster(folder, OPEN) as cluster:
+        server = cluster.any_server()
+        for count in range(36):
+            server.put(f"/v1/kv/{count}", os.urandom(500_000))
+        server.config |= schedule("1h", aws_storage=storage)
+        server.reload()
+        eventually(lambda: last(server) == 1, seconds=90)
+        assert relay.parts[:-1] == [8 << 20] * 2 and not server.logged("has failed")
+        path = f"s3://{storage['s3_bucket']}/{moto.keys(storage)[0]}"
+        server.serai("snapshot", "restore", "-dry-run", "-config-file", server.folder / "config.json", path)
 
 
 def test_a_store_that_lies_or_hangs_costs_no_backup_and_no_write(folder, moto, relay):

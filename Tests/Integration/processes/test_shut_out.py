@@ -58,7 +58,8 @@ def test_a_running_agent_is_cut_off_and_comes_back_when_that_is_undone(cluster):
     refused = shut_out(cluster, agent.name, token=cluster.token('operator = "read"'), check=False)
     assert refused.returncode == 1 and "Permission denied" in refused.stderr
     text = shut_out(cluster, agent.name, token=cluster.token('operator = "write"')).stdout
-    assert f"serai cluster revoke-token {token_of(cluster, agent.name)['ID']}" in text and '"web"' in text
+    assert f"serai cluster revoke-token {token_of(cluster, agent.name)['ID']}" in text and '"web"' not in text
+    assert cluster.agent().get("/v1/operator/shut-out")[0]["Services"] == ["web"]
     assert instances(cluster, "web") == [] and not catalog_id(cluster, agent.name)
     wait_until_refused(agent)
     assert agent.logged(TOLD)

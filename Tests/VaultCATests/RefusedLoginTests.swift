@@ -1,0 +1,25 @@
+import JSON
+import Testing
+import Units
+import VaultCA
+
+struct RefusedLoginTests {
+    private let wrong: [String: JSONValue] = ["role_id": .string("role"), "secret_id": .string("wrong")]
+
+    @Test func vaultNeverCountsMoreThanThreeRefusals() {
+        var (refused, sent): (RefusedLogin?, [UInt64]) = (nil, [])
+        for second in UInt64(0)..<2_500 {
+            let now = Instant.start + .seconds(second)
+            do { try refused?.demandTurn(for: self.wrong, at: now) } catch { continue }
+            refused = RefusedLogin(self.wrong, "no", after: refused, at: now)
+            sent.append(second)
+        }
+        #expect(sent == [0, 5, 65, 1_025, 1_985])
+    }
+
+    @Test func anotherSecretIsSentAtOnce() throws {
+        let refused = RefusedLogin(self.wrong, "no", after: nil, at: .start)
+        try refused.demandTurn(for: ["role_id": .string("role"), "secret_id": .string("right")], at: .start)
+        #expect(throws: (any Error).self) { try refused.demandTurn(for: self.wrong, at: .start) }
+    }
+}
