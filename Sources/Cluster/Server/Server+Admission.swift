@@ -87,19 +87,16 @@ extension Server: JoinTokenIssuer {
 
     /// Runs until cancelled. It works only after the records have changed.
     func obeyAdmissionRecords() async {
-        var listed: UInt64?
         var (obeyed, counted, ticks): (UInt64?, UInt64?, Int) = (nil, nil, 0)
         while (try? await EverySecond.shared.next()) != nil {
             ticks += 1
-            guard let view = self.currentView else { continue }
+            guard self.isLeader, let view = self.currentView else { continue }
             let (shutOuts, joins) = view.reading { registry in
                 (
                     registry.documentIndex(ShutOut.kind),
                     max(registry.documentIndex(Join.kind), registry.documentIndex(KnownToken.kind))
                 )
             }
-            if exchange(&listed, with: shutOuts) != shutOuts { self.listShutOutServers(view.registry) }
-            guard self.isLeader else { continue }
             if shutOuts != obeyed, await self.removeShutOutServers(view.registry) { obeyed = shutOuts }
             if joins != counted, ticks.isMultiple(of: 60) {
                 counted = joins
@@ -108,9 +105,17 @@ extension Server: JoinTokenIssuer {
         }
     }
 
-    private func listShutOutServers(_ registry: Registry) {
-        let servers: [ShutOut] = Ledger(registry).shutOuts.filter { $0.role == .server }.sorted { $0.time < $1.time }
-        self.shutOutServers.withLock { $0 = servers.suffix(GenerationGate.ignoredMax).map(\.nodeID.rawValue) }
+    /// Client agents must not follow a recovery of these. Each answer replaces an agent's list, so even the first must be right.
+    var shutOutServers: [UInt64] {
+        let index: UInt64 = self.loop.published.withLock { $0.registry.documentIndex(ShutOut.kind) }
+        if let known = self.listedShutOuts.withLock({ $0.index == index ? $0.ids : nil }) { return known }
+        let servers: [ShutOut] = Ledger(self.loop.published.withLock { $0.registry }).shutOuts.filter {
+            $0.role == .server
+        }
+        let ids: [UInt64] = servers.sorted { $0.time < $1.time }.suffix(GenerationGate.ignoredMax).map(
+            \.nodeID.rawValue)
+        self.listedShutOuts.withLock { $0 = (index, ids) }
+        return ids
     }
 
     /// - Returns: true if nothing is left to do.

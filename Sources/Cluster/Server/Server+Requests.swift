@@ -363,7 +363,7 @@ extension Server {
         guard case .ack(var ack) = response.kind else { return response }
         ack.trustStep = self.presentAuthority.withLock { $0.secret.finalNumber > 1 ? $0.trustStep : 0 }
         ack.servers = self.currentConfiguration.voters.map(\.address).sorted()
-        ack.shutOut = self.shutOutServers.withLock { $0 }
+        ack.shutOut = self.shutOutServers
         var response = response
         response.ack = ack
         return response

@@ -54,8 +54,8 @@ public final class Server: Sendable {
     let writeHistory = Mutex(WriteHistory())
     let handlers = Mutex(Handlers())
     let agents = Mutex(AgentLeases())
-    /// For the client agents, which must not follow a recovery of these.
-    let shutOutServers: Mutex<[UInt64]> = Mutex([])
+    /// The last answer of `shutOutServers`, and the index of its documents.
+    let listedShutOuts: Mutex<(index: UInt64, ids: [UInt64])> = Mutex((0, []))
     let restores: Mutex<Restores> = Mutex(Restores())
     package let peers: PeerDirectory
     /// Addresses given by the operator. The server searches there at the start and whenever other servers can't be reached.

@@ -10,6 +10,8 @@ def test_after_a_new_key_and_a_recovery(folder):
     with Cluster(folder, PRODUCTION.sized(2)) as cluster:
         survivor, lost = cluster.servers
         eventually(lambda: survivor.get("/v1/connect/ca/roots")["ActiveRootID"])
+        # The first leader writes these settings within a second.
+        eventually(lambda: survivor.get("/v1/operator/autopilot/configuration")["ModifyIndex"])
         survivor.post("/v1/query", {"Name": "near", "Token": cluster.token().secret, "Service": {"Service": "db"}})
         survivor.serai("snapshot", "save", folder / "old.snap")
         # A recovery starts the server again in its process. It must keep what a reload has brought.

@@ -122,7 +122,8 @@ def test_agents_ignore_the_recovery_of_a_server_that_was_shut_out(cluster):
     for server in (leader, other):
         server.start(wait=False)
     eventually(lambda: agent.put("/v1/kv/side", 1))
-    assert leader.get("/v1/kv/side?raw") == 1 and not agent.logged(FOLLOWS)
+    assert leader.get("/v1/kv/side?raw") == 1
+    stays(lambda: stolen_id in (agent.data / "servers").read_text() and not agent.logged(FOLLOWS), seconds=3)
 
 
 def test_of_two_recoveries_the_later_one_wins(cluster):

@@ -31,6 +31,8 @@ def intention(node, source, action):
 @pytest.fixture
 def backup(cluster, folder):
     eventually(lambda: cluster.agent().get("/v1/connect/ca/roots")["ActiveRootID"])
+    # The first leader writes these settings within a second.
+    eventually(lambda: cluster.agent().get("/v1/operator/autopilot/configuration")["ModifyIndex"])
     cluster.agent().serai("snapshot", "save", folder / "backup.snap")
     return folder / "backup.snap"
 
