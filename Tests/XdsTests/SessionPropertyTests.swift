@@ -184,4 +184,14 @@ struct SessionPropertyTests {
         }
         #expect(withFlaws ? refusals > 300 : refusals == 0)
     }
+
+    @Test func aRouteThatEnvoyFirstIgnoredAndThenRefusedIsSentAgain() throws {
+        var trial = Trial(seed: 87_128_543, .whole)
+        #expect(try trial.run(withFlaws: true) == nil)
+    }
+
+    @Test func aClusterOutlastsTheLastRouteAfterAReconnect() throws {
+        var trial = Trial(seed: 6035, .incremental)
+        #expect(try trial.run(withFlaws: false) == nil)
+    }
 }

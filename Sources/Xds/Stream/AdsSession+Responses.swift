@@ -123,7 +123,13 @@ extension AdsSession {
     private var isStillReporting: Bool {
         guard self[.cluster].isResumed else { return false }
         guard self[.listener].isOpen else { return true }
-        return self[.listener].isResumed && !self[.route].isOpen && self.target?[.route].isEmpty == false
+        guard self[.listener].isResumed, !self[.route].isOpen, let target = self.target else { return false }
+        // A listener that is about to change or go may use a route that no longer exists here.
+        let hasOldListener: Bool = self[.listener].held.contains { name, held in
+            guard let wanted = target[.listener][name] else { return true }
+            return wanted.version != held.version && !self[.listener].holdsPlainerForm(of: wanted)
+        }
+        return hasOldListener || !target[.route].isEmpty
     }
 
     /// The resources that the client has, with the changes. The client would remove everything that is left out.

@@ -126,6 +126,8 @@ extension AdsSession.Subscription {
         self.doubts[name]?.removeAll { $0.version == resource.version }
         // Envoy stores a secret before it tries it, so the good one must come again.
         if kind == .secret { self.doubt(name) }
+        // Envoy also accepts a response that it ignores, because it had just given up the name. It does not hold that version then.
+        if self.held[name]?.version == resource.version { self.doubt(name) }
         let last: AdsSession.Refusal? = self.refusals[name]
         let earlier: AdsSession.Refusal? = underway.plainer.isEmpty ? nil : last
         let refusal = AdsSession.Refusal(
