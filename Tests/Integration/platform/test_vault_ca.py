@@ -244,9 +244,11 @@ def test_doctor_and_a_real_prometheus_tell_of_a_sealed_vault(vault, folder):
             return "SeraiVaultUnavailable" in [alert["alertname"] for alert in prometheus.firing()]
 
         vault.seal()
-        doctor.finds(agent, "vault-failing", Command="vault operator unseal")
+        finding = doctor.finds(agent, "vault-failing", Command="vault operator unseal")
         eventually(fires, seconds=180, pause=1)
-        vault.unseal()
+        own = {"VAULT_ADDR": vault.url, "VAULT_CACERT": vault.ca_file, "HOME": str(folder)}
+        programs = {"vault": find_program("vault")}
+        advice.follow(cluster, agent, finding, programs=programs, variables=own, typed=vault.key)
         eventually(lambda: not fires(), seconds=90, pause=1)
         assert "vault-failing" not in str(doctor.ask(agent))
 
@@ -262,7 +264,8 @@ def test_the_advice_of_doctor_after_a_new_root_under_the_same_name(vault, folder
         vault.ask("sys/mounts/renamed/tune", {"max_lease_ttl": "8760h"})
         made = vault.ask("renamed/root/generate/internal", {"common_name": "renamed", "ttl": "8760h"})
         vault.ask("renamed/config/issuers", {"default": made["data"]["issuer_id"]})
-        advice.follow(cluster, agent, doctor.finds(agent, "vault-failing", Remedy="Vault has a new root"))
+        finding = doctor.finds(agent, "vault-failing", Remedy="Vault has a new root")
+        advice.follow(cluster, agent, finding, token=cluster.token('operator = "write"'))
         eventually(lambda: active_root(agent)["ID"] != old)
         doctor.is_well(agent)
 
@@ -285,6 +288,9 @@ def test_files_move_a_running_cluster_and_bring_fresh_tokens(vault, folder):
         vault.ask("auth/token/revoke", {"token": token})
         restart(token)
         eventually(lambda: status(server)["VaultError"], lambda text: "lookup-self: 403" in text)
+        reader = cluster.token('operator = "read"')
+        finding = doctor.finds(server, "vault-failing", token=reader, Remedy="mend its address or token")
+        assert vault.url in advice.follow(cluster, server, finding, token=reader)
         # The mount has a new root, too.
         wish = {"common_name": "next", "key_type": "ec", "ttl": "8000h"}
         made = vault.ask("later/root/rotate/internal", wish)["data"]
@@ -298,6 +304,7 @@ def test_files_move_a_running_cluster_and_bring_fresh_tokens(vault, folder):
         eventually(lambda: active_root(server), lambda found: found["RootCert"].strip() == made["certificate"])
         assert is_trusted(leaf(server, "api"), root)
         eventually(lambda: not status(server)["VaultError"])
+        doctor.is_well(server, reader)
         # What the API has set wins over the files.
         assert server.get(CONFIGURATION)["Config"]["Token"] == "hidden"
         # Vault would repeat a value of the wrong type in its error.

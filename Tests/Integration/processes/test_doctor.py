@@ -2,6 +2,7 @@
 """`serai doctor` when processes die or hang, with the smallest token. The guide's commands come from its text."""
 
 import functools
+import json
 import signal
 import uuid
 
@@ -51,12 +52,14 @@ def test_the_commands_of_the_guide(cluster, folder):
     assert text.startswith("All is well")
 
 
-def test_other_tokens_are_refused(node):
+def test_other_tokens_are_refused(cluster, node, reader):
     for token, text in ((Token(), "operator:read"), (Token(str(uuid.uuid4())), "ACL not found"), (RECOVERY, "denied")):
         ask = functools.partial(node.ask, "/v1/operator/doctor", token=token)
         answer = eventually(ask, lambda answer: answer.status != 503)
         assert (answer.status, text in answer.text) == (403, True), answer
-    doctor.finds(node, "doctor-failed", token=Token(), Summary="operator:read")
+    finding = doctor.finds(node, "doctor-failed", token=Token(), Summary="operator:read")
+    files = {"operator.token": reader.secret}
+    assert eventually(lambda: advice.follow(cluster, node, finding, files)).startswith("All is well")
     assert node.ask("/v1/internal/doctor?examine").status == 403
 
 
@@ -70,6 +73,16 @@ def test_a_paused_server_is_named_by_the_others_and_its_own_command_gives_up(clu
     doctor.finds(paused, "doctor-failed", token=reader, Summary="does not answer in time")
     advice.follow(cluster, other, finding)
     doctor.is_well(cluster.agent(), reader)
+
+
+def test_the_agent_that_is_asked_hangs_or_is_down(cluster, reader):
+    agent = cluster.agent()
+    agent.send(signal.SIGSTOP)
+    advice.follow(cluster, agent, doctor.finds(agent, "doctor-failed", token=reader, Summary="does not answer in time"))
+    doctor.is_well(agent, reader)
+    agent.kill()
+    advice.follow(cluster, agent, doctor.finds(agent, "doctor-failed", token=reader, Summary="connection refused"))
+    doctor.is_well(agent, reader)
 
 
 def test_dead_agents_are_one_finding(cluster, reader):
@@ -86,7 +99,7 @@ def test_a_node_that_is_shut_out_is_told_how_to_come_back(cluster, reader):
     agent = cluster.agent(2)
     cluster.leader().serai("cluster", "shut-out", agent.name)
     finding = doctor.finds(agent, "node-refused", token=reader, only=True, Summary="an operator has shut it out")
-    advice.follow(cluster, cluster.leader(), finding)
+    advice.follow(cluster, cluster.leader(), finding, token=cluster.token('operator = "write"'))
     doctor.is_well(cluster.agent(), reader)
     eventually(lambda: agent.get("/v1/catalog/node/agent-2"), seconds=90)
 
@@ -98,6 +111,15 @@ def test_a_mistake_about_tls_does_not_blame_the_agent(cluster, flaw):
         variables["CONSUL_HTTP_ADDR"] = cluster.agent().url.replace("https", "http")
     done = run(SERAI, "doctor", env=variables, check=False)
     assert done.returncode == 2 and f"-http-addr {cluster.agent().url} -ca-file" in done.stdout
+
+
+def test_a_variable_that_names_no_file(cluster, reader, folder):
+    agent, mistake = cluster.agent(), {"CONSUL_HTTP_TOKEN_FILE": str(folder / "missing.token")}
+    done = run(SERAI, "doctor", "-format=json", env=agent.environment(Token()) | mistake, check=False)
+    (finding,) = json.loads(done.stdout)["Findings"]
+    assert finding["Code"] == "doctor-failed" and "missing.token" in finding["Summary"]
+    assert "CONSUL_HTTP_TOKEN_FILE" in advice.follow(cluster, agent, finding, variables=mistake)
+    doctor.is_well(agent, reader)
 
 
 def test_without_a_leader_and_without_servers(cluster):

@@ -1,5 +1,7 @@
-# takes: 100 s
+# takes: 130 s
 """Causes a fault, follows doctor's advice, and sees the finding go."""
+
+import signal
 
 import advice
 import doctor
@@ -7,19 +9,25 @@ from harness import OPEN, PRODUCTION, SERAI, Cluster, Mesh, eventually, run
 from machines import followers
 
 
-def test_a_server_that_has_missed_a_new_key(folder):
-    with Cluster(folder, PRODUCTION.sized(3, 1)) as cluster:
+def test_a_server_and_an_agent_that_have_missed_a_new_key(folder):
+    with Cluster(folder, PRODUCTION.sized(3, 2)) as cluster:
         cluster.expect("refus", "key was replaced without this")
-        late = followers(cluster)[0]
+        late, token = followers(cluster)[0], cluster.token('operator = "write"\nacl = "write"')
+        away, writer = cluster.agent(2), cluster.token('operator = "write"')
         late.kill()
+        away.kill()
         cluster.agent().serai("cluster", "rotate-key", "-force")
         late.start(wait=False)
+        away.start(wait=False)
+        finding = doctor.finds(away, "node-refused", Summary="replaced without it")
+        (folder / "keys/agent.token").write_text(advice.follow(cluster, cluster.agent(), finding, token=writer))
         finding = doctor.finds(cluster.agent(), "server-unreachable", late, Remedy="has missed a new key")
-        (late.folder / "join.token").write_text(advice.follow(cluster, cluster.agent(), finding))
+        (late.folder / "join.token").write_text(advice.follow(cluster, cluster.agent(), finding, token=token))
         late.config["join_token_file"] = str(late.folder / "join.token")
         late.stop()
         late.start()
         doctor.is_well(cluster.agent())
+        doctor.is_well(away)
 
 
 def test_two_of_three_machines_were_replaced(folder):
@@ -47,15 +55,30 @@ def test_a_new_agent_with_the_token_of_a_replaced_key(folder):
         server.serai("cluster", "rotate-key")
         agent.start(wait=False)
         finding = doctor.finds(agent, "node-refused", Summary="a replaced key")
-        # Without access control, only the key makes tokens.
-        finding["Command"] += " -key data/cluster.key"
         (folder / "keys/agent.token").write_text(advice.follow(cluster, server, finding))
         agent.wait_for_leader()
         doctor.is_well(agent)
 
 
-def test_all_servers_are_down(folder):
+def test_a_new_cluster_that_lacks_servers(folder):
+    cluster = Cluster(folder, PRODUCTION.sized(3, 0))
+    first = cluster.servers[0]
+    first.start(wait=False)
+    try:
+        finding = doctor.finds(first, "no-leader", Summary="has joined a cluster")
+        eventually(lambda: advice.follow(cluster, first, finding), lambda log: "no cluster yet" in log)
+        with cluster:
+            doctor.is_well(first)
+    finally:
+        first.kill()
+
+
+def test_all_servers_hang_and_then_are_down(folder):
     with Cluster(folder, PRODUCTION.sized(3, 1)) as cluster:
+        for server in cluster.servers:
+            server.send(signal.SIGSTOP)
+        finding = doctor.finds(cluster.agent(), "no-server", Command="journalctl")
+        eventually(lambda: advice.follow(cluster, cluster.agent(), finding), lambda log: "no answer in time" in log)
         for server in cluster.servers:
             server.kill()
         finding = doctor.finds(cluster.agent(), "no-server", Command="for host in")
@@ -88,7 +111,7 @@ def test_a_replacement_of_the_key_that_has_waited_for_a_node(folder):
         assert agent.serai("cluster", "rotate-key", "-timeout=1s", check=False).returncode == 2
         finding = doctor.finds(agent, "key-replacement-unfinished")
         advice.follow(cluster, agent, doctor.finds(agent, "agent-unreachable", away))
-        advice.follow(cluster, agent, finding)
+        advice.follow(cluster, agent, finding, token=cluster.token('acl = "write"\noperator = "read"'))
         doctor.is_well(agent)
 
 

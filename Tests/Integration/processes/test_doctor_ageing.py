@@ -1,7 +1,9 @@
-# takes: 130 s
-"""`serai doctor` when something is behind or near its end: a server, a backup, the mesh's CA."""
+# takes: 160 s
+"""`serai doctor` when something is behind or near its end: a server, a version, a backup, the mesh's CA."""
 
 import json
+import pathlib
+import re
 import shutil
 import time
 
@@ -51,19 +53,56 @@ def test_a_server_that_starts_from_a_copy_of_its_data_directory(folder):
         assert server.get("/v1/kv/colour?raw&stale") == 1
 
 
-def test_backups_that_stop_without_a_failure(folder):
-    cluster = Cluster(folder, PRODUCTION.sized(3, 0))
-    for server in cluster.servers:
-        server.config |= into(folder / "backups", "1s")
+def older_program(path):
+    """Writes the present program with another version. A released one would take 20 minutes to build."""
+    number = run(SERAI, "version").stdout.split()[1].removeprefix("v")
+    older = re.sub(r"[1-9]", lambda digit: str(int(digit[0]) - 1), number, count=1)
+    # Swift keeps a short string in two words of eight bytes.
+    first_words = [text.encode()[:8].ljust(8, b"\0") for text in (number, older)]
+    path.write_bytes(pathlib.Path(SERAI).read_bytes().replace(*first_words))
+    path.chmod(0o700)
+    assert older in run(path, "version").stdout
+
+
+def test_an_upgrade_that_is_not_finished(folder):
+    cluster, program = Cluster(folder, PRODUCTION.sized(3, 1)), folder / "serai"
+    older_program(program)
+    for node in cluster.nodes[1:]:
+        node.program = [program]
     with cluster:
-        last, *others = cluster.servers
+        asked, behind, reader = cluster.servers[0], cluster.nodes[1:], cluster.token('operator = "read"')
+        program.unlink()
+        program.symlink_to(SERAI)
+        while behind:
+            finding = doctor.finds(asked, "mixed-versions", *behind, token=reader, only=True)
+            before = {node: node.pid for node in cluster.nodes}
+            advice.follow(cluster, asked, finding)
+            (restarted,) = (node for node in cluster.nodes if node.pid != before[node])
+            assert restarted in cluster.servers or behind == cluster.agents
+            behind.remove(restarted)
+            cluster.start()
+        doctor.is_well(asked, reader)
+
+
+def test_backups_that_fail_and_then_stop_without_a_failure(folder):
+    cluster, store = Cluster(folder, PRODUCTION.sized(3, 0)), folder / "backups"
+    store.write_text("no folder")
+    for server in cluster.servers:
+        server.config |= into(store, "1s")
+    cluster.expect("the scheduled backup has failed")
+    with cluster:
+        (last, *others), reader = cluster.servers, cluster.token('operator = "read"')
+        finding = doctor.finds(last, "backup-failing", token=reader, only=True, Summary=str(store))
+        assert "not a directory" in advice.follow(cluster, last, finding, token=reader).lower()
+        store.unlink()
+        doctor.is_well(last, reader)
         wait_for_more(last)
         for server in others:
             server.kill()
         # A backup is old after two intervals and a minute.
         time.sleep(60)
         finding = doctor.finds(last, "backup-old", Summary="One is due every 1s")
-        assert "The last good backup is" in advice.follow(cluster, last, finding)
+        assert "The last good backup is" in advice.follow(cluster, last, finding, token=reader)
         for server in others:
             server.start(wait=False)
         assert "The last good backup" in str(doctor.is_well(last))
@@ -82,5 +121,6 @@ def test_a_root_of_the_mesh_that_ends_soon(folder):
             if days == 20:
                 agent.put("/v1/connect/ca/configuration", {"Provider": "consul", "Config": settings})
         finding = doctor.finds(agent, "mesh-ca-expiring", only=True, Severity="warning")
-        advice.follow(cluster, agent, finding, {"ca.json": json.dumps({"Provider": "consul", "Config": settings})})
+        files = {"ca.json": json.dumps({"Provider": "consul", "Config": settings})}
+        advice.follow(cluster, agent, finding, files, token=cluster.token('operator = "write"'))
         doctor.is_well(agent)

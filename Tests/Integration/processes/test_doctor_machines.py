@@ -1,16 +1,28 @@
 # takes: 70 s
 # root: it mounts small disks
-"""`serai doctor` when disks and clocks fail."""
+"""`serai doctor` when disks, processors and clocks fail."""
+
+import re
+import signal
+import sys
 
 import advice
 import doctor
 import pytest
 from disks import fill, mount_small_disk
-from harness import PRODUCTION, Cluster, Node
-from machines import equip, followers, set_clock
+from harness import PRODUCTION, Cluster, Node, eventually
+from machines import DAY, equip, followers, set_clock
 
 # Each request checks the certificate that the node has now.
 Node.keeps_connections = False
+#: Leaves a process a tenth of the time, as `cpulimit` does. Busy loops would starve the other tests, too.
+LIMITER = """
+import os, signal, sys, time
+while True:
+    for number, seconds in ((signal.SIGSTOP, 0.09), (signal.SIGCONT, 0.01)):
+        os.kill(int(sys.argv[1]), number)
+        time.sleep(seconds)
+"""
 
 
 @pytest.fixture(scope="module")
@@ -55,8 +67,24 @@ def test_the_disks_of_a_server_and_of_an_agent_fill_up(cluster, reader):
 def test_a_server_that_cannot_write_its_test_file(cluster, reader):
     server = followers(cluster)[0]
     (server.data / "raft/doctor.tmp").mkdir()
-    doctor.finds(cluster.agent(), "disk-failing", server, token=reader, only=True, Summary="is a directory")
+    (server.folder / "kernel.log").write_text(f"I/O error on the disk of {server}\n")
+    finding = doctor.finds(cluster.agent(), "disk-failing", server, token=reader, only=True, Summary="is a directory")
+    assert f"I/O error on the disk of {server}" in advice.follow(cluster, cluster.agent(), finding)
     (server.data / "raft/doctor.tmp").rmdir()
+    doctor.is_well(cluster.agent(), reader)
+
+
+def test_another_program_takes_the_time_of_a_server(cluster, reader, folder):
+    server, program = followers(cluster)[0], folder / "limiter"
+    program.symlink_to(sys.executable)
+    limiter = cluster.spawn("limiter", [program, "-c", LIMITER, server.pid])
+    try:
+        finding = doctor.finds(cluster.agent(), "server-starved", server, token=reader, only=True)
+        shown = advice.follow(cluster, cluster.agent(), finding)
+        assert "limiter" in shown and "serai" in shown
+    finally:
+        limiter.kill()
+        server.send(signal.SIGCONT)
     doctor.is_well(cluster.agent(), reader)
 
 
@@ -91,7 +119,36 @@ def test_a_damaged_log_is_named_until_the_leader_has_restored_it(cluster, reader
 
 
 def test_a_certificate_near_its_end(cluster, reader):
-    """It is valid for 72 days. The agent's clock stays wrong, so this test comes last."""
-    server = cluster.leader()
-    set_clock(cluster.agent(), 60 * 86_400)
-    doctor.finds(server, "certificate-expiring", cluster.agent(), token=reader, Summary="expires in 12 days")
+    """It is valid for 72 days. The agent gets one that is 60 days old, and can't store the next."""
+    cluster.expect("[Nn]o space left", "disk is full")
+    server, agent = cluster.leader(), cluster.agent()
+    renewals = len(agent.logged("certificate renewed"))
+    for node in cluster.nodes:
+        set_clock(node, -60 * DAY)
+    eventually(lambda: len(agent.logged("certificate renewed")) > renewals)
+    filler = fill(agent.data)
+    for node in cluster.nodes:
+        set_clock(node, 0)
+    finding = doctor.finds(server, "certificate-expiring", agent, token=reader, Summary="expires in 12 days")
+    why = re.compile("the certificate could not be renewed.*no space left", re.IGNORECASE)
+    eventually(lambda: advice.follow(cluster, server, finding), why.search)
+    filler.unlink()
+    # The next attempt comes after a minute.
+    set_clock(agent, 60)
+    eventually(lambda: len(agent.logged("certificate renewed")) > renewals + 1)
+    set_clock(agent, 0)
+    doctor.is_well(server, reader)
+
+
+def test_the_certificate_of_a_service_near_its_end(cluster, reader):
+    """It is valid for 72 hours. New ones live for an hour, so by the agent's clock they have expired."""
+    server, agent = cluster.leader(), cluster.agent()
+    agent.put("/v1/agent/service/register", {"Name": "web"})
+    eventually(lambda: agent.get("/v1/agent/connect/ca/leaf/web"))
+    server.put("/v1/connect/ca/configuration", {"Provider": "consul", "Config": {"LeafCertTTL": "1h"}})
+    set_clock(agent, 66 * 3600)
+    finding = doctor.finds(server, "leaf-expiring", agent, Summary="that of web expires in 6 hours")
+    why = "the new one is not valid now: check the clocks"
+    eventually(lambda: advice.follow(cluster, server, finding), lambda log: why in log)
+    advice.follow(cluster, server, doctor.finds(server, "clock-skew", agent, token=reader))
+    doctor.is_well(server)

@@ -36,7 +36,8 @@ def test_a_split_to_a_subset_without_instances(mesh, reader, blind):
     mesh.write({"Kind": "service-resolver", "Name": "api", "Subsets": subsets})
     mesh.write({"Kind": "service-splitter", "Name": "api", "Splits": splits})
     finding = doctor.finds(asked, "route-nowhere", "api", token=reader, only=True, Summary="subset v2 of api")
-    assert "service-splitter" in advice.follow(mesh.cluster, asked, finding)
+    shown = advice.follow(mesh.cluster, asked, finding, token=reader)
+    assert "service-splitter" in shown and '"v2"' in shown
     assert "api" not in str(doctor.is_well(asked, blind))
     mesh.service("api", id="api-2", Meta={"version": "2"})
     doctor.is_well(asked, reader)
@@ -48,7 +49,14 @@ def test_an_upstream_that_only_one_sidecar_of_a_service_has(mesh, reader):
         proxy = {"DestinationServiceName": "shop", "Upstreams": upstreams}
         sidecar = {"ID": f"shop-{number}", "Name": "shop-proxy", "Kind": "connect-proxy", "Port": 21_100 + number}
         agent.put("/v1/agent/service/register", sidecar | {"Proxy": proxy})
-    doctor.finds(agent, "route-nowhere", "typo", token=reader, Summary="calls from shop to typo")
+    finding = doctor.finds(agent, "route-nowhere", "typo", token=reader, Summary="calls from shop to typo")
+    assert finding["Command"] == "serai catalog nodes -service typo"
+    # Without node:read, the list would always be empty.
+    token = mesh.cluster.token('service "typo" { policy = "read" }\nnode_prefix "" { policy = "read" }')
+    assert not advice.follow(mesh.cluster, agent, finding, token=token)
+    mesh.service("typo", envoy=False)
+    doctor.is_well(agent, reader)
+    assert agent.name in advice.follow(mesh.cluster, agent, finding, token=token)
 
 
 def test_a_proxy_that_does_not_run_and_then_has_the_wrong_token(mesh, reader, blind):
@@ -58,14 +66,15 @@ def test_a_proxy_that_does_not_run_and_then_has_the_wrong_token(mesh, reader, bl
     finding = doctor.finds(asked, "proxy-unconfigured", web.node, token=reader, only=True, Command="web-sidecar")
     assert finding["Command"].endswith("serai connect envoy -token-file service.token -proxy-id web-sidecar-proxy")
 
-    refused, token = mesh.sidecar(web), f"/v1/acl/token/{web.token.accessor}"
+    refused = advice.keep_running(mesh, asked, finding, {"service.token": web.token.secret})
+    token = f"/v1/acl/token/{web.token.accessor}"
     mesh.healthy("web")
     doctor.is_well(asked, reader)
     asked.put(token, {"ServiceIdentities": []})
     finding = doctor.finds(asked, "proxy-unconfigured", token=reader, Summary="refuses")
     assert "web" in advice.follow(mesh.cluster, asked, finding, on_node(mesh.cluster, web.node, "read"))
     assert "web" not in str(doctor.ask(asked, blind))
-    refused.process.kill()
+    refused.kill()
     asked.put(token, {"ServiceIdentities": [{"ServiceName": "web"}]})
     # The command ends if its agent has not heard of that yet.
     eventually(lambda: web.node.get("/v1/agent/service/web-sidecar-proxy", token=web.token))
