@@ -185,13 +185,19 @@ struct SessionPropertyTests {
         #expect(withFlaws ? refusals > 300 : refusals == 0)
     }
 
-    @Test func aRouteThatEnvoyFirstIgnoredAndThenRefusedIsSentAgain() throws {
-        var trial = Trial(seed: 87_128_543, .whole)
-        #expect(try trial.run(withFlaws: true) == nil)
-    }
-
-    @Test func aClusterOutlastsTheLastRouteAfterAReconnect() throws {
-        var trial = Trial(seed: 6035, .incremental)
-        #expect(try trial.run(withFlaws: false) == nil)
+    /// Each of these rare courses has once shown a fault.
+    @Test(arguments: [
+        (87_128_543, AdsSession.Variant.whole, true, "a route is ignored, and then refused"),
+        (11512, .whole, true, "a route is ignored, another version is refused, and the first returns"),
+        (17190, .whole, true, "a repeated listener is the bad one"),
+        (13966, .incremental, true, "the cluster of a refused listener changes and changes back"),
+        (6035, .incremental, false, "a cluster must outlast the last route after a reconnect"),
+        (81238, .incremental, true, "a draining listener has a route after a reconnect"),
+    ])
+    func inARareCourseEnvoyHoldsTheLastConfiguration(
+        seed: UInt64, variant: AdsSession.Variant, withFlaws: Bool, course: String
+    ) throws {
+        var trial = Trial(seed: seed, variant)
+        #expect(try trial.run(withFlaws: withFlaws) == nil, "\(course)")
     }
 }

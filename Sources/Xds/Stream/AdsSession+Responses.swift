@@ -11,8 +11,9 @@ extension AdsSession {
     private mutating func response(_ kind: ResourceType, _ wanted: [String: EncodedResource]) -> AdsResponse? {
         var (changed, missing) = self.changes(kind, wanted)
         let removed = self.removals(kind, wanted)
-        let isFirstOfNothing = self[kind].owesFirstAnswer && wanted.isEmpty
-        guard !changed.isEmpty || !removed.isEmpty || !missing.isEmpty || isFirstOfNothing else { return nil }
+        let mayBeEmpty: Bool =
+            self[kind].owesFirstAnswer && wanted.isEmpty || kind == .cluster && self.needsProbe(wanted)
+        guard !changed.isEmpty || !removed.isEmpty || !missing.isEmpty || mayBeEmpty else { return nil }
         // After a refusal, send the good resources first, and then the doubtful ones one at a time.
         let suspects = self[kind].suspects
         let good = changed.filter { !suspects.contains($0.name) }
@@ -22,18 +23,18 @@ extension AdsSession {
         let nonce = String(self.lastNonce, radix: 16)
         var sent = changed
         if self.variant == .whole, kind.isWildcard { sent = self.whole(kind, changed, without: removed) }
+        let doubtful: [String] = sent.map(\.name).filter { self[kind].doubts[$0] != nil }
+        let repeated: Set<String> = Set(doubtful).subtracting(changed.map(\.name))
         self.types[kind.rawValue].owesFirstAnswer = false
-        self.types[kind.rawValue].due.subtract(changed.map(\.name) + missing)
-        for name in missing { self.types[kind.rawValue].doubt(name) }
+        self.types[kind.rawValue].answer(changed.map(\.name) + missing)
         self.types[kind.rawValue].underway = Underway(
             nonce: nonce, resources: Dictionary(changed.map { ($0.name, $0) }) { $1 },
             plainer: Set(changed.filter { wanted[$0.name]?.version != $0.version }.map(\.name)),
-            removed: Set(removed),
+            removed: Set(removed), repeated: repeated,
             needs: changed.count == 1 ? wanted[changed[0].name].flatMap { self.needs(kind, $0) } : nil)
         if kind == .cluster {
             self.withoutEndpoints.subtract(removed)
-            // The variant `whole` repeats the held version of a doubtful cluster, which may be a change for the client.
-            self.sendEndpointsAgain(of: changed + sent.filter { self[kind].doubts[$0.name] != nil })
+            self.sendEndpointsAgain(of: changed.map(\.name) + repeated)
         }
         return AdsResponse(
             type: kind, nonce: nonce, resources: sent, removed: self.variant == .incremental ? removed + missing : [],
@@ -41,8 +42,8 @@ extension AdsSession {
     }
 
     /// A changed cluster waits for its endpoints, and Envoy does not request them again.
-    private mutating func sendEndpointsAgain(of clusters: [EncodedResource]) {
-        self.withoutEndpoints.formUnion(clusters.map(\.name))
+    private mutating func sendEndpointsAgain(of clusters: [String]) {
+        self.withoutEndpoints.formUnion(clusters)
         self.sendEndpointsAskedFor()
     }
 
@@ -119,17 +120,16 @@ extension AdsSession {
         return gone.sorted()
     }
 
-    /// After a reconnect, Envoy reports its clusters first. Its listeners and then its routes follow, and may use them.
+    /// After a reconnect, Envoy reports its clusters first. Its listeners and then its routes follow, and may use them. Even a
+    /// listener that is gone keeps its route for a while. Envoy reports all this before it answers any response.
     private var isStillReporting: Bool {
         guard self[.cluster].isResumed else { return false }
-        guard self[.listener].isOpen else { return true }
-        guard self[.listener].isResumed, !self[.route].isOpen, let target = self.target else { return false }
-        // A listener that is about to change or go may use a route that no longer exists here.
-        let hasOldListener: Bool = self[.listener].held.contains { name, held in
-            guard let wanted = target[.listener][name] else { return true }
-            return wanted.version != held.version && !self[.listener].holdsPlainerForm(of: wanted)
-        }
-        return hasOldListener || !target[.route].isEmpty
+        return !self[.listener].isOpen || !self[.route].isOpen && !self.types.contains { $0.hasAnswered }
+    }
+
+    /// True if clusters are to go, and only an answer to an empty response can tell whether routes will be reported.
+    private func needsProbe(_ wanted: [String: EncodedResource]) -> Bool {
+        self.isStillReporting && self[.listener].isOpen && self[.cluster].held.keys.contains { wanted[$0] == nil }
     }
 
     /// The resources that the client has, with the changes. The client would remove everything that is left out.

@@ -85,7 +85,7 @@ package struct AdsSession: Sendable {
     func needs(_ kind: ResourceType, _ resource: EncodedResource) -> Needs? {
         guard Self.usingClusters.contains(kind) else { return nil }
         return Needs(
-            clusters: resource.clusters.map { self[.cluster].held[$0]?.version },
+            clusters: resource.clusters.map { self[.cluster].held[$0]?.acceptance },
             surroundings: kind == .listener ? self[.secret].acceptedCount + self[.listener].removalCount : 0)
     }
 
@@ -97,8 +97,7 @@ package struct AdsSession: Sendable {
             // A listener that runs in a plainer form has its address and its secrets.
             let runs: Bool = self[kind].holdsPlainerForm(of: resource)
             guard then.clusters != now.clusters || !runs && then.surroundings != now.surroundings else { continue }
-            self.types[kind.rawValue].refusals[name] = nil
-            self.types[kind.rawValue].suspects.insert(name)
+            self.types[kind.rawValue].tryAgain(name)
         }
     }
 

@@ -21,6 +21,8 @@ extension AdsSession {
         var refusals: [String: Refusal] = [:]
         /// Resources of a refused response. It is not known yet which of them was refused.
         var suspects: Set<String> = []
+        /// True if the client has accepted or refused a response.
+        var hasAnswered: Bool = false
         var acceptedCount = 0
         /// The number of accepted responses that removed something.
         var removalCount: Int = 0
@@ -32,6 +34,8 @@ extension AdsSession {
         var version: String
         /// Nil if the content of this version is unknown.
         var resource: EncodedResource?
+        /// Counts the accepted response that brought it. 0 for what the client had when it connected.
+        var acceptance: Int = 0
     }
 
     struct Underway: Sendable {
@@ -40,14 +44,16 @@ extension AdsSession {
         /// The names of the resources that were sent in their plainer form.
         var plainer: Set<String>
         var removed: Set<String>
+        /// The variant `whole` repeats the held versions of doubtful resources. Each may be a change for the client.
+        var repeated: Set<String>
         /// The needs of the resource when it was sent. Only a response with a single resource has them.
         var needs: Needs?
     }
 
     /// The state of all that a listener or route relies on. A refusal holds only while this stays the same.
     struct Needs: Sendable {
-        /// The versions of its clusters.
-        var clusters: [String?]
+        /// When each of its clusters was accepted. Versions would hide a cluster that changed and changed back.
+        var clusters: [Int?]
         /// For listeners: it grows with each new secret, and when another listener frees its address.
         var surroundings: Int
     }
@@ -57,6 +63,8 @@ extension AdsSession {
         var versions: [String]
         var reason: String
         var needs: Needs?
+        /// False if a repeated resource may have been the bad one.
+        var isCertain: Bool
     }
 }
 
@@ -80,7 +88,7 @@ extension AdsSession.Subscription {
     /// Handles the client's acceptance or refusal of the response in flight.
     mutating func settle(_ request: AdsRequest) -> AdsSession.Directive? {
         guard let underway = self.underway, underway.nonce == request.nonce else { return nil }
-        self.underway = nil
+        (self.underway, self.hasAnswered) = (nil, true)
         guard let reason = request.refusal else {
             self.accept(underway)
             return nil
@@ -93,9 +101,12 @@ extension AdsSession.Subscription {
         self.acceptedCount += 1
         if !underway.removed.isEmpty { self.removalCount += 1 }
         for name in underway.removed { self.forget(name) }
+        for name in underway.repeated { self.doubts[name] = nil }
+        for (name, refusal) in self.refusals where !refusal.isCertain { self.tryAgain(name) }
         for (name, resource) in underway.resources {
             self.forget(name)
-            self.held[name] = AdsSession.Held(resource)
+            self.held[name] = AdsSession.Held(
+                version: resource.version, resource: resource, acceptance: self.acceptedCount)
             // If only the plainer form was accepted, the normal form remains refused. But if that form had been refused, too,
             // the cause has gone.
             let wasRefused: Bool = self.refusals[name]?.versions.contains(resource.version) == true
@@ -126,15 +137,19 @@ extension AdsSession.Subscription {
         self.doubts[name]?.removeAll { $0.version == resource.version }
         // Envoy stores a secret before it tries it, so the good one must come again.
         if kind == .secret { self.doubt(name) }
-        // Envoy also accepts a response that it ignores, because it had just given up the name. It does not hold that version then.
-        if self.held[name]?.version == resource.version { self.doubt(name) }
         let last: AdsSession.Refusal? = self.refusals[name]
         let earlier: AdsSession.Refusal? = underway.plainer.isEmpty ? nil : last
         let refusal = AdsSession.Refusal(
             versions: (earlier?.versions ?? []).filter { $0 != resource.version } + [resource.version], reason: reason,
-            needs: earlier?.needs ?? underway.needs)
+            needs: earlier?.needs ?? underway.needs, isCertain: underway.repeated.isEmpty)
         self.refusals[name] = refusal
         return last?.versions != refusal.versions || last?.reason != reason
+    }
+
+    /// Forgets the refusal. The resource is then sent alone, because it may still be bad.
+    mutating func tryAgain(_ name: String) {
+        self.refusals[name] = nil
+        self.suspects.insert(name)
     }
 
     /// All versions of the resource that the client may have, but for the response in flight.
@@ -142,8 +157,14 @@ extension AdsSession.Subscription {
         (self.held[name].map { [$0] } ?? []) + (self.doubts[name] ?? [])
     }
 
+    /// Notes that these names are sent now. A client that waits for a name may lack the held version: Envoy accepts a
+    /// response that it ignores because it had just given up the name.
+    mutating func answer(_ names: [String]) {
+        for name in names where self.due.remove(name) != nil && !self.wantsAll { self.doubt(name) }
+    }
+
     /// The client may have lost the held version.
-    mutating func doubt(_ name: String) {
+    private mutating func doubt(_ name: String) {
         if self.held[name] != nil, self.doubts[name] == nil { self.doubts[name] = [] }
     }
 
