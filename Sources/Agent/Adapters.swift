@@ -62,7 +62,7 @@ final class LocalStore: LocalStateStore {
                     "\(path)-wal is missing or cut short: check the services and checks that came over the API before the last stop"
                 )
             }
-            return (storage, isLost || storage.hasLostChanges)
+            return (storage, isLost || storage.hasLostLog)
         } catch {
             guard case .corrupt(let text) = error else { throw error }
             let paths: [String] = try [path, "\(path)-wal"].filter { try files.size($0) != nil }

@@ -13,6 +13,8 @@ public final class AgentStorage {
     private let removeState: SQLiteStatement
     /// True if the last process has not closed the file, and `local.db-wal` is missing or cut short. Changes may be lost then.
     public let hasLostChanges: Bool
+    /// True if the whole write-ahead log is gone. A power cut can tear its end, but never does that.
+    public let hasLostLog: Bool
 
     private enum Table: String, CaseIterable {
         case services
@@ -63,6 +65,7 @@ public final class AgentStorage {
             try fileSystem.syncDirectory(directory)
             let changes: WALCheck = WALCheck(path + "-wal", fileSystem)
             let hasAllChanges: Bool = try changes.isComplete()
+            let hasLog: Bool = try fileSystem.size(path + "-wal") != nil
             if try fileSystem.size(path) ?? 0 > 0 {
                 if let damage = try changes.prepare() { throw StorageError.corrupt(damage) }
             } else if try fileSystem.size(path + "-wal") ?? 0 > 0 {
@@ -83,6 +86,7 @@ public final class AgentStorage {
                 throw StorageError.corrupt(verdict)
             }
             self.hasLostChanges = try file.integer("PRAGMA application_id") == Self.openMark && !hasAllChanges
+            self.hasLostLog = self.hasLostChanges && !hasLog
             if format == 0 {
                 try file.execute("BEGIN IMMEDIATE")
                 try file.execute("CREATE TABLE services(id TEXT PRIMARY KEY, json NOT NULL)")

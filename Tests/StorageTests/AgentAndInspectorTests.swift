@@ -34,11 +34,25 @@ import Units
             let agent = try AgentStorage(directory: "/a", fileSystem: disk)
             try agent.apply([.put(.init(kind: "service", id: "web", bytes: [1]))])
             if crashing { disk.crash(seed: 1, .loseAll) }
+            #expect(agent.hasLostLog == agent.hasLostChanges)
             return agent.hasLostChanges
         }
         #expect(try [false, true, true].map(use) == [false, false, false])
         try disk.remove("/a/local.db-wal")
         #expect(try [false, false].map(use) == [true, false])
+    }
+
+    @Test func aTornEndOfTheWriteAheadLogIsNoLostLog() throws {
+        let disk = freshDisk()
+        do {
+            let agent = try AgentStorage(directory: "/a", fileSystem: disk)
+            try agent.apply([.put(.init(kind: "service", id: "web", bytes: [1]))])
+            disk.crash(seed: 1, .loseAll)
+        }
+        try disk.write("/a/local.db-wal", at: try #require(try disk.size("/a/local.db-wal")), [1, 2, 3])
+        let agent = try AgentStorage(directory: "/a", fileSystem: disk)
+        #expect(agent.hasLostChanges && !agent.hasLostLog)
+        #expect(try agent.rows().count == 1)
     }
 
     @Test func rowsOfAnOlderVersionHaveNoChecksumAndAWrongOneIsRefused() throws {
