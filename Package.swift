@@ -129,7 +129,7 @@ let modules: [Module] = [
     Module(name: "Audit", imports: ["Cryptography", "Units", "JSON", "Threads", "ClusterAPI"], products: [logging]),
     Module(
         name: "Admission", imports: ["Units", "JSON", "Protocol", "Registry", "Certificates", "ClusterAPI"],
-        optimized: false),
+        products: [logging], optimized: false),
     Module(
         name: "Journal",
         imports: [

@@ -47,7 +47,7 @@ final class FleetAgent: Sendable {
             print("\(name): \(reason)")
             exit(1)
         }
-        settings.joinToken = joinToken
+        settings.joinToken = Secret(joinToken)
         settings.beforeSearch = { await SearchQueue.shared.wait() }
         let link: AgentLink = AgentLink.startInMemory(
             settings, group: MultiThreadedEventLoopGroup.singleton, logger: logger)

@@ -2,5 +2,8 @@
 package struct AWSError: Error, Sendable, Equatable, CustomStringConvertible {
     package let description: String
 
+    /// The `Code` in an error of S3.
+    var code: String?
+
     init(_ text: String) { self.description = text }
 }

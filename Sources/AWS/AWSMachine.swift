@@ -22,14 +22,6 @@ package struct AWSMachine {
         return nil
     }
 
-    /// For another store than AWS. The region of the machine means nothing there.
-    func regionOfSettings() async throws -> String? {
-        if let region = try self.regionOfEnvironment() { return region }
-        // A store whose keys are configured has never needed a profile.
-        let text: String? = try? await AWSProfile(self.surroundings).values["region"]
-        return try text.map { try AWSSession.region($0, from: "the region of the profile") }
-    }
-
     /// The region of the machine comes before that of a profile, because go-discover knows only the former.
     /// - Parameter advice: how to name the region, for the error.
     package func region(advice: String) async throws -> String {
@@ -37,10 +29,10 @@ package struct AWSMachine {
         do {
             return try AWSSession.region(try await self.regionOfMetadata() ?? "", from: "the metadata service")
         } catch let error as AWSError {
-            guard let text = try await AWSProfile(self.surroundings).values["region"] else {
+            guard let region = try await AWSProfile(self.surroundings).region() else {
                 throw AWSError("the region is unknown (\(error)): \(advice)")
             }
-            return try AWSSession.region(text, from: "the region of the profile")
+            return region
         }
     }
 
@@ -89,7 +81,7 @@ package struct AWSMachine {
         var session = AWSSession(
             url: try AWSSession.endpoint(of: "sts", in: region, self.surroundings), signer: nil,
             surroundings: self.surroundings)
-        session.secrets = [token]
+        session.secrets = [Secret(token)]
         let action = "AssumeRoleWithWebIdentity"
         let answer = try await session.call(
             action,

@@ -10,7 +10,7 @@ package struct AWSSession {
     private let signer: AWSSigner?
     private let surroundings: Surroundings
     /// What an error of the service must not repeat. The error about a wrong signature contains the signed headers.
-    var secrets: [String]
+    var secrets: [Secret]
     private var calls = 0
 
     private static let callsMax = 200
@@ -53,12 +53,21 @@ package struct AWSSession {
                 "the search needs more than \(Self.callsMax) calls: tag only the servers, or set ecs_cluster and ecs_family"
             )
         }
+        // A search begins again by itself. The call for credentials may be a part of a restore, which does not.
+        if self.signer == nil {
+            return try await PassingFailure.repeating { [self] in try await self.ask(action, request) }
+        }
+        do { return try await self.ask(action, request) } catch let passing as PassingFailure { throw passing.failure }
+    }
+
+    private func ask(_ action: String, _ request: WebRequest) async throws -> [UInt8] {
         var request = request
         self.signer?.sign(&request, at: self.surroundings.wallTime())
         let (status, body) = try await self.surroundings.ask(request)
         if status == 200 { return body }
         let said = Redaction.repeating(Self.complaint(body).joined(separator: ": "), hiding: self.secrets)
-        throw AWSError("\(action) at \(self.url.authority): status \(status)" + (said.isEmpty ? "" : ", \(said)"))
+        let text: String = "\(action) at \(self.url.authority): status \(status)" + (said.isEmpty ? "" : ", \(said)")
+        throw PassingFailure.marking(AWSError(text), status: status, code: Self.complaint(body).first)
     }
 
     /// The code and the message of an error, in the forms of EC2, STS, S3 and ECS.
@@ -101,7 +110,11 @@ package struct AWSSession {
 
     /// The address of a service, unless a variable names another one.
     package static func endpoint(of service: String, in region: String, _ surroundings: Surroundings) throws -> WebURL {
-        if let url = try self.endpointOfEnvironment(service, surroundings) { return url }
+        try self.endpointOfEnvironment(service, surroundings)
+            ?? self.publicEndpoint(of: service, in: region, surroundings)
+    }
+
+    static func publicEndpoint(of service: String, in region: String, _ surroundings: Surroundings) throws -> WebURL {
         let hasIPv6 = surroundings.isTrue("AWS_USE_DUALSTACK_ENDPOINT")
         return try WebURL("https://" + AWSHosts.name(of: service, in: region, hasIPv6: hasIPv6))
     }

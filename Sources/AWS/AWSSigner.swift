@@ -5,20 +5,20 @@ import WebClient
 
 package struct AWSCredentials: Sendable, Equatable, CustomReflectable {
     let id: String
-    let secret: String
+    let secret: Secret
     /// Only temporary credentials have one.
-    let token: String?
+    let token: Secret?
 
     /// Nil unless there are an id and a secret.
     package init?(id: String?, secret: String?, token: String?) {
         guard let id, let secret, !id.isEmpty, !secret.isEmpty else { return nil }
         self.id = id
-        self.secret = secret
-        self.token = token == "" ? nil : token
+        self.secret = Secret(secret)
+        self.token = token.flatMap { $0.isEmpty ? nil : Secret($0) }
     }
 
     /// These values must never appear in a log.
-    var secrets: [String] { [self.id, self.secret, self.token ?? ""] }
+    var secrets: [Secret] { [Secret(self.id), self.secret, self.token ?? ""] }
 
     /// A printed value shows nothing.
     package var customMirror: Mirror { Mirror(self, children: [:]) }
@@ -42,7 +42,9 @@ package struct AWSSigner: Sendable {
         let moment = "\(day)T\(time.clockText.filter(\.isNumber))Z"
         request.headers.add(name: "Host", value: request.url.authority)
         request.headers.add(name: "X-Amz-Date", value: moment)
-        if let token = self.credentials.token { request.headers.add(name: "X-Amz-Security-Token", value: token) }
+        if let token = self.credentials.token {
+            request.headers.add(name: "X-Amz-Security-Token", value: token.exposed)
+        }
         let isS3 = self.service == "s3"
         let bodyHash = Self.hex(SHA256.hash(request.body.readableBytesView).bytes)
         if isS3 { request.headers.add(name: "X-Amz-Content-Sha256", value: bodyHash) }
@@ -64,8 +66,9 @@ package struct AWSSigner: Sendable {
             Self.hex(SHA256.hash(canonical.joined(separator: "\n").utf8).bytes),
         ]
         // Each part of the scope derives the next key, and the last key signs.
-        let signature = (scope + [signed.joined(separator: "\n")]).reduce(Array("AWS4\(self.credentials.secret)".utf8))
-        {
+        let signature = (scope + [signed.joined(separator: "\n")]).reduce(
+            Array("AWS4\(self.credentials.secret.exposed)".utf8)
+        ) {
             HMAC.code(for: Array($1.utf8), key: SecretBytes($0))
         }
         request.headers.add(

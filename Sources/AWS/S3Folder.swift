@@ -20,24 +20,36 @@ package struct S3Folder: Sendable {
     /// Each page has 1,000 objects.
     private static let pagesMax = 100
     private static let answerMax = 4 << 20
+    private static let unknownUpload: String = "NoSuchUpload"
+    private static let restartsMax: Int = 10
 
     /// Finds the region and the credentials that the location does not name.
     package init(_ location: S3Location, _ surroundings: Surroundings = .ofProcess()) async throws {
         let machine = AWSMachine(surroundings, settings: "the configuration")
-        let custom = try location.endpoint ?? AWSSession.endpointOfEnvironment("s3", surroundings)
+        let needsProfile: Bool = location.endpoint == nil || location.region == nil
+        let profile: AWSProfile? =
+            needsProfile ? try await AWSProfile(surroundings) : try? await AWSProfile(surroundings)
+        let ignoresEndpoints: Bool =
+            (surroundings["AWS_IGNORE_CONFIGURED_ENDPOINT_URLS"] ?? profile?.values["ignore_configured_endpoint_urls"])?
+            .asciiLowercased == "true"
+        var (location, custom): (S3Location, WebURL?) = (location, location.endpoint)
+        if custom == nil, !ignoresEndpoints {
+            custom = try AWSSession.endpointOfEnvironment("s3", surroundings) ?? profile?.endpointOfS3()
+        }
+        if profile?.values["s3.addressing_style"] == "path" { location.forcesPathStyle = true }
         let region =
-            if let region = location.region {
+            if let region = try location.region ?? machine.regionOfEnvironment() ?? profile?.region() {
                 region
             } else if custom != nil {
-                // Other stores accept this one, unless they were given a region.
-                try await machine.regionOfSettings() ?? "us-east-1"
+                // The machine's region means nothing at other stores. They accept this one, unless they were given a region.
+                "us-east-1"
             } else {
                 try await machine.region(advice: "set s3_region or AWS_REGION")
             }
         let credentials =
             if let given = location.credentials { given } else { try await machine.credentials(in: region) }
         self.location = location
-        self.bucket = location.address(at: try custom ?? AWSSession.endpoint(of: "s3", in: region, surroundings))
+        self.bucket = location.address(at: try custom ?? AWSSession.publicEndpoint(of: "s3", in: region, surroundings))
         self.signer = AWSSigner(credentials: credentials, region: region, service: "s3")
         self.surroundings = surroundings
         self.client = surroundings.client
@@ -65,21 +77,40 @@ package struct S3Folder: Sendable {
         throw self.failure(action, "the list has more than \(Self.pagesMax) pages")
     }
 
+    /// A download that is cut off goes on where it was.
     /// - Parameter bytes: how large the object may be. The time limit depends on it.
     package func read(_ name: String, upTo bytes: Int) async throws -> Pieces {
         var request = self.request("GET", name)
         request.headTimeout = Self.patience(for: 0)
         request.timeout = Self.patience(for: bytes)
-        let body = Download(try await self.send("GetObject", request).body)
-        return {
-            do {
-                let piece = try await body.next()
-                if body.count > bytes { throw WebError.tooLong(bytes) }
-                return piece
-            } catch let error as WebError {
-                throw self.failure("GetObject", error)
+        let first: WebResponse = try await self.send("GetObject", request)
+        let download: Download = Download(first.body)
+        return { [request, tag = first.headers.first(name: "ETag")] in
+            while true {
+                do {
+                    let piece = try await download.next()
+                    if download.count > bytes { throw WebError.tooLong(bytes) }
+                    return piece
+                } catch let error as WebError {
+                    guard PassingFailure.isPassing(error), let tag, download.restarts < Self.restartsMax else {
+                        throw self.failure("GetObject", error)
+                    }
+                    download.restart(with: try await self.rest(of: request, after: download.count, tag: tag))
+                }
             }
         }
+    }
+
+    /// RFC 9110 §14.2. The tag makes sure that the object is still the same.
+    private func rest(of request: WebRequest, after count: Int, tag: String) async throws -> WebBody {
+        var request: WebRequest = request
+        request.headers.add(name: "Range", value: "bytes=\(count)-")
+        request.headers.add(name: "If-Match", value: tag)
+        let response: WebResponse = try await self.send("GetObject", request)
+        guard count == 0 || response.headers.first(name: "Content-Range")?.hasPrefix("bytes \(count)-") == true else {
+            throw self.failure("GetObject", "the store has closed the connection, and can't send the rest alone")
+        }
+        return response.body
     }
 
     // MARK: - Writing
@@ -109,13 +140,17 @@ package struct S3Folder: Sendable {
             let list = ByteBuffer(string: "<CompleteMultipartUpload>\(parts.joined())</CompleteMultipartUpload>")
             var request = self.request("POST", name, ["uploadId": upload], body: list)
             request.timeout = .minutes(5)
-            _ = try await self.document("CompleteMultipartUpload", "CompleteMultipartUploadResult", request)
+            do {
+                _ = try await self.document("CompleteMultipartUpload", "CompleteMultipartUploadResult", request)
+            } catch let error as AWSError where error.code == Self.unknownUpload {
+                // An earlier attempt may have completed it, and only its answer was lost.
+                guard try await self.list(beginning: name).contains(where: { $0.name == name }) else { throw error }
+            }
         } catch let failure {
             do {
                 _ = try await self.send("AbortMultipartUpload", self.request("DELETE", name, ["uploadId": upload]))
             } catch {
-                // The upload was completed, and only the answer was lost.
-                if "\(error)".contains("NoSuchUpload") { throw failure }
+                if (error as? AWSError)?.code == Self.unknownUpload { throw failure }
                 throw AWSError("\(failure). The parts of this upload may stay in the bucket, and cost money: \(error)")
             }
             throw failure
@@ -243,11 +278,14 @@ package struct S3Folder: Sendable {
 
 /// Unchecked: one task reads the pieces, one after another.
 private final class Download: @unchecked Sendable {
-    private let pieces: WebBody.AsyncIterator
+    private var pieces: WebBody.AsyncIterator
+    private(set) var restarts: Int = 0
     /// The bytes so far.
     private(set) var count = 0
 
     init(_ body: WebBody) { self.pieces = body.makeAsyncIterator() }
+
+    func restart(with rest: WebBody) { (self.pieces, self.restarts) = (rest.makeAsyncIterator(), self.restarts + 1) }
 
     func next() async throws -> ByteBuffer? {
         let piece = try await self.pieces.next()

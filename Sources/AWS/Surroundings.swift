@@ -57,13 +57,15 @@ package struct Surroundings: Sendable {
     func isTrue(_ name: String) -> Bool { self[name]?.asciiLowercased == "true" }
 
     /// Returns an answer of any status. Errors name only the host, because the path of a URL can be a secret.
+    /// Unless the peer is local, the error may be a `PassingFailure`.
     func ask(_ request: WebRequest, isLocal: Bool = false) async throws -> Reply {
         var request = request
         request.timeout = isLocal ? .seconds(3) : .seconds(15)
         do {
             return try await self.send(request, isLocal)
         } catch let error as WebError {
-            throw AWSError("\(request.url.authority): \(Self.reason(error))")
+            let failure: AWSError = AWSError("\(request.url.authority): \(Self.reason(error))")
+            throw isLocal ? failure : PassingFailure.marking(failure, after: error)
         }
     }
 

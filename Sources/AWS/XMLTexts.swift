@@ -11,7 +11,7 @@ package struct XMLTexts {
     private static let pathsMax = 4096
 
     /// Nil unless the bytes are one complete document.
-    init?(_ bytes: [UInt8]) {
+    package init?(_ bytes: [UInt8]) {
         var open: [(name: String, path: String)] = []
         var rest = bytes[...]
         while let start = rest.firstIndex(of: UInt8(ascii: "<")) {

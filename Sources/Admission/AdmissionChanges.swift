@@ -189,6 +189,7 @@ extension Ledger {
         let serverIDs = Set(known.map(\.id))
         // A client can register a node with any id. Shutting out that node must not shut out a server.
         var others = joins.map(\.node) + self.shutOuts.map { Newcomer(name: $0.node, id: $0.nodeID, role: $0.role) }
+        others += self.bindings.map { Newcomer(name: $0.name, id: $0.id, role: .agent) }
         if let entry, let id = NodeID(uuid: entry.id) {
             others.append(Newcomer(name: entry.name, id: id, role: .agent))
         }
@@ -202,9 +203,12 @@ extension Ledger {
             NodeID(uuid: node.id).map { !self.registry.isRevoked($0) || self.shutOut($0) != nil } ?? false
         }
         return (present.isEmpty ? named : present).map { node in
-            let rows = entry?.id == node.id ? self.registry.nodeServices(node.name).value?.services ?? [] : []
+            // The node may have another name by now.
+            let rows = self.registry.node(withID: node.id).value.map { self.registry.services(onNode: $0.name) } ?? []
             let services = Set(rows.map(\.name).filter { $0 != "consul" && $0.utf8.count <= 256 })
-            let tokens = joins.filter { $0.node.id == node.id }.sorted { $0.time > $1.time }.map(\.token)
+            var used: Set<String> = []
+            let own: [Join] = joins.filter { $0.node.id == node.id }.sorted { $0.time > $1.time }
+            let tokens: [String] = own.map(\.token).filter { used.insert($0).inserted }
             return ShutOut(
                 node: node.name, id: node.id, role: node.role,
                 address: servers.first { NodeID($0.id).uuid == node.id }?.address, time: time,

@@ -1,4 +1,6 @@
+import Certificates
 import ClusterAPI
+import Logging
 import Registry
 import Units
 
@@ -18,16 +20,33 @@ package struct JoinRefusal: Error, Sendable, Equatable {
 /// can be sure that a token is not revoked.
 package struct Gate: Sendable {
     private let cluster: any ServerAccess
+    private let servers: [NodeID: String]
+    private let logger: Logger
 
     /// For each read and each write. A node waits 10 s for its answer.
     private static let timeout = Nanoseconds.seconds(3)
-    /// Two writes, a change of the feature level, a lost race and the last read.
-    private static let stepsMax = 6
+    /// Three writes, a change of the feature level, a lost race and the last read.
+    private static let stepsMax = 7
 
-    package init(_ cluster: any ServerAccess) { self.cluster = cluster }
+    /// - Parameter servers: the names of all members of Raft.
+    package init(_ cluster: any ServerAccess, servers: [NodeID: String], logger: Logger) {
+        (self.cluster, self.servers, self.logger) = (cluster, servers, logger)
+    }
 
-    /// Returns when the node may join and the cluster has recorded that. The same node may ask again.
-    package func admit(_ node: Newcomer, with proof: Ledger.Proof) async throws(JoinRefusal) {
+    /// Returns when the agent may join and the cluster has recorded that. The same agent may ask again.
+    package func admit(agent: NodeIdentity, key: KeyHash, with proof: Ledger.Proof) async throws(JoinRefusal) {
+        let node: Newcomer = Newcomer(name: agent.name, id: agent.nodeID, role: .agent, key: key)
+        try await self.admit(node, with: proof) { $0.step(forAgent: agent, key: key, with: proof, at: $1) }
+    }
+
+    /// The same for a server.
+    package func admit(server: Newcomer, with terms: JoinTerms) async throws(JoinRefusal) {
+        try await self.admit(server, with: .token(terms)) { $0.step(forServer: server, with: .token(terms), at: $1) }
+    }
+
+    private func admit(
+        _ node: Newcomer, with proof: Ledger.Proof, _ decide: (Ledger, UInt64) -> Ledger.Step
+    ) async throws(JoinRefusal) {
         if case .token(let terms) = proof, terms.isForOneUse {
             do throws(ClusterError) {
                 // On an older server, a restore would make the token unused again.
@@ -36,17 +55,20 @@ package struct Gate: Sendable {
                 throw Self.refusal(error)
             }
         }
-        if try await self.follow(node, { $0.step(for: node, with: proof, at: $1) }) { return }
+        if try await self.follow(node, decide) { return }
         Task { await self.recordLater(node, with: proof) }
     }
 
     /// A new cluster stores records only when all its servers have introduced themselves. Gives up after two minutes.
     private func recordLater(_ node: Newcomer, with proof: Ledger.Proof) async {
         for _ in 0..<120 {
-            try? await Task.sleep(nanoseconds: 1_000_000_000)
+            guard (try? await Task.sleep(nanoseconds: 1_000_000_000)) != nil else { return }
             guard self.cluster.currentView?.registry.hasDocuments == true else { continue }
             if (try? await self.follow(node, { $0.record(node, with: proof, at: $1) })) == true { return }
         }
+        self.logger.warning(
+            "serai cluster list-tokens will not show a join: a server is missing, or too old to store it",
+            metadata: ["name": "\(node.name)"])
     }
 
     /// Records the token of a server that is a member already, such as one of those that have created the cluster.
@@ -58,11 +80,12 @@ package struct Gate: Sendable {
 
     /// - Returns: false if the cluster can't store records yet.
     private func follow(_ node: Newcomer, _ decide: (Ledger, UInt64) -> Ledger.Step) async throws(JoinRefusal) -> Bool {
+        let time: UInt64 = SystemClock.wallTime() / 1_000_000
         for _ in 0..<Self.stepsMax {
             let (step, ledger): (Ledger.Step, Ledger)
             do throws(ClusterError) {
-                ledger = Ledger(try await self.state())
-                step = decide(ledger, SystemClock.wallTime() / 1_000_000)
+                ledger = Ledger(try await self.state(), servers: self.servers)
+                step = decide(ledger, time)
                 if case .write(let document, let index) = step {
                     _ = try await self.documents(node).put(document, ifModifiedAt: index)
                 }

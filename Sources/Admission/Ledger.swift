@@ -6,10 +6,14 @@ import Units
 package struct Ledger: Sendable {
     let registry: Registry
     let pin: String?
+    let servers: [NodeID: String]
 
-    /// - Parameter pin: the hash of the present CA. With it, lists show the tokens of former keys as ended.
-    package init(_ registry: Registry, pin: [UInt8]? = nil) {
+    /// - Parameters:
+    ///   - pin: the hash of the present CA. With it, lists show the tokens of former keys as ended.
+    ///   - servers: the names of all members of Raft. Admitting a client agent needs them.
+    package init(_ registry: Registry, pin: [UInt8]? = nil, servers: [NodeID: String] = [:]) {
         self.registry = registry
+        self.servers = servers
         self.pin = pin.map(Hex.encode)
     }
 
@@ -67,6 +71,8 @@ package struct Ledger: Sendable {
             case .jwt(let fingerprint): fingerprint
             }
         }
+
+        var isForOneName: Bool { if case .token(let terms) = self { terms.node != nil } else { true } }
     }
 
     package enum Step: Sendable, Equatable {
@@ -77,9 +83,26 @@ package struct Ledger: Sendable {
     }
 
     /// A node is admitted only by a state that has its record. So whoever revokes a token sees all nodes that came in by it.
-    package func step(for node: Newcomer, with proof: Proof, at time: UInt64) -> Step {
-        if let text = self.refusal(of: node, with: proof) { return .refuse(text) }
+    package func step(forServer node: Newcomer, with proof: Proof, at time: UInt64) -> Step {
+        if let text = self.refusal(of: node, with: proof) ?? self.conflict(ofServer: node) { return .refuse(text) }
         return self.record(node, with: proof, at: time)
+    }
+
+    /// The same for a client agent, whose id is bound to its key first. Each admission gets a record.
+    /// - Parameter time: the same for all steps of one admission.
+    package func step(forAgent agent: NodeIdentity, key: KeyHash, with proof: Proof, at time: UInt64) -> Step {
+        let node: Newcomer = Newcomer(name: agent.name, id: agent.nodeID, role: .agent, key: key)
+        let binding: NodeBinding = NodeBinding(id: agent.nodeID, name: agent.name, key: key)
+        if let text = self.refusal(of: node, with: proof) ?? self.conflict(of: binding, key: key, with: proof) {
+            return .refuse(text)
+        }
+        guard self.registry.hasDocuments else { return .admit }
+        if let step = self.spend(proof, for: node) { return step }
+        let bound: Document? = self.bindingDocument(of: agent.nodeID)
+        if NodeBinding(bound) != binding { return .write(binding.document, ifModifiedAt: bound?.modifyIndex ?? 0) }
+        var join: Join = Join(token: proof.id, node: node, time: time)
+        if let first = self.document(Join.self, join.documentName), Join(first)?.time != time { join.isRepeated = true }
+        return self.record(join)
     }
 
     private func refusal(of node: Newcomer, with proof: Proof) -> String? {
@@ -99,7 +122,6 @@ package struct Ledger: Sendable {
                     + "it was made by version 0.3.0 or older, or on a machine whose clock is slow"
             }
             if let text = terms.refusal(ofName: node.name) { return text }
-            if terms.node != nil, let text = self.takeover(by: node) { return text }
             guard terms.isForOneUse, let stored = self.document(KnownToken.self, terms.id) else { return nil }
             guard let known = KnownToken(stored) else {
                 return "the join token \(terms.id) is for one use, and its record can't be read: \(advice)"
@@ -109,42 +131,47 @@ package struct Ledger: Sendable {
         }
     }
 
-    /// The catalog would rename the node with this id, and remove its services. A token for one name must not do that.
-    private func takeover(by node: Newcomer) -> String? {
-        guard let other = self.registry.node(withID: node.id).value,
-            other.name.asciiLowercased != node.name.asciiLowercased
-        else { return nil }
-        return
-            "node \(other.name) has this node's id: use an empty data directory. If this machine only has a new name, run "
-            + "serai force-leave -prune \(other.name) on another node"
-    }
-
     /// The next write for a node that may join, or has joined.
     func record(_ node: Newcomer, with proof: Proof, at time: UInt64) -> Step {
         guard self.registry.hasDocuments else { return .admit }
-        if case .token(let terms) = proof {
-            let stored = self.document(KnownToken.self, terms.id)
-            var known = KnownToken(stored) ?? KnownToken(terms: terms)
-            let isSpentNow = terms.isForOneUse && known.spender == nil
-            if isSpentNow { known.spender = node }
-            if stored == nil || isSpentNow { return .write(known.document, ifModifiedAt: stored?.modifyIndex ?? 0) }
-        }
-        let join = Join(token: proof.id, node: node, time: time)
-        return self.document(Join.self, join.documentName) == nil ? .write(join.document, ifModifiedAt: 0) : .admit
+        return self.spend(proof, for: node) ?? self.record(Join(token: proof.id, node: node, time: time))
+    }
+
+    private func record(_ join: Join) -> Step {
+        self.document(Join.self, join.documentName) == nil ? .write(join.document, ifModifiedAt: 0) : .admit
+    }
+
+    /// Nil if the record of the token needs no change.
+    private func spend(_ proof: Proof, for node: Newcomer) -> Step? {
+        guard case .token(let terms) = proof else { return nil }
+        let stored: Document? = self.document(KnownToken.self, terms.id)
+        var known: KnownToken = KnownToken(stored) ?? KnownToken(terms: terms)
+        let isSpentNow: Bool = terms.isForOneUse && known.spender == nil
+        if isSpentNow { known.spender = node }
+        return stored == nil || isSpentNow ? .write(known.document, ifModifiedAt: stored?.modifyIndex ?? 0) : nil
     }
 
     // MARK: - Old records
 
-    /// How many joins, and how many tokens, are kept before old ones go.
+    /// How many joins, how many bindings, and how many tokens are kept before old ones go.
     package static let recordsMax = 50_000
 
-    /// The oldest records beyond the limit, at most 1,000. Joins of nodes in the catalog stay, and so do tokens that have not
-    /// expired.
+    /// The oldest records beyond the limit, at most 1,000 of each sort. The first joins and the bindings of nodes in the catalog
+    /// stay, and so do tokens that have not expired.
     package func surplus(of kind: String, now: UnixSeconds, limit: Int = Self.recordsMax) -> [Document] {
-        let all = self.registry.documents(kind).value
+        let all: [Document] = self.registry.documents(kind).value
+        return [false, true].flatMap { isBinding in
+            self.surplus(in: all.filter { $0.name.hasPrefix(NodeBinding.prefix) == isBinding }, now: now, limit: limit)
+        }
+    }
+
+    private func surplus(in all: [Document], now: UnixSeconds, limit: Int) -> [Document] {
         guard all.count > limit else { return [] }
         let needless = all.sorted { $0.modifyIndex < $1.modifyIndex }.lazy.filter { document in
-            if let join = Join(document) { return self.registry.node(withID: join.node.id).value == nil }
+            if let binding = NodeBinding(document) { return self.registry.node(withID: binding.id.uuid).value == nil }
+            if let join = Join(document) {
+                return join.isRepeated == true || self.registry.node(withID: join.node.id).value == nil
+            }
             return KnownToken(document).map { $0.terms.expiry <= now.rawValue } ?? false
         }
         return Array(needless.prefix(min(all.count - limit, 1000)))

@@ -68,7 +68,7 @@ package struct JoinTerms: Codable, Sendable, Equatable {
         guard let node, node.asciiLowercased != name.asciiLowercased else { return nil }
         return
             "the join token is only for the node \(node), not for \(name): set node_name, or make a token for this node "
-            + "with serai cluster token -role \(self.role) -node \(name)"
+            + "with " + Shell.line("serai cluster token -role \(self.role.rawValue) -node \(value: name)")
     }
 }
 
@@ -89,15 +89,14 @@ package struct Newcomer: Codable, Sendable, Equatable {
     /// A UUID.
     package var id: String
     package var role: NodeRole
-    /// A hash of a client agent's public key. Names and ids are no secrets, so only this tells a repeated request from that of
-    /// another machine.
+    /// The beginning of the hash of a client agent's key. It tells a repeated request from that of another machine.
     var key: String?
 
-    package init(name: String, id: NodeID, role: NodeRole, key: NodeID? = nil) {
+    package init(name: String, id: NodeID, role: NodeRole, key: KeyHash? = nil) {
         self.name = name
         self.id = id.uuid
         self.role = role
-        self.key = key?.description
+        self.key = key?.nodeID.description
     }
 }
 
@@ -108,8 +107,13 @@ package struct Join: AdmissionRecord {
     package var token: String
     package var node: Newcomer
     package var time: UInt64
+    /// True if the node had come in by this token before.
+    var isRepeated: Bool?
 
-    package var documentName: String { "\(self.token)/\(self.node.name)/\(self.node.id)" }
+    package var documentName: String {
+        "\(self.token)/\(self.node.name)/\(self.node.id)" + (self.isRepeated == true ? "/\(self.time)" : "")
+    }
+
     package var isByJWT: Bool { !JoinToken.isID(self.token) }
 }
 

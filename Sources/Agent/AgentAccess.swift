@@ -54,14 +54,14 @@ final class AgentAccess: Sendable {
     }
 
     /// The leader creates the token that the configuration names, if there was no bootstrap yet.
-    private static func createFirstToken(_ secret: String, _ server: Server, _ logger: Logger) async {
+    private static func createFirstToken(_ secret: Secret, _ server: Server, _ logger: Logger) async {
         while !Task.isCancelled {
             if server.isLeader, let view = server.currentView {
                 if AccessBootstrap.resetIndex(in: view.registry) != nil { return }
                 do throws(ClusterError) {
                     let accessor = NodeID(random: .random(in: .min ... .max)).uuid
                     _ = try await AccessBootstrap(server).run(
-                        accessor: accessor, secret: secret, description: "Initial Management Token",
+                        accessor: accessor, secret: secret.exposed, description: "Initial Management Token",
                         at: SystemClock.wallTime())
                     logger.notice("the initial management token was created", metadata: ["accessor": "\(accessor)"])
                     return

@@ -32,19 +32,14 @@ enum AgentJoining {
         at server: Server, _ configuration: AgentConfiguration, identities: any IdentityProviders, audit: AuditTrail?,
         logger: Logger
     ) {
-        var signer = NodeAdmission.Signer(
+        let stopping: String = "this server is stopping"
+        let signer: NodeAdmission.Signer = NodeAdmission.Signer(
             clusterID: server.clusterID, datacenter: configuration.datacenter,
-            nodes: { [weak server] in
-                guard let server, let view = try? await server.view(.default, timeout: .seconds(3)) else { return nil }
-                let members = server.currentConfiguration.allMembers.map { ($0.id, $0.name) }
-                return KnownNodes(view.registry, servers: Dictionary(members) { $1 })
-            },
-            sign: { [weak server] in server?.sign($0, for: $1) ?? .failure(503, "this server is stopping") })
-        signer.admit = { [weak server] node, proof in
-            guard let server else { return JoinRefusal(status: 503, "this server is stopping") }
-            do throws(JoinRefusal) { try await Gate(server).admit(node, with: proof) } catch { return error }
-            return nil
-        }
+            sign: { [weak server] in server?.sign($0, for: $1) ?? .failure(503, stopping) },
+            admit: { [weak server] node, key, proof throws(JoinRefusal) in
+                guard let server else { throw JoinRefusal(status: 503, stopping) }
+                try await server.gate.admit(agent: node, key: key, with: proof)
+            })
         server.auditJoins(in: audit)
         let admission = NodeAdmission(
             configuration.admission, signer: signer, identities: identities, audit: audit, logger: logger)

@@ -39,7 +39,7 @@ final class Departure: Sendable {
         guard case .server = role else {
             throw .failed(
                 "this agent stops, but is still in the catalog (\(reason)). When the servers are back, run on another node: "
-                    + "serai force-leave -prune \(role.cluster.identity.nodeName)")
+                    + Shell.line("serai force-leave -prune \(role.cluster.identity.nodeName)"))
         }
         throw .failed("this server stops, but may still be a member (\(reason)): check serai operator raft list-peers")
     }

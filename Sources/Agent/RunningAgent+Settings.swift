@@ -19,12 +19,12 @@ import Units
 extension RunningAgent {
     /// The text of the join token, from the configuration or from its file. A missing file matters only if the node has
     /// not joined yet, and the modules below check that.
-    static func joinToken(_ configuration: AgentConfiguration) throws(AgentFailure) -> String? {
+    static func joinToken(_ configuration: AgentConfiguration) throws(AgentFailure) -> Secret? {
         do { return try configuration.readJoinToken() } catch { throw AgentFailure("\(error)") }
     }
 
     static func serverSettings(
-        _ configuration: AgentConfiguration, _ token: String?, _ fatal: @escaping @Sendable (String) -> Void,
+        _ configuration: AgentConfiguration, _ token: Secret?, _ fatal: @escaping @Sendable (String) -> Void,
         restart: @escaping @Sendable () -> Void
     ) -> ServerSettings {
         var settings = ServerSettings(
@@ -78,7 +78,7 @@ extension RunningAgent {
     }
 
     static func linkSettings(
-        _ configuration: AgentConfiguration, _ token: String?, _ fatal: @escaping @Sendable (String) -> Void,
+        _ configuration: AgentConfiguration, _ token: Secret?, _ fatal: @escaping @Sendable (String) -> Void,
         _ logger: Logger
     ) -> AgentLinkSettings {
         var settings = AgentLinkSettings(

@@ -1,4 +1,5 @@
 import ClusterAPI
+import Units
 
 extension ConfigurationKeys {
     private static let downPolicies = AccessSettings.DownPolicy.allCases.map(\.rawValue).joined(separator: ", ")
@@ -33,7 +34,7 @@ extension ConfigurationKeys {
             "acl.enable_token_persistence", .flag(\.keepsTokens), default: "false",
             "tokens that were set over the API survive a restart"),
         .used(
-            "acl.tokens.initial_management", .text(\.initialManagementToken),
+            "acl.tokens.initial_management", .text(\.initialManagementToken, as: { Secret($0) }),
             "a UUID: the leader creates this token with all rights; `serai acl bootstrap` is then refused",
             alias: "acl.tokens.master"),
         .used("acl.tokens.master", .text, "the same as `initial_management`"),

@@ -41,7 +41,8 @@ extension AgentConfiguration {
             ["tls.internal_rpc.\(name)", "tls.defaults.\(name)", name].compactMap { reader.text($0) }.first
         }
         let files = IntroductionFiles(
-            token: reader.text("auto_config.intro_token"), tokenFile: reader.text("auto_config.intro_token_file"),
+            token: reader.text("auto_config.intro_token").map { Secret($0) },
+            tokenFile: reader.text("auto_config.intro_token_file"),
             authority: text("ca_file"), authorityFolder: text("ca_path"))
         if files.authority == nil, files.authorityFolder == nil {
             let why = "needs tls.internal_rpc.ca_file with ca.pem from the data directory of a server"

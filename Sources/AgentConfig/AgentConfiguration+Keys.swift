@@ -116,7 +116,8 @@ enum ConfigurationKeys {
             ]),
         .used("start_join", .servers(\.retryJoin), "the same as `retry_join`"),
         .used(
-            "join_token", .optionalText(\.joinToken), "token that lets this node join the cluster; only in Serai",
+            "join_token", .text(\.joinToken, as: { Secret($0) }),
+            "token that lets this node join the cluster; only in Serai",
             flags: ["join-token": "token for joining the cluster; other users can see it"]),
         .used(
             "join_token_file", .optionalText(\.joinTokenFile), "file with this token; only in Serai",

@@ -2,6 +2,7 @@ import Certificates
 import Glibc
 import HTTPAPI
 import TextFiles
+import Units
 
 // A problem does not end the reading of a configuration, so that one run of `validate` can report all.
 extension AgentConfiguration {
@@ -47,11 +48,11 @@ extension AgentConfiguration {
 
     /// The text of the join token, from the configuration or from its file. A missing file matters only if the node has
     /// not joined yet, so it gives nil. This call blocks.
-    package func readJoinToken() throws(AgentConfigurationError) -> String? {
+    package func readJoinToken() throws(AgentConfigurationError) -> Secret? {
         if let token = self.joinToken { return token }
         guard let path = self.joinTokenFile else { return nil }
         func failure(_ why: String) -> AgentConfigurationError {
-            .invalid(key: "join_token_file \(path)", why: why, place: nil)
+            .invalid(key: "join_token_file \(Secret.shown(path: path))", why: why, place: nil)
         }
         let file = open(path, O_RDONLY | O_CLOEXEC)
         if file < 0 && errno == ENOENT { return nil }
@@ -62,7 +63,7 @@ extension AgentConfiguration {
         guard count >= 0 else { throw failure(String(cString: strerror(errno))) }
         do throws(PlainTextError) {
             let text = String(decoding: try PlainText.bytes(Array(bytes[..<count])), as: UTF8.self)
-            return text.split(whereSeparator: \.isWhitespace).first.map(String.init) ?? ""
+            return Secret(text.split(whereSeparator: \.isWhitespace).first.map(String.init) ?? "")
         } catch {
             throw failure("\(error)")
         }
@@ -110,16 +111,18 @@ extension AgentConfiguration {
             return nil
         }
         let key = self.joinToken == nil ? "join_token_file" : "join_token"
-        let text: String?
+        let text: Secret?
         do { text = try self.readJoinToken() } catch { return "\(error)" }
         if let text {
-            do { _ = try JoinToken.parse(text, expecting: self.server ? .server : .agent) } catch {
+            do { _ = try JoinToken.parse(secret: text, expecting: self.server ? .server : .agent) } catch {
                 return "\(key): this node can't join with its token: \(error)"
             }
             return nil
         }
         if self.server, self.joinsOnlyItself { return nil }
-        let way = self.joinTokenFile.map { "\($0) does not exist" } ?? "set it here or by the agent's flags"
+        let way =
+            self.joinTokenFile.map { "\(Secret.shown(path: $0)) does not exist" }
+            ?? "set it here or by the agent's flags"
         return "\(key): this node has nothing to join with, and needs a join token at its first start: \(way) "
             + "(`serai cluster init` creates the tokens of a new cluster)"
     }

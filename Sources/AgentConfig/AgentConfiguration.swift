@@ -54,7 +54,7 @@ public struct AgentConfiguration: Sendable {
 
     /// The servers to join, as written by the user: `host`, `host:port`, `[v6]:port`, or a `JoinItem`, which can contain secrets.
     public var retryJoin: [String] = []
-    public var joinToken: String?
+    public var joinToken: Secret?
     /// Read at the start. The content is never logged.
     public var joinTokenFile: String?
     /// Not nil for a client agent that joins with a JWT.
@@ -117,7 +117,7 @@ public struct AgentConfiguration: Sendable {
     /// The tokens that this node uses itself. They are never logged.
     public var accessTokens = AccessTokens()
     /// The secret of the first management token, or "".
-    public var initialManagementToken = ""
+    public var initialManagementToken: Secret = ""
     /// True to store tokens that were set over the API.
     public var keepsTokens = false
 

@@ -1,5 +1,6 @@
 import HCL
 import TextFiles
+import Units
 import WebClient
 
 /// An error in a configuration. `description` is the complete message for the user.
@@ -31,7 +32,7 @@ public enum AgentConfigurationError: Error, Sendable, Equatable, CustomStringCon
         case .invalid(let key, let why, let place):
             (place.map { "\($0): " } ?? "") + "\(key): \(why)"
         case .unreadable(let path, let why):
-            "\(path): can't be read: \(why)"
+            "\(Secret.shown(path: path)): can't be read: \(why)"
         case .malformed(let error):
             "\(error)"
         case .unknownFlag(let flag, let nearest):

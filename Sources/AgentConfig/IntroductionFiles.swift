@@ -3,11 +3,12 @@ import Glibc
 import HTTPAPI
 import NIOSSL
 import TextFiles
+import Units
 
 /// Where a client agent with `auto_config` finds its JWT, and the CA by which it recognizes the servers.
 public struct IntroductionFiles: Sendable, Equatable {
-    /// Secret. It wins over the file.
-    public var token: String?
+    /// It wins over the file.
+    public var token: Secret?
     public var tokenFile: String?
     public var authority: String?
     /// A folder of CA files. It is used only when `authority` is not set.
@@ -45,8 +46,8 @@ public struct IntroductionFiles: Sendable, Equatable {
         }
     }
 
-    private func jwt() throws(Failure) -> String {
-        var (text, source) = (self.token, "auto_config.intro_token")
+    private func jwt() throws(Failure) -> Secret {
+        var (text, source) = (self.token?.exposed, "auto_config.intro_token")
         if let variable = Self.variable { (text, source) = (variable.value, variable.name) }
         if text == nil, let path = self.tokenFile {
             source = "auto_config.intro_token_file \(path)"
@@ -69,6 +70,6 @@ public struct IntroductionFiles: Sendable, Equatable {
         guard jwt.utf8.count <= Introduction.bytesMax else {
             throw Failure(description: "\(source): the JWT is longer than \(Introduction.bytesMax) bytes")
         }
-        return String(jwt)
+        return Secret(String(jwt))
     }
 }

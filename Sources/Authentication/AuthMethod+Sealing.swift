@@ -1,5 +1,6 @@
 import AccessPolicy
 import ClusterAPI
+import Units
 
 extension AuthMethod {
     /// The method as it is stored: with its secrets under the cluster's key.
@@ -24,8 +25,9 @@ extension AuthMethod {
         ] {
             let secret = self.settings[keyPath: field]
             if secret.isEmpty { continue }
-            method.settings[keyPath: field] = try change(
-                secret, "\(name) of auth method \(self.name)", "\(Self.kind)/\(self.id)/\(name)")
+            method.settings[keyPath: field] = Secret(
+                try change(
+                    secret.exposed, "\(name) of auth method \(self.name)", "\(Self.kind)/\(self.id)/\(name)"))
         }
         return method
     }

@@ -57,7 +57,7 @@ public final class ServerCallers: CallerDirectory {
     public let slots: AccessTokenSlots
     public let uses: AccessUses?
     /// The secret of the token that the leader creates first; "" if the configuration has none.
-    private let firstSecret: String
+    private let firstSecret: Secret
     private let now: @Sendable () -> Instant
     /// Nanoseconds since 1970.
     private let clock: @Sendable () -> UInt64
@@ -69,7 +69,7 @@ public final class ServerCallers: CallerDirectory {
 
     package init(
         cluster: any ServerAccess, settings: AccessSettings, slots: AccessTokenSlots, uses: AccessUses? = nil,
-        firstSecret: String = "", now: @escaping @Sendable () -> Instant = { SystemClock.now() },
+        firstSecret: Secret = "", now: @escaping @Sendable () -> Instant = { SystemClock.now() },
         clock: @escaping @Sendable () -> UInt64
     ) {
         self.firstSecret = firstSecret
@@ -156,7 +156,7 @@ public final class ServerCallers: CallerDirectory {
 
     /// Waits for the first token, because programs may use it before the new cluster has created it.
     private func isCreated(_ token: String) async -> Bool {
-        guard !self.firstSecret.isEmpty, TokenMark(token) == TokenMark(self.firstSecret) else { return false }
+        guard !self.firstSecret.isEmpty, TokenMark(token) == TokenMark(self.firstSecret.exposed) else { return false }
         for _ in 0..<Self.mostLooks {
             if self.known(token) != nil { return true }
             do { try await Task.sleep(nanoseconds: 25_000_000) } catch { return false }

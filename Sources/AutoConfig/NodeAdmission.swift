@@ -13,26 +13,26 @@ import Units
 /// A server's answer to a client agent that asks for its first certificate with a JWT. It signs for this one name, and only
 /// as a client agent. No text that it logs or returns contains a part of the JWT.
 public final class NodeAdmission: Sendable {
-    /// The server's identity, and its functions to read nodes and to sign.
+    /// The server's identity, and its functions to sign and to admit.
     public struct Signer: Sendable {
         var clusterID: String
         var datacenter: String
-        var nodes: @Sendable () async -> KnownNodes?
         var sign: @Sendable (PeerSignCertificate, NodeIdentity) -> PeerResponse
-        /// Records the join, unless the node or its JWT is shut out.
-        package var admit: @Sendable (Newcomer, Ledger.Proof) async -> JoinRefusal? = { _, _ in nil }
+        var admit: Admit
+
+        package typealias Admit = @Sendable (NodeIdentity, KeyHash, Ledger.Proof) async throws(JoinRefusal) -> Void
 
         /// - Parameters:
-        ///   - nodes: reads them linearizably. Returns nil without a leader.
         ///   - sign: answers the request as one of this node.
-        public init(
-            clusterID: String, datacenter: String, nodes: @escaping @Sendable () async -> KnownNodes?,
-            sign: @escaping @Sendable (PeerSignCertificate, NodeIdentity) -> PeerResponse
+        ///   - admit: records the join, if the node may have its name and its id.
+        package init(
+            clusterID: String, datacenter: String,
+            sign: @escaping @Sendable (PeerSignCertificate, NodeIdentity) -> PeerResponse, admit: @escaping Admit
         ) {
             self.clusterID = clusterID
             self.datacenter = datacenter
-            self.nodes = nodes
             self.sign = sign
+            self.admit = admit
         }
     }
 
@@ -76,10 +76,10 @@ public final class NodeAdmission: Sendable {
             guard let node else { throw Refusal(text: "the node's name or id is not valid") }
             guard request.role == node.role.rawValue else { throw Refusal(text: "a JWT admits only client agents") }
             try await self.check(introduction, of: node)
-            guard NodeKey.nodeID(inRequest: Array(request.csrDer)) == node.nodeID else {
+            guard let key = KeyHash(inRequest: Array(request.csrDer)), key.nodeID == node.nodeID else {
                 throw Refusal(text: "the node's id does not belong to its key")
             }
-            let response = try await self.sign(request, for: node, by: introduction, event)
+            let response = try await self.sign(request, for: node, key: key, by: introduction, event)
             self.logger.info(
                 "admitted a client agent by its JWT", metadata: ["name": "\(node.name)", "address": "\(address)"])
             return response
@@ -95,7 +95,8 @@ public final class NodeAdmission: Sendable {
         }
         let identity: ProvenIdentity
         do throws(LoginFailure) {
-            identity = try await self.identities.identity(of: introduction.jwt, by: rules.method, method: Self.method)
+            identity = try await self.identities.identity(
+                of: introduction.jwt.exposed, by: rules.method, method: Self.method)
         } catch {
             throw Refusal(text: "the JWT is not accepted: \(error.text)")
         }
@@ -104,21 +105,19 @@ public final class NodeAdmission: Sendable {
         guard introduction.datacenter == self.signer.datacenter else {
             throw Refusal(text: "the node is in another datacenter: set datacenter = \"\(self.signer.datacenter)\"")
         }
-        guard let nodes = await self.signer.nodes() else {
-            throw Refusal(status: 503, text: "this server has no leader")
-        }
-        if let text = nodes.conflict(with: node) { throw Refusal(text: text) }
     }
 
     /// With an enforced audit file, the certificate leaves only when its line is on the disk.
     private func sign(
-        _ request: PeerSignCertificate, for node: NodeIdentity, by introduction: Introduction, _ event: AuditEvent
+        _ request: PeerSignCertificate, for node: NodeIdentity, key: KeyHash, by introduction: Introduction,
+        _ event: AuditEvent
     ) async throws(Refusal) -> PeerResponse {
         let response = self.signer.sign(request, node)
         guard response.error.isEmpty else { throw Refusal(text: response.error) }
-        let newcomer = Newcomer(name: node.name, id: node.nodeID, role: .agent)
-        if let refusal = await self.signer.admit(newcomer, .jwt(fingerprint: introduction.fingerprint)) {
-            throw Refusal(status: refusal.status, text: refusal.text)
+        do throws(JoinRefusal) {
+            try await self.signer.admit(node, key, .jwt(fingerprint: introduction.fingerprint))
+        } catch {
+            throw Refusal(status: error.status, text: error.text)
         }
         if let text = await self.audit?.record(beforeAnswering: event) { throw Refusal(status: 503, text: text) }
         return response

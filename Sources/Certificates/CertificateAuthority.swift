@@ -81,6 +81,11 @@ public struct CertificateAuthority: Sendable {
 
     /// The common name of the CA is this and the cluster's id.
     static let namePrefix = "Serai RPC CA "
+
+    static func name(ofCluster id: String) -> DistinguishedName {
+        DistinguishedName([.organization("Serai"), .commonName(Self.namePrefix + id)])
+    }
+
     private static let lifetime: Int64 = 100 * 365 * UnixSeconds.day
 
     /// All CAs of a cluster have the same name, and each may sign its successor. Versions up to 0.3.0 allow no CA below the
@@ -90,9 +95,7 @@ public struct CertificateAuthority: Sendable {
     private static func certificate(
         of secret: ClusterSecret, _ key: PublicKey, signer: PrivateKey
     ) throws(CertificatesError) -> Certificate {
-        let name = DistinguishedName([
-            .organization("Serai"), .commonName(Self.namePrefix + secret.clusterID),
-        ])
+        let name: DistinguishedName = Self.name(ofCluster: secret.clusterID)
         let isRoot = signer.publicKey == key
         let number = Array(bigEndianBytes(Int64(secret.number)).drop { $0 == 0 })
         return try rethrowing({ .malformedCertificate($0) }) {

@@ -15,6 +15,14 @@ public struct AuthorityID: Sendable, Hashable {
     }
 }
 
+/// What the certificate of a node proves.
+public struct VerifiedChain: Sendable {
+    public let identity: NodeIdentity
+    public let key: KeyHash
+    public let acceptedUntil: UnixSeconds
+    public let authority: AuthorityID
+}
+
 /// Decides whether a certificate chain belongs to a node of this cluster, and to which one. A chain has a single step, because
 /// the cluster's CA signs node certificates directly. This is the only check between a TCP connection and the cluster.
 public struct CertificateVerifier: Sendable {
@@ -64,7 +72,7 @@ public struct CertificateVerifier: Sendable {
     /// Like `verify`, but also returns the time from which the certificate is no longer accepted here, and its CA.
     public func check(
         chainDER: [[UInt8]], now: UnixSeconds = .now()
-    ) throws(CertificatesError) -> (identity: NodeIdentity, acceptedUntil: UnixSeconds, authority: AuthorityID) {
+    ) throws(CertificatesError) -> VerifiedChain {
         guard let leafDER = chainDER.first else { throw .untrustedCertificate("no certificate presented") }
         guard chainDER.count <= Self.chainLengthMax else { throw .untrustedCertificate("the chain is too long") }
         let leaf = try Self.parse(leafDER)
@@ -77,7 +85,10 @@ public struct CertificateVerifier: Sendable {
         guard identity.clusterID == self.clusterID else {
             throw .foreignCluster(expected: self.clusterID, found: identity.clusterID)
         }
-        return (identity, UnixSeconds(leaf.notAfter).adding(seconds: self.clockSkew), AuthorityID(authority))
+        return VerifiedChain(
+            identity: identity, key: KeyHash(leaf.publicKey),
+            acceptedUntil: UnixSeconds(leaf.notAfter).adding(seconds: self.clockSkew), authority: AuthorityID(authority)
+        )
     }
 
     /// True if the chain is that of a server, and leads over cross certificates to a CA that is trusted here. Then a majority of

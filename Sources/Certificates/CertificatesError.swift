@@ -36,8 +36,8 @@ public enum CertificatesError: Error, Equatable, Sendable, CustomStringConvertib
 
     public var description: String {
         switch self {
-        case .file(let path, let reason): "\(path): \(reason)"
-        case .fileMissing(let path): "\(path): no such file"
+        case .file(let path, let reason): "\(Secret.shown(path: path)): \(reason)"
+        case .fileMissing(let path): "\(Secret.shown(path: path)): no such file"
         case .filePermissions(let path, let mode):
             "\(path) holds a secret but has mode \(mode): run chmod 600 on it. Other users may have read it"
         case .fileDamaged(let path, let reason): "\(path) is damaged: \(reason)"

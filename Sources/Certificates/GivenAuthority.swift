@@ -110,7 +110,11 @@ struct GivenAuthority {
         do throws(CertificatesError) {
             let found = try MeshCertificate.all(in: pem)
             if !found.isEmpty { return found }
-        } catch {}
+        } catch {
+            if (try? PEM.all(in: pem))?.contains(where: { $0.label == Certificate.pemLabel }) == true {
+                throw .invalidSetting("\(field): \(error)")
+            }
+        }
         throw .invalidSetting("\(field): not a certificate in PEM")
     }
 

@@ -6,14 +6,13 @@ import Units
 public struct Introduction: Sendable, CustomStringConvertible {
     /// The one in the agent's configuration.
     public let datacenter: String
-    /// Secret.
-    public let jwt: String
+    public let jwt: Secret
 
     /// A request of a node without a certificate has at most 64 KiB.
     public static let bytesMax = 32 * 1024
     private static let prefix = "serai-jwt-1."
 
-    public init(datacenter: String, jwt: String) {
+    public init(datacenter: String, jwt: Secret) {
         self.datacenter = datacenter
         self.jwt = jwt
     }
@@ -23,14 +22,14 @@ public struct Introduction: Sendable, CustomStringConvertible {
         guard text.hasPrefix(Self.prefix) else { return nil }
         let rest = text.dropFirst(Self.prefix.count)
         let datacenter = rest.prefix { $0 != "." }
-        self.init(datacenter: String(datacenter), jwt: String(rest.dropFirst(datacenter.count + 1)))
+        self.init(datacenter: String(datacenter), jwt: Secret(String(rest.dropFirst(datacenter.count + 1))))
     }
 
-    var text: String { "\(Self.prefix)\(self.datacenter).\(self.jwt)" }
+    var text: String { "\(Self.prefix)\(self.datacenter).\(self.jwt.exposed)" }
 
     /// Tells this JWT from others, and is no secret. It leaves out the signature, which has several valid spellings.
     public var fingerprint: String {
-        let signed = self.jwt.filter { !$0.isWhitespace }.split(separator: ".").prefix(2).joined(separator: ".")
+        let signed = self.jwt.exposed.filter { !$0.isWhitespace }.split(separator: ".").prefix(2).joined(separator: ".")
         return "jwt-" + Hex.encode(SHA256.hash(signed.utf8).bytes.prefix(16))
     }
 
@@ -71,20 +70,4 @@ public struct JoinProof: Sendable, CustomStringConvertible {
     }
 
     public var description: String { self.isIntroduction ? "a JWT" : "a join token" }
-}
-
-// An agent that joins with a JWT can't choose its id. With the id of another node it could take over that node's services, or
-// make the catalog remove that node.
-extension NodeKey {
-    /// The id of an agent that joins with a JWT and this key.
-    public var nodeID: NodeID { Self.nodeID(of: self.key.publicKey) }
-
-    /// The same for the key in a PKCS #10 request. Nil if that is malformed. Its signature is not checked.
-    public static func nodeID(inRequest der: [UInt8]) -> NodeID? {
-        (try? CertificateRequest(der: der)).map { Self.nodeID(of: $0.publicKey) }
-    }
-
-    private static func nodeID(of key: PublicKey) -> NodeID {
-        NodeID(random: publicKeyHash(key).prefix(8).reduce(UInt64(0)) { $0 << 8 | UInt64($1) })
-    }
 }

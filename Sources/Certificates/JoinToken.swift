@@ -214,3 +214,10 @@ extension JoinToken: CustomStringConvertible {
     /// Does not contain the secret, so it is safe in log lines.
     public var description: String { "join token \(self.id) for role \(self.role) of cluster \(self.clusterID)" }
 }
+
+extension JoinToken {
+    /// The same for the token of a node's settings.
+    public static func parse(secret: Secret, expecting role: NodeRole) throws(CertificatesError) -> JoinToken {
+        try self.parse(secret.exposed, expecting: role)
+    }
+}

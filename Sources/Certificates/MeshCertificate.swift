@@ -43,7 +43,11 @@ struct MeshCertificate: Sendable {
     var name: String { self.certificate.subject.commonName ?? "\(self.certificate.subject)" }
 
     var keyType: String {
-        if case .elliptic = self.certificate.publicKey.kind { "ec" } else { "rsa" }
+        switch self.certificate.publicKey.kind {
+        case .elliptic: "ec"
+        case .rsa: "rsa"
+        case .ed25519: "ed25519"
+        }
     }
     var keyBits: Int { self.certificate.publicKey.bits }
 

@@ -152,9 +152,14 @@ public struct NodeCredentials: Sendable {
     /// The number of the cluster's key whose CA has signed the certificate.
     public var keyNumber: UInt32 { self.authorities[0].number }
 
-    /// True if `secret` is a key of this cluster that was replaced before this certificate was signed.
-    package func isNewer(than secret: ClusterSecret) -> Bool {
-        self.identity.clusterID == secret.clusterID && self.keyNumber > secret.finalNumber
+    /// True if `secret` is a key of this cluster that was replaced before the CAs in `directory` were stored. Reads only `ca.pem`,
+    /// so the node's own certificate and key may be damaged. Blocks.
+    package static func areNewer(in directory: String, than secret: ClusterSecret) -> Bool {
+        let authorities: [Certificate] = (try? Self.readPEM("\(directory)/\(Self.authorityFileName)")) ?? []
+        // The first one has signed the node's certificate.
+        guard let issuer = authorities.first, issuer.subject == CertificateAuthority.name(ofCluster: secret.clusterID)
+        else { return false }
+        return AuthorityID(issuer).number > secret.finalNumber
     }
 
     /// Grows when a node trusts a new CA, when it gets a certificate of it, and when it forgets the old one.

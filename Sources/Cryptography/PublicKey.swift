@@ -66,7 +66,9 @@ public struct PublicKey: Sendable, Equatable {
         if algorithm == Self.ed25519 {
             return (.ed25519, try KeyHandle(EVP_PKEY_new_raw_public_key(EVP_PKEY_ED25519, nil, key, key.count)))
         }
-        guard algorithm == Self.rsa else { throw .malformed("a key of an unknown kind") }
+        guard algorithm == Self.rsa else {
+            throw .malformed("a key of an unknown kind: use P-256, P-384, P-521, RSA or Ed25519")
+        }
         return try Self.rsaKey(key)
     }
 

@@ -24,7 +24,9 @@ struct SignedContent: Sendable {
 
     var der: [UInt8] { DER.sequence(self.content, self.algorithm.der, DER.bits(self.signature)) }
 
-    func isSigned(by key: PublicKey) -> Bool { key.verifies(self.signature, of: self.content, self.algorithm) }
+    func isSigned(by key: PublicKey) -> Bool {
+        key.verifies(self.signature, of: self.content, self.algorithm, usesPSS: self.algorithm.usesPSS)
+    }
 
     /// True when the content names the same algorithm as the signature.
     func isSigned(with algorithm: SignatureAlgorithm) -> Bool { self.algorithm == algorithm }

@@ -1,4 +1,5 @@
 import JSON
+import Units
 
 /// The answer of `serai doctor`.
 package struct Report: Sendable, Equatable, Decodable {
@@ -65,19 +66,23 @@ package struct Report: Sendable, Equatable, Decodable {
     /// For a terminal. It is one line if there is no finding.
     /// - Parameter emphasize: marks the severity of a finding.
     package func text(emphasize: (String) -> String = { $0 }) -> String {
-        let unseen: [String] = self.unseen.map { "Not seen: \($0.what), because \($0.why).".printable }
+        let unseen: [String] = self.unseen.map { "Not seen: \($0.what), because \($0.why).".inOneLine }
         if self.findings.isEmpty {
             let size: String = "\(Words.count(self.servers, "server")), \(Words.count(self.agents, "client agent"))"
             let leader: String = self.leader.isEmpty ? "" : ", \(self.leader) leads"
-            return (["All is well: \(size)\(leader)."] + self.notes + unseen).joined(separator: " ").printable
+            return (["All is well: \(size)\(leader)."] + self.notes + unseen).joined(separator: " ").inOneLine
         }
         let blocks: [String] = self.findings.map { finding in
             """
-            \(emphasize(finding.severity.rawValue.uppercased())) \(finding.code.printable): \(finding.summary.printable)
-              \(finding.remedy.printable)
-                \(finding.command.printable)
+            \(emphasize(finding.severity.rawValue.uppercased())) \(finding.code.inOneLine): \(finding.summary.inOneLine)
+              \(finding.remedy.inOneLine)
+                \(finding.command.inOneLine)
             """
         }
         return (blocks + (unseen.isEmpty ? [] : [unseen.joined(separator: "\n")])).joined(separator: "\n\n")
     }
+}
+
+extension String {
+    fileprivate var inOneLine: String { self.printable(with: " ") }
 }

@@ -1,3 +1,5 @@
+import Units
+
 /// The parts of sentences and commands that findings share.
 package enum Words {
     private static let mostNames: Int = 5
@@ -40,22 +42,12 @@ package enum Words {
         return "\(bytes >> unit.shift) \(unit.name)"
     }
 
-    /// One word for a shell, whatever the text contains.
-    package static func quoted(_ text: String) -> String {
-        let isPlain: Bool = text.utf8.allSatisfy { byte in
-            (48...57).contains(byte) || (97...122).contains(byte | 32) || "-_./:".utf8.contains(byte)
-        }
-        if isPlain, !text.isEmpty { return text }
-        let inner: [UInt8] = text.utf8.flatMap { $0 == UInt8(ascii: "'") ? Array(#"'\''"#.utf8) : [$0] }
-        return "'\(String(decoding: inner, as: UTF8.self))'"
-    }
-
     /// A line that runs a command on the first few of these machines.
     package static func command(_ command: String, on hosts: [String]) -> String {
         // A node chooses its own address. `ssh` must not take it for an option.
-        let words: [String] = hosts.unique.prefix(self.mostNames).map { self.quoted(String($0.drop { $0 == "-" })) }
-        let isPlain: Bool = command.split(separator: " ").allSatisfy { self.quoted(String($0)) == $0 }
-        let remote: String = isPlain ? command : self.quoted(command)
+        let words: [String] = hosts.unique.prefix(self.mostNames).map { Shell.word(String($0.drop { $0 == "-" })) }
+        let isPlain: Bool = command.split(separator: " ").allSatisfy { Shell.word(String($0)) == $0 }
+        let remote: String = isPlain ? command : Shell.word(command)
         guard let first = words.first else { return command }
         return words.count == 1
             ? "ssh \(first) \(remote)" : "for host in \(words.joined(separator: " ")); do ssh \"$host\" \(remote); done"
@@ -69,30 +61,18 @@ package enum Words {
 
     /// A line that renames damaged files, and replaces none.
     package static func setAside(_ paths: [String]) -> String {
-        paths.map { "mv --backup=numbered \(self.quoted($0)) \(self.quoted($0 + ".damaged"))" }.joined(
+        paths.map { Shell.line("mv --backup=numbered \(path: $0) \(path: $0 + ".damaged")") }.joined(
             separator: " && ")
     }
 
     package static func rejoin(in folder: String) -> String {
-        "sudo serai operator raft rejoin -data-dir \(self.quoted(folder))"
+        Shell.line("sudo serai operator raft rejoin -data-dir \(path: folder)")
     }
 
     static let start: String = "sudo systemctl start serai"
     static let restart: String = "sudo systemctl restart serai"
     static let setClock: String = "sudo timedatectl set-ntp true"
     static let showLog: String = "sudo journalctl -u serai -n 50"
-}
-
-extension String {
-    /// Without the characters that would move a terminal's cursor.
-    var printable: String {
-        var scalars: String.UnicodeScalarView = String.UnicodeScalarView()
-        for scalar in self.unicodeScalars {
-            let category: Unicode.GeneralCategory = scalar.properties.generalCategory
-            scalars.append(category == .control || category == .format ? " " : scalar)
-        }
-        return String(scalars)
-    }
 }
 
 extension Array where Element == String {

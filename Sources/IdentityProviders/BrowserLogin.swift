@@ -84,19 +84,21 @@ struct BrowserLogin {
         let secret = self.settings.clientSecret
         if secret.isEmpty || facts.wantsSecretInBody {
             fields.append(("client_id", self.settings.clientID))
-            if !secret.isEmpty { fields.append(("client_secret", secret)) }
+            if !secret.isEmpty { fields.append(("client_secret", secret.exposed)) }
         } else {
             // Both are encoded first (RFC 6749 §2.3.1).
-            let pair = "\(PercentEncoding.of(self.settings.clientID)):\(PercentEncoding.of(secret))"
+            let pair = "\(PercentEncoding.of(self.settings.clientID)):\(PercentEncoding.of(secret.exposed))"
             request.headers["Authorization"] = "Basic " + Base64.encode(pair.utf8)
         }
         request.body = Array(Self.form(fields).utf8)
         let reply = try await send(request)
         let answer = JSONValue.strictObject(reply.body) ?? [:]
         guard reply.status == 200 else {
-            throw .unknownLogin(
-                "the provider does not accept the code: \(Self.shown(answer["error"]?.text) ?? "status \(reply.status)")"
-            )
+            let sent: [Secret] = [
+                secret, Secret(request.headers["Authorization"]?.replacing("Basic ", with: "") ?? ""),
+            ]
+            let said: String? = Self.shown(answer["error"]?.text).map { Redaction.repeating($0, hiding: sent) }
+            throw .unknownLogin("the provider does not accept the code: \(said ?? "status \(reply.status)")")
         }
         guard let token = answer["id_token"]?.text else { throw .provider("its answer has no id_token") }
         return Tokens(identity: token, access: answer["access_token"]?.text ?? "")

@@ -1,6 +1,7 @@
 import AccessPolicy
 import JSON
 import Units
+import WebClient
 
 #if canImport(FoundationEssentials)
 import FoundationEssentials
@@ -36,7 +37,10 @@ struct KubernetesReview {
         guard let body = try? JSONEncoder().encode(review) else { throw .malformed("it can't be written as JSON") }
         let path = "/apis/authentication.k8s.io/v1/tokenreviews"
         let status = try await self.ask("POST", path, Array(body))["status"]?.fields ?? [:]
-        if let error = status["error"]?.text, !error.isEmpty { throw .refusedByProvider(error) }
+        if let error = status["error"]?.text, !error.isEmpty {
+            throw .refusedByProvider(
+                Redaction.repeating(error, hiding: [Secret(self.settings.reviewer), Secret(credential)]))
+        }
         guard status["authenticated"] == .bool(true) else {
             throw .refusedByProvider("service account jwt not valid")
         }

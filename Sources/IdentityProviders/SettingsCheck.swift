@@ -45,5 +45,5 @@ extension AuthMethodSettings {
     }
 
     /// `reviewerToken` without the line break that it has when it comes from a file.
-    var reviewer: String { self.reviewerToken.filter { !$0.isWhitespace } }
+    var reviewer: String { self.reviewerToken.exposed.filter { !$0.isWhitespace } }
 }

@@ -15,7 +15,7 @@ extension Logger {
                 metadata: ["error": "\(reason)", "retry_in": "\(wait)", "pending": "\(pending)"])
         case .nameTaken(let reason):
             self.warning(
-                "another node in the catalog has the name of this one: rename one of them, or stop the other agent",
+                "another node in the catalog has the name of this one: rename one of them, stop the other agent, or use serai force-leave -prune",
                 metadata: ["node": "\(node)", "reason": "\(reason)"])
         case .refused(let reason):
             self.error(

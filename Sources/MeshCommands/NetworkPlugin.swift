@@ -61,28 +61,37 @@ package enum NetworkPlugin {
     private static func perform(
         _ command: String, _ version: String, _ configuration: [String: JSONValue], _ variables: [String: String]
     ) async throws(Failure) -> JSONValue? {
-        switch command {
-        case "VERSION":
+        if command == "VERSION" {
             return JSONValue([
                 "cniVersion": .string(version), "supportedVersions": .array(self.versions.map { .string($0) }),
             ])
+        }
+        // CHECK came with version 0.4.0.
+        let versions: [String] = self.versions.filter { command != "CHECK" || $0 >= "0.4.0" }
+        guard versions.contains(version) else {
+            let known: String = versions.joined(separator: ", ")
+            throw Failure(
+                .unknownVersion, "cniVersion \"\(version)\" is not supported for \(command); use one of \(known)")
+        }
+        switch command {
         case "ADD":
-            guard self.versions.contains(version) else {
-                let known = self.versions.joined(separator: ", ")
-                throw Failure(.unknownVersion, "cniVersion \"\(version)\" is not supported; use one of \(known)")
-            }
-            return try await self.add(configuration, variables)
+            return try await self.withRules(configuration, variables) { try await Redirection.apply($0.text, in: $1) }
+        case "CHECK":
+            _ = try await self.withRules(configuration, variables, Redirection.check)
+            return nil
         // The rules end with their namespace, and the plugin keeps nothing else.
-        case "DEL", "CHECK", "GC", "STATUS": return nil
+        case "DEL", "GC", "STATUS": return nil
         default:
             throw Failure(
                 .badVariable, "CNI_COMMAND must be ADD, DEL, CHECK, GC, STATUS or VERSION, not \"\(command)\"")
         }
     }
 
-    private static func add(_ configuration: [String: JSONValue], _ variables: [String: String])
-        async throws(Failure) -> JSONValue
-    {
+    /// - Returns: the result of the plugins before this one.
+    private static func withRules(
+        _ configuration: [String: JSONValue], _ variables: [String: String],
+        _ body: (RedirectionRules, _ namespace: String) async throws -> Void
+    ) async throws(Failure) -> JSONValue {
         guard let result = configuration["prevResult"], case .object = result else {
             throw Failure(
                 .badConfiguration, "prevResult is missing: list \(self.name) after the plugin that makes the network")
@@ -92,7 +101,7 @@ package enum NetworkPlugin {
         }
         let rules = try self.rules(arguments: variables["CNI_ARGS"] ?? "")
         do {
-            try await Redirection.apply(rules.text, in: namespace)
+            try await body(rules, namespace)
         } catch {
             throw Failure(.rulesNotSet, (error as? RedirectionFailure)?.text ?? "\(error)")
         }

@@ -44,23 +44,43 @@ enum Redirection {
 
     /// - Parameter namespace: the file of a network namespace. Nil for the one of this process.
     static func apply(_ rules: String, in namespace: String?) async throws {
+        _ = try await self.run(rules, in: namespace, failure: "The rules can't be changed")
+    }
+
+    /// Throws unless the namespace has these rules. `nft` prints them in its own words, so this compares their number and ports.
+    static func check(_ rules: RedirectionRules, in namespace: String) async throws {
+        let listed: String = try await self.run(
+            "list table inet \(RedirectionRules.table)\n", in: namespace, failure: "The rules are gone")
+        func lines(_ text: some StringProtocol) -> [String] {
+            text.split(separator: "\n").map { $0.trimmed }.filter { !$0.isEmpty }
+        }
+        let found: [String] = lines(listed)
+        guard found.count == lines(rules.text.dropFirst(RedirectionRules.removal.count)).count,
+            [rules.inboundPort, rules.outboundPort].allSatisfy({ port in
+                found.contains { $0.hasSuffix("redirect to :\(port)") }
+            })
+        else { throw RedirectionFailure("The rules in the table \(RedirectionRules.table) were changed") }
+    }
+
+    /// - Returns: the output of `nft`.
+    private static func run(_ commands: String, in namespace: String?, failure: String) async throws -> String {
         var words = ["nft", "--file", "-"]
         if let namespace { words = ["nsenter", "--net=\(namespace)"] + words }
         let outcome: Program.Outcome
         do throws(LaunchFailure) {
-            outcome = try await Program(words, input: .bytes(Array(rules.utf8))).run(
-                RunLimits(timeout: .seconds(30), waitsForOutput: true))
+            outcome = try await Program(words, input: .bytes(Array(commands.utf8))).run(
+                RunLimits(timeout: .seconds(30), waitsForOutput: true, outputMax: 1 << 18))
         } catch {
             let package = namespace == nil ? "nftables" : "util-linux"
             throw RedirectionFailure("nftables can't be started: \(error). Is the package \(package) installed?")
         }
-        if outcome.ending == .code(0) { return }
+        if outcome.ending == .code(0) { return outcome.output.text }
         let said = outcome.output.text.trimmed
         // nsenter ends with 127 if it does not find the program.
         if outcome.ending == .code(127) {
             throw RedirectionFailure("nftables can't be started: \(said). Is the package nftables installed?")
         }
         let advice = geteuid() == 0 ? "" : ". This needs root or CAP_NET_ADMIN"
-        throw RedirectionFailure("The rules can't be changed: \(said)\(advice)")
+        throw RedirectionFailure("\(failure): \(said)\(advice)")
     }
 }

@@ -112,14 +112,16 @@ struct AuthorityHandlers {
         let (config, unknown) = WrittenConfig.resolving(wanted.config, from: stored)
         let vault = self.mesh.access.vault ?? VaultAuthority(authority, own: nil)
         if wanted.isForVault {
-            if let unknown {
-                throw .refused(
-                    status: 400, text: "\(unknown): 'hidden' means the stored one, and none is stored for this Address")
-            }
             let wish: VaultAuthority.Wish
             do throws(JSONError) { wish = try VaultAuthority.Wish(config, hidesSecrets: config != wanted.config) } catch
             {
                 throw .refused(status: 400, text: error.text)
+            }
+            if let unknown {
+                throw .refused(
+                    status: 400,
+                    text: "\(unknown): 'hidden' means the stored one, and none is stored for this Address, Namespace, "
+                        + "MountPath and TLS: send the secret itself")
             }
             try await vault.configure(wanted.settings, wish, withoutCrossSigning: wanted.withoutCrossSigning)
         } else if state?.isInVault == true {

@@ -1,6 +1,7 @@
 import Certificates
 import JSON
 import Units
+import VaultCA
 
 /// The secrets in the `Config` of the mesh's CA. Terraform compares it with what it wrote, so nothing else changes.
 enum WrittenConfig {
@@ -15,11 +16,11 @@ enum WrittenConfig {
     }
 
     /// Puts the stored secret in place of each `hidden`, if it is stored at the same place. Vault repeats the values of other
-    /// fields in its errors. A request that names another Vault gets no secret.
+    /// fields in its errors. A request that names another receiver gets no secret.
     /// - Returns: also the name of a secret for Vault that is not known.
     static func resolving(_ config: JSONValue, from stored: JSONValue?) -> (config: JSONValue, unknown: String?) {
         var known: [[String]: JSONValue] = [:]
-        if let stored, self.address(stored) == self.address(config) {
+        if let stored, self.receiver(stored) == self.receiver(config) {
             _ = self.replacingSecrets(stored) { place, value in
                 known[place.map(self.folded)] = value
                 return value
@@ -36,9 +37,8 @@ enum WrittenConfig {
         return (whole, unknown)
     }
 
-    private static func address(_ config: JSONValue) -> JSONValue? {
-        (try? JSONFields(config, type: "", snake: true))?["Address"]
-    }
+    /// Nil for the built-in CA.
+    private static func receiver(_ config: JSONValue) -> [String]? { (try? VaultSettings(config))?.receiver }
 
     private static func replacingSecrets(
         _ value: JSONValue, at place: [String] = [], _ replace: ([String], JSONValue) -> JSONValue

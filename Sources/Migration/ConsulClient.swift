@@ -16,10 +16,10 @@ import WebClient
 /// What it takes to use Consul's API. The texts of certificates and keys are in PEM, and "" if there are none.
 package struct ConsulAccess: Sendable, Equatable, Codable {
     /// A management token.
-    package var token: String = ""
+    @EncodedSecret package var token: Secret = ""
     package var authorities: String = ""
     package var certificate: String = ""
-    package var key: String = ""
+    @EncodedSecret package var key: Secret = ""
     package var serverName: String = ""
 
     package init() {}
@@ -82,7 +82,8 @@ package final class ConsulClient: Sendable {
             if !access.certificate.isEmpty {
                 settings.tls.certificateChain = try NIOSSLCertificate.fromPEMBytes(Array(access.certificate.utf8))
                     .map { .certificate($0) }
-                settings.tls.privateKey = .privateKey(try NIOSSLPrivateKey(bytes: Array(access.key.utf8), format: .pem))
+                settings.tls.privateKey = .privateKey(
+                    try NIOSSLPrivateKey(bytes: Array(access.key.exposed.utf8), format: .pem))
             }
         } catch {
             throw ConsulFailure("an address or a TLS file for Consul can't be used: \(error)")
@@ -103,7 +104,7 @@ package final class ConsulClient: Sendable {
             var request: WebRequest = WebRequest(method, self.urls[place])
             (request.url.target, request.body) = (target, body)
             request.timeout = .nanoseconds(Int64(clamping: timeout.rawValue))
-            let token: String = token ?? self.access.token
+            let token: String = token ?? self.access.token.exposed
             if !token.isEmpty { request.headers.add(name: "X-Consul-Token", value: token) }
             do {
                 return try await self.client.send(request)
@@ -201,12 +202,14 @@ package final class ConsulClient: Sendable {
     ) async throws(ConsulFailure) -> PeerHTTPResponse {
         let answer: PeerHTTPResponse = try await self.send(
             method, target, body: ByteBuffer(bytes: body?.encoded() ?? []), timeout: timeout)
-        guard answer.status == 200 else { throw Self.refusal(method, target, Int(answer.status), answer.text) }
+        guard answer.status == 200 else { throw self.refusal(method, target, Int(answer.status), answer.text) }
         return answer
     }
 
-    private static func refusal(_ method: String, _ target: String, _ status: Int, _ text: String) -> ConsulFailure {
-        ConsulFailure("Consul answers \(method) \(target.prefix { $0 != "?" }) with \(status): \(text)", status: status)
+    private func refusal(_ method: String, _ target: String, _ status: Int, _ text: String) -> ConsulFailure {
+        let said: String = Redaction.repeating(text, hiding: [self.access.token])
+        return ConsulFailure(
+            "Consul answers \(method) \(target.prefix { $0 != "?" }) with \(status): \(said)", status: status)
     }
 
     func json(_ target: String) async throws(ConsulFailure) -> JSONValue { try await self.demand("GET", target).json }
@@ -223,7 +226,7 @@ package final class ConsulClient: Sendable {
         let answer: PeerHTTPResponse = try await self.send("GET", "/v1/acl/token/self")
         if answer.status == 401 { return false }
         guard answer.status == 200 || answer.status == 403 else {
-            throw Self.refusal("GET", "/v1/acl/token/self", Int(answer.status), answer.text)
+            throw self.refusal("GET", "/v1/acl/token/self", Int(answer.status), answer.text)
         }
         let policies: [JSONValue] = answer.status == 200 ? try answer.json[field: "Policies"].elements : []
         guard policies.contains(where: { $0.text("ID") == "00000000-0000-0000-0000-000000000001" }) else {
@@ -239,7 +242,7 @@ package final class ConsulClient: Sendable {
         seeing: ((KVEntry) -> Void)? = nil, progress: @escaping @Sendable (Int) -> Void = { _ in }
     ) async throws(ConsulFailure) -> ConsulState {
         let (answer, stream) = try await self.stream("/v1/snapshot", token: nil)
-        guard let stream else { throw Self.refusal("GET", "/v1/snapshot", Int(answer.status), answer.text) }
+        guard let stream else { throw self.refusal("GET", "/v1/snapshot", Int(answer.status), answer.text) }
         let content: BackupContent
         do {
             content = try await BackupContent(

@@ -2,6 +2,7 @@ import APIClient
 import ArgumentParser
 import Migration
 import Terminal
+import Units
 
 package struct MigrateCommand: AsyncParsableCommand {
     package static let configuration: CommandConfiguration = CommandConfiguration(
@@ -54,9 +55,9 @@ struct ConsulOptions: ParsableArguments {
                 guard let path else { return "" }
                 return String(decoding: try Files.pem(path), as: UTF8.self)
             }
-            access.token = if let tokenFile { try Files.text(tokenFile).trimmed } else { token ?? "" }
+            access.token = if let tokenFile { Secret(try Files.text(tokenFile).trimmed) } else { Secret(token ?? "") }
             (access.authorities, access.certificate) = (try pem(self.caFile), try pem(self.certificateFile))
-            (access.key, access.serverName) = (try pem(self.keyFile), self.serverName)
+            (access.key, access.serverName) = (Secret(try pem(self.keyFile)), self.serverName)
         } catch {
             throw CommandFailure("Error! \(error.text)")
         }

@@ -112,7 +112,7 @@ struct MigrateNode: AsyncParsableCommand {
         let servers: [String] = self.servers.isEmpty ? own?.retryJoin ?? [] : self.servers
         let token: String?
         do {
-            token = if let tokenFile { try Files.text(tokenFile).trimmed } else { try own?.readJoinToken() }
+            token = if let tokenFile { try Files.text(tokenFile).trimmed } else { try own?.readJoinToken()?.exposed }
             _ = try token.map { try JoinToken.parse($0, expecting: .agent) }
         } catch {
             throw CommandFailure("Error! The join token can't be used: \(error)")

@@ -23,7 +23,7 @@ struct MigrateStart: AsyncParsableCommand {
         guard findings.obstacles.isEmpty else { throw CommandFailure("Error! The migration has not begun.") }
         _ = try await client.demand(
             .PUT, APIClient.migration, body: try JSONText.body(request), failing: "Error starting the migration")
-        let status: MigrationStatus = try await self.firstCopy(client, consulToken: request.access.token)
+        let status: MigrationStatus = try await self.firstCopy(client, consulToken: request.access.token.exposed)
         Output.line(
             self.api.format == .json
                 ? try JSONText.of(status)

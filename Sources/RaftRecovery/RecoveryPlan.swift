@@ -1,3 +1,5 @@
+import Units
+
 /// Decides whether a server may be recovered, and what may be lost by that.
 ///
 /// The lost majority may have held acknowledged writes that no survivor has. The survivors alone can't show whether that is so.
@@ -62,7 +64,7 @@ package struct RecoveryPlan: Sendable {
             risks.append(
                 """
                 The log in \(self.chosen.place) is damaged, or acknowledged entries are missing. Only the entries up to \
-                \(self.chosen.lastIndex) can be kept. serai debug log -data-dir \(self.chosen.place) shows the damage.
+                \(self.chosen.lastIndex) can be kept. \(Shell.line("serai debug log -data-dir \(path: self.chosen.place)")) shows the damage.
                 """)
         }
         return risks

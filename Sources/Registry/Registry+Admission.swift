@@ -9,6 +9,8 @@ extension Registry {
 
     public static let joinTokenKind = "join-token"
     public static let joinKind = "join"
+    /// A document of that kind with such a name binds a node's id to its key.
+    public static let bindingPrefix: String = "key/"
     public static let revocationKind = "join-revocation"
     /// The name of such a document is the node's UUID.
     public static let shutOutKind = "shut-out"
@@ -84,8 +86,16 @@ extension Registry {
             for document in isForeign ? restored.documents(kind).value : [] {
                 _ = restored.unloadDocument(documentKey(kind, document.name))
             }
-            for document in self.documents(kind).value { restored.loadDocument(document) }
+            for document in self.documents(kind).value where !self.givesWay(document, to: restored) {
+                restored.loadDocument(document)
+            }
         }
+    }
+
+    /// New servers may have admitted another key under an id of the backup. That key must not get the node's rows.
+    private func givesWay(_ document: Document, to restored: Registry) -> Bool {
+        self.featureLevel >= Self.copiesLevel && document.name.hasPrefix(Self.bindingPrefix)
+            && restored.documents.contains(documentKey(document.kind, document.name))
     }
 
     /// Older servers leave these documents out of their journals, and all servers must number the rows alike.

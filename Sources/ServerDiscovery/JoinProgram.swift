@@ -70,14 +70,14 @@ struct JoinProgram: Sendable {
     }
 
     /// What the program must not repeat: the values among its arguments. Short ones would match within other words.
-    private var secrets: [String] {
+    private var secrets: [Secret] {
         let arguments = self.words.dropFirst()
         let parts = arguments.flatMap { $0.split(whereSeparator: \.isWhitespace).map(String.init) }
         return (Array(arguments) + parts).flatMap { word -> [String] in
             let value = String(word.drop { $0 != "=" }.dropFirst())
             if word.hasPrefix("--") { return [value] }
             return [word.hasPrefix("-") ? String(word.dropFirst(2)) : word, value]
-        }.filter { $0.utf8.count >= 6 }
+        }.filter { $0.utf8.count >= 6 }.map { Secret($0) }
     }
 
     /// An IP address, with or without a port. It may be in double quotes, as `jq` prints it.

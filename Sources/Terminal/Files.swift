@@ -2,6 +2,7 @@ import FoundationEssentials
 import Glibc
 import Storage
 import TextFiles
+import Units
 
 /// Reads files from the command line. Errors contain the system's reason.
 package enum Files {
@@ -99,7 +100,7 @@ package struct FileFailure: Error, CustomStringConvertible {
 
     package init(_ call: String, _ path: String, _ error: Int32) {
         self.reason = String(cString: strerror(error))
-        self.text = "\(call) \(path): \(self.reason.lowercased())"
+        self.text = "\(call) \(Secret.shown(path: path)): \(self.reason.lowercased())"
     }
 
     fileprivate init(_ path: String, _ error: PlainTextError) {

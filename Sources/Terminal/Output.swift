@@ -2,14 +2,34 @@ import FoundationEssentials
 import Glibc
 import Synchronization
 import TextFiles
+import Units
 
 /// Writes results to standard output and errors to standard error.
 package enum Output {
-    package static func line(_ text: String) { write(Array((text + "\n").utf8)) }
+    /// A terminal gets no control characters but line ends, tabs and the marks of `head`. Other readers get the text as it is.
+    package static func line(_ text: String) {
+        let shown: String = self.isTerminal ? self.withoutControls(text, but: [self.bold, self.plain]) : text
+        write(Array((shown + "\n").utf8))
+    }
+
+    /// A name within a line. A terminal gets no line end from it either.
+    package static func name(_ text: String) -> String { self.isTerminal ? text.printable : text }
+
+    private static let isTerminal: Bool = isatty(1) == 1
+    private static let bold: String = "\u{1B}[1m"
+    private static let plain: String = "\u{1B}[0m"
+
+    private static func withoutControls(_ text: String, but marks: ArraySlice<String> = []) -> String {
+        guard let mark = marks.first else { return text.printable(with: "?", keeping: "\n\t") }
+        return text.split(separator: mark, omittingEmptySubsequences: false)
+            .map { self.withoutControls(String($0), but: marks.dropFirst()) }.joined(separator: mark)
+    }
 
     package static func bytes(_ bytes: [UInt8]) { write(bytes) }
 
-    package static func error(_ text: String) { self.errorBytes(PlainText.showingSpaces(in: text) + "\n") }
+    package static func error(_ text: String) {
+        self.errorBytes(self.withoutControls(PlainText.showingSpaces(in: Secret.hidingShapes(in: text))) + "\n")
+    }
 
     static func errorBytes(_ text: String) { _ = self.write(Array(text.utf8), to: 2) }
 
@@ -57,6 +77,7 @@ package enum Output {
 
     /// Aligns columns with two spaces between them, and no spaces at the end of a line. The first row is the header.
     package static func table(_ rows: [[String]]) -> String {
+        let rows: [[String]] = rows.map { $0.map(\.printable) }
         var widths: [Int] = []
         for row in rows {
             for (column, cell) in row.enumerated() {
@@ -77,14 +98,13 @@ package enum Output {
 
     /// Other people's text without the characters that steer a terminal.
     package static func harmless(_ text: String, atMost count: Int = .max) -> String {
-        let shown = text.unicodeScalars.prefix(count).map { $0.properties.generalCategory == .control ? "?" : $0 }
-        return String(String.UnicodeScalarView(shown)) + (text.unicodeScalars.count > count ? "…" : "")
+        String(Substring(text.unicodeScalars.prefix(count))).printable + (text.unicodeScalars.count > count ? "…" : "")
     }
 
     /// Bold text, if standard output is a terminal and NO_COLOR is not set.
     package static func head(_ text: String) -> String {
-        guard isatty(1) == 1, (ProcessInfo.processInfo.environment["NO_COLOR"] ?? "").isEmpty else { return text }
-        return "\u{1B}[1m\(text)\u{1B}[0m"
+        guard self.isTerminal, (ProcessInfo.processInfo.environment["NO_COLOR"] ?? "").isEmpty else { return text }
+        return self.bold + text + self.plain
     }
 
     package static func print(table rows: [[String]]) {

@@ -1,4 +1,5 @@
 import NIOSSL
+import Units
 
 /// The TLS settings for an https connection to an agent: the CA to trust and the client's certificate.
 package struct TLSFiles: Sendable {
@@ -25,7 +26,7 @@ package struct TLSFiles: Sendable {
                 tls.privateKey = .privateKey(try NIOSSLPrivateKey(bytes: Files.pem(key), format: .pem))
             } catch {
                 throw CommandFailure(
-                    "Error connecting to agent: -client-cert \(certificate) and -client-key \(key) can't be used: \(error)"
+                    "Error connecting to agent: -client-cert \(certificate) and -client-key \(Secret.shown(path: key)) can't be used: \(error)"
                 )
             }
         } else if self.certificate != nil || self.key != nil {

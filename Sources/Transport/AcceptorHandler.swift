@@ -216,7 +216,8 @@ final class AcceptorHandler: ChannelInboundHandler {
         self.reader.limit = self.surroundings.settings.frameBytes.rawValue
         self.deadline?.cancel()
         let accepted = AcceptedPeer(
-            remote: peer, peerKey: self.verified.authority?.number ?? 0, ownKey: self.verified.ownKey)
+            remote: peer, nodeKey: self.verified.chain?.key, peerKey: self.verified.authority?.number ?? 0,
+            ownKey: self.verified.ownKey)
         self.surroundings.registry.identified(self.number, as: accepted)
         self.logger.debug("peer accepted", metadata: ["address": "\(peer.rpcAddress)"])
         self.surroundings.handler.peerUp(peer)

@@ -71,6 +71,9 @@ public final class PeerListener: Sendable {
     /// The connections whose peers are known.
     public var peers: [AcceptedPeer] { self.accepted.peers }
 
+    /// Grows with each connection whose peer becomes known.
+    public var greetingCount: UInt64 { self.accepted.greetingCount }
+
     /// Stops listening and closes every connection. Returns when the listening socket is closed.
     public func shutdown() async {
         try? await self.channel.close().get()
@@ -81,6 +84,8 @@ public final class PeerListener: Sendable {
 /// A connection that another node has opened.
 public struct AcceptedPeer: Sendable {
     public let remote: RemotePeer
+    /// The key in the peer's certificate.
+    public let nodeKey: KeyHash?
     /// The numbers of the cluster's keys whose CAs have signed the certificates of the two ends.
     public let peerKey: UInt32
     public let ownKey: UInt32
@@ -99,6 +104,7 @@ final class AcceptedConnections: Sendable {
         var open: [UInt64: Connection] = [:]
         /// The number of connections without an identity.
         var strangers = 0
+        var greetingCount: UInt64 = 0
     }
 
     private let state = NIOLockedValueBox(State())
@@ -123,6 +129,7 @@ final class AcceptedConnections: Sendable {
     }
 
     var count: Int { self.state.withLockedValue { $0.open.count } }
+    var greetingCount: UInt64 { self.state.withLockedValue { $0.greetingCount } }
     var peers: [AcceptedPeer] { self.state.withLockedValue { $0.open.values.compactMap(\.peer) } }
 
     func identified(_ number: UInt64, as peer: AcceptedPeer) {
@@ -130,6 +137,7 @@ final class AcceptedConnections: Sendable {
             guard let connection = state.open[number] else { return }
             if connection.identity == nil { state.strangers -= 1 }
             state.open[number]?.peer = peer
+            state.greetingCount += 1
         }
     }
 

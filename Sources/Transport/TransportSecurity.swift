@@ -35,22 +35,26 @@ public final class TransportSecurity: Sendable {
     private let newer = AsyncStream.makeStream(of: NewerAuthority.self, bufferingPolicy: .bufferingNewest(8))
     private let now: @Sendable () -> UnixSeconds
     private let refusal: @Sendable (NodeIdentity) -> NodeRefusal?
+    private let keyRefusal: @Sendable (NodeIdentity, KeyHash) -> String?
     private let clusterLevel: @Sendable () -> UInt32
 
     /// - Parameters:
     ///   - now: the time for checking the validity of certificates.
     ///   - refusal: rejects nodes with a valid certificate, such as revoked ones, and says why. It
     ///     runs on event loops and must return quickly.
+    ///   - keyRefusal: the same for a node whose id belongs to another key. It runs before the first request.
     ///   - clusterLevel: the cluster's feature level. Servers with a lower one are rejected. It must return quickly, too.
     public init(
         _ credentials: NodeCredentials,
         now: @escaping @Sendable () -> UnixSeconds = { .now() },
         refusal: @escaping @Sendable (NodeIdentity) -> NodeRefusal? = { _ in nil },
+        keyRefusal: @escaping @Sendable (NodeIdentity, KeyHash) -> String? = { _, _ in nil },
         clusterLevel: @escaping @Sendable () -> UInt32 = { 0 }
     ) throws(TransportError) {
         self.current = NIOLockedValueBox(try Self.contexts(credentials))
         self.now = now
         self.refusal = refusal
+        self.keyRefusal = keyRefusal
         self.clusterLevel = clusterLevel
     }
 
@@ -97,6 +101,7 @@ public final class TransportSecurity: Sendable {
             )
         }
         return self.refusal(of: remote.identity, level: remote.featureLevel)
+            ?? peer.chain.flatMap { self.keyRefusal($0.identity, $0.key) }.map { NodeRefusal(.other, $0) }
     }
 
     /// Begins a handshake. The callback stores in `peer` what the peer's certificates prove.
@@ -199,7 +204,7 @@ final class VerifiedPeer: Sendable {
     private enum Outcome: Sendable {
         /// The peer showed no certificate, or the handshake has not reached that point.
         case unknown
-        case verified(NodeIdentity, acceptedUntil: UnixSeconds, AuthorityID)
+        case verified(VerifiedChain)
         case failed(NodeRefusal, TransportSecurity.NewerAuthority?)
     }
 
@@ -216,9 +221,7 @@ final class VerifiedPeer: Sendable {
         do {
             chain = try certificates.map { try $0.toDERBytes() }
             let found = try verifier.check(chainDER: chain, now: now)
-            self.outcome.withLockedValue {
-                $0 = .verified(found.identity, acceptedUntil: found.acceptedUntil, found.authority)
-            }
+            self.outcome.withLockedValue { $0 = .verified(found) }
             return .certificateVerified
         } catch {
             var newer: TransportSecurity.NewerAuthority?
@@ -232,20 +235,14 @@ final class VerifiedPeer: Sendable {
         }
     }
 
-    var identity: NodeIdentity? {
-        guard case .verified(let identity, _, _) = self.outcome.withLockedValue({ $0 }) else { return nil }
-        return identity
+    var chain: VerifiedChain? {
+        guard case .verified(let chain) = self.outcome.withLockedValue({ $0 }) else { return nil }
+        return chain
     }
 
-    var acceptedUntil: UnixSeconds? {
-        guard case .verified(_, let until, _) = self.outcome.withLockedValue({ $0 }) else { return nil }
-        return until
-    }
-
-    var authority: AuthorityID? {
-        guard case .verified(_, _, let authority) = self.outcome.withLockedValue({ $0 }) else { return nil }
-        return authority
-    }
+    var identity: NodeIdentity? { self.chain?.identity }
+    var acceptedUntil: UnixSeconds? { self.chain?.acceptedUntil }
+    var authority: AuthorityID? { self.chain?.authority }
 
     var newerAuthority: TransportSecurity.NewerAuthority? {
         guard case .failed(_, let newer) = self.outcome.withLockedValue({ $0 }) else { return nil }

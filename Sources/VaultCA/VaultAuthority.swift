@@ -56,7 +56,7 @@ package final class VaultAuthority: Sendable {
     ) async throws(ClusterError) {
         if let complaint = settings.complaint { throw .refused(status: 400, text: complaint) }
         // The operator may have mended the role in Vault.
-        self.sessions.withLock { $0.removeAll { $0.settings == wish.settings && $0.refused != nil } }
+        self.sessions.withLock { $0.removeAll { $0.settings.login == wish.settings.login && $0.refused != nil } }
         try await self.repeating { stored throws(ClusterError) in
             let present = stored.flatMap { self.settings(of: $0.authority) }
             try self.checkFiles(of: wish.settings, besides: present)
@@ -105,12 +105,30 @@ package final class VaultAuthority: Sendable {
 
     /// The request also names the receiver of these files. Without this check, it could fetch any file of a server.
     private func checkFiles(of wanted: VaultSettings, besides present: VaultSettings?) throws(ClusterError) {
-        let known = [self.own?.settings, present].compactMap { $0 }.filter { $0.address == wanted.address }
-        guard Set(wanted.credentialFiles).isSubset(of: known.flatMap(\.credentialFiles)) else {
+        let known: [VaultSettings] = [self.own?.settings, present].compactMap { $0 }
+        let hasOwnPair: Bool =
+            wanted.tls.keyFile.isEmpty
+            || known.contains {
+                ($0.address, $0.tls.certificateFile, $0.tls.keyFile) == (
+                    wanted.address, wanted.tls.certificateFile, wanted.tls.keyFile
+                )
+            }
+        guard hasOwnPair else {
             throw .refused(
                 status: 400,
-                text: "AuthMethod: a request can't choose files of the servers: "
-                    + "name them with this Address in connect.ca_config, or send their content")
+                text: "CertFile: a request can't choose files of the servers: "
+                    + "name it and KeyFile with this Address in connect.ca_config")
+        }
+        // Each file must keep its part in the login. Vault repeats some parts in its errors.
+        let files: [String: String] = wanted.login?.files ?? [:]
+        let isKnown: Bool = files.allSatisfy { name, path in
+            known.contains { $0.receiver == wanted.receiver && $0.login?.files[name] == path }
+        }
+        guard isKnown else {
+            throw .refused(
+                status: 400,
+                text: "AuthMethod: a request can't choose files of the servers, or who gets them: name them with this "
+                    + "Address, Namespace, MountPath and TLS in connect.ca_config, or send their content")
         }
     }
 
@@ -152,6 +170,11 @@ package final class VaultAuthority: Sendable {
     func connect(_ settings: VaultSettings) async throws(ClusterError) -> (client: VaultClient, session: VaultSession) {
         var session = self.sessions.withLock { $0.first { $0.settings == settings } } ?? VaultSession(settings)
         let wasEnding = session.isEnding
+        // Vault counts the refusals of a login, whatever else the settings have.
+        func sharesLogin(_ other: VaultSession) -> Bool {
+            (other.settings.address, other.settings.login) == (settings.address, settings.login)
+        }
+        if let last = self.sessions.withLock({ $0.last(where: sharesLogin) }) { session.refused = last.refused }
         func keep(_ latest: VaultSession) {
             self.sessions.withLock { $0 = $0.filter { $0.settings != settings }.suffix(2) + [latest] }
         }

@@ -18,7 +18,7 @@ struct VaultClient: Sendable {
         var body: [UInt8]
         /// Names Vault and the request.
         fileprivate var request: String
-        fileprivate var secrets: [String]
+        fileprivate var secrets: [Secret]
 
         var text: String { String(decoding: self.body, as: UTF8.self) }
 
@@ -52,7 +52,7 @@ struct VaultClient: Sendable {
     private let address: String
     private let web: WebClient
     /// Empty before a login.
-    var token = ""
+    var token: Secret = ""
 
     private static let mostBytes = 1024 * 1024
 
@@ -75,15 +75,24 @@ struct VaultClient: Sendable {
             request.timeout = .seconds(seconds)
             // A Vault agent before the server may demand the last one.
             request.headers = HeaderFields(["User-Agent": "Serai", "X-Vault-Request": "true"])
-            if !self.token.isEmpty { request.headers.add(name: "X-Vault-Token", value: self.token) }
+            if !self.token.isEmpty { request.headers.add(name: "X-Vault-Token", value: self.token.exposed) }
             if !namespace.isEmpty { request.headers.add(name: "X-Vault-Namespace", value: namespace) }
             if let body { request.body = ByteBuffer(bytes: JSONValue(body).encoded()) }
             let response = try await self.web.send(request)
             let bytes = Array(try await response.body.collect(upTo: Self.mostBytes).readableBytesView)
-            let secrets = [self.token] + ["role_id", "secret_id", "jwt"].compactMap { body?[$0]?.text }
+            // The answer may repeat the request's JSON as text.
+            let secrets: [Secret] =
+                [self.token]
+                + ["role_id", "secret_id", "jwt"].compactMap { body?[$0] }.flatMap { value in
+                    [
+                        Secret(value.text ?? ""),
+                        Secret(String(decoding: value.encoded().dropFirst().dropLast(), as: UTF8.self)),
+                    ]
+                }
             // A short one, such as `root`, is also an ordinary word.
             return Reply(
-                status: response.status.code, body: bytes, request: name, secrets: secrets.filter { $0.utf8.count >= 8 }
+                status: response.status.code, body: bytes, request: name,
+                secrets: secrets.filter { $0.exposed.utf8.count >= 8 }
             )
         } catch {
             if Task.isCancelled { throw .shuttingDown }

@@ -6,7 +6,7 @@ import Units
 /// stays in this server's memory.
 struct VaultSession: Sendable {
     let settings: VaultSettings
-    private var token: String
+    private var token: Secret
     /// The seconds that the token had left at the last `connect`. Nil if it never ends.
     private(set) var lease: Int64?
     /// True if nothing here can keep the token from ending.
@@ -41,7 +41,7 @@ struct VaultSession: Sendable {
         } else if reply.status == 200 {
             self.refused = nil
         }
-        self.token = try reply.demandText("auth", "client_token")
+        self.token = Secret(try reply.demandText("auth", "client_token"))
         self.lease = reply["auth", "lease_duration"]?.integer.flatMap { $0 > 0 ? $0 : nil }
         client.token = self.token
         return client

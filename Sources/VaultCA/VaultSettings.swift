@@ -31,7 +31,7 @@ package struct VaultSettings: Sendable, Equatable {
     var root = Mount()
     var tls = TLS()
     /// Empty if there is a login.
-    var token: String
+    var token: Secret
     var login: VaultLogin?
 
     /// The API's names of the keys that only Vault has.
@@ -46,6 +46,14 @@ package struct VaultSettings: Sendable, Equatable {
     /// The files whose content is sent to Vault.
     package var credentialFiles: [String] { self.login?.files.values.sorted() ?? [] }
 
+    /// Decides who gets the secrets. Whoever runs another namespace or auth mount of the same Vault can read a login there.
+    package var receiver: [String] {
+        [
+            self.address, self.namespace, self.login?.mount ?? "", self.tls.serverName, self.tls.authorityFile,
+            self.tls.authorityFolder, "\(self.tls.skipsVerification)",
+        ]
+    }
+
     /// An error begins with the API's name of the key.
     /// - Parameter config: the API's `Config`.
     package init(_ config: JSONValue) throws(JSONError) {
@@ -55,7 +63,7 @@ package struct VaultSettings: Sendable, Equatable {
         guard let url = try? WebURL(self.address), url.host != nil, url.user == nil, !url.target.contains("?") else {
             throw JSONError("Address: must be the URL of Vault, such as https://vault.example.com:8200")
         }
-        self.token = try fields.string("Token").trimmed
+        self.token = Secret(try fields.string("Token").trimmed)
         self.login = try fields.block("AuthMethod").map { block throws(JSONError) in try VaultLogin(block) }
         guard self.token.isEmpty != (self.login == nil) else {
             throw JSONError("Token: set either it or AuthMethod" + (self.token.isEmpty ? "" : ", not both"))

@@ -1,23 +1,29 @@
+import Units
+
 /// Removes secrets from a text that may repeat what a user has written: a line of the log, an error, the output of a check.
 ///
 /// - `https://name:password@host` becomes `https://host`.
 /// - `secret_access_key=…`, `?token=…` and their like get the value `<hidden>`.
+/// - So does all that is a secret by its form.
 public enum Redaction {
     private static let secretWords = ["token", "secret", "passw", "credential", "signature", "apikey", "_key", "-key"]
     /// These are secrets only in the query of a URL.
     private static let secretParameters = ["key", "sig", "auth", "pass", "pwd"]
 
     public static func of(_ text: String) -> String {
+        let text: String = Secret.hidingShapes(in: text)
         guard text.utf8.contains(where: { $0 == UInt8(ascii: "@") || $0 == UInt8(ascii: "=") }) else { return text }
         return String(decoding: self.withoutValues(self.withoutUsers(Array(text.utf8))), as: UTF8.self)
     }
 
     /// Makes the words of a server or program fit for the log: one short line without these secrets.
-    public static func repeating(_ text: String, hiding secrets: [String]) -> String {
+    public static func repeating(_ text: String, hiding secrets: [Secret]) -> String {
         var text = text
+        // A peer may repeat a secret as it was in a URL or a form.
+        let secrets: [String] = secrets.flatMap { [$0.exposed, PercentEncoding.of($0.exposed)] }
         // A short secret can be a part of a long one.
         for secret in secrets.sorted(by: { $0.utf8.count > $1.utf8.count }) where !secret.isEmpty {
-            text = text.replacing(secret, with: "<hidden>")
+            text = text.replacing(secret, with: Secret.hidden)
         }
         let words = text.unicodeScalars.split { $0.value <= 0x20 || $0.value == 0x7F }
         let line = words.map { String(Substring($0)) }.joined(separator: " ")
@@ -54,7 +60,7 @@ public enum Redaction {
             result.append(byte)
             guard isSecret else { continue }
             let length = self.lengthOfValue(rest)
-            if length > 0 { result += "<hidden>".utf8 }
+            if length > 0 { result += Secret.hidden.utf8 }
             rest = rest.dropFirst(length)
         }
         return result

@@ -1,96 +1,16 @@
 import Admission
 import Certificates
-import ClusterAPI
 import Protocol
 import Registry
 import Testing
 import Units
-
-/// A state, and the writes that a server would make.
-private struct World {
-    var registry = Registry()
-    let secret = ClusterSecret.generate()
-    var ledger: Ledger { Ledger(self.registry) }
-
-    init(level: UInt32 = Registry.admissionLevel, cluster: String = "ours") throws {
-        try self.run { $0.setFeatureLevel.level = level }
-        try self.put(Document(kind: "history", name: cluster, body: [1]))
-    }
-
-    @discardableResult
-    mutating func run(from origin: NodeID = .none, _ build: (inout LogCommand) -> Void) throws -> Applied {
-        var envelope = LogEnvelope()
-        (envelope.format, envelope.originNode) = (1, origin.rawValue)
-        build(&envelope.command)
-        return try self.registry.apply(envelope, at: self.registry.appliedIndex.next, term: Term(1))
-    }
-
-    @discardableResult
-    mutating func put(_ document: Document, ifModifiedAt index: UInt64? = nil) throws -> Applied {
-        try self.run { command in
-            command = DocumentStore.putting(document)
-            (command.documentPut.onlyIfUnchanged, command.documentPut.casIndex) = (index != nil, index ?? 0)
-        }
-    }
-
-    mutating func revoke(_ id: String) throws {
-        let body = #"{"token":"\#(id)","time":5}"#
-        try self.put(Document(kind: Registry.revocationKind, name: id, body: Array(body.utf8)))
-    }
-
-    func token(_ limits: JoinToken.Limits = .none, madeAt: UInt64? = nil) throws -> JoinTerms {
-        JoinTerms(try JoinToken(role: .agent, secret: self.secret, limits: limits, madeAt: madeAt))
-    }
-
-    /// - Returns: the refusal, or "" if the node is admitted.
-    @discardableResult
-    mutating func join(_ node: Newcomer, _ proof: Ledger.Proof) throws -> String {
-        while true {
-            switch self.ledger.step(for: node, with: proof, at: 1000) {
-            case .admit: return ""
-            case .refuse(let text): return text
-            case .write(let document, let index): try self.put(document, ifModifiedAt: index)
-            }
-        }
-    }
-
-    mutating func register(_ name: String, _ id: UInt64) throws {
-        try self.run(from: NodeID(id)) { command in
-            (command.register.node.name, command.register.node.id) = (name, NodeID(id).uuid)
-            command.register.node.address = "10.0.0.1"
-            command.register.service.name = "web"
-        }
-    }
-
-    @discardableResult
-    mutating func shutOut(_ name: String) throws -> [ShutOut] {
-        let found = self.ledger.candidates(for: name, servers: [], at: 2000, namesMax: 10)
-        for shutOut in found { try self.put(shutOut.document) }
-        return found
-    }
-
-    mutating func restore(_ backup: Registry) throws {
-        let rows = backup.encodedRows(.restorable)
-        try self.run { command in
-            (command.restoreBegin.id, command.restoreBegin.totalBytes) = (1, UInt64(rows.count))
-            command.restoreBegin.sha256 = .init(backup.hashes.restorable)
-        }
-        try self.run { ($0.restoreChunk.id, $0.restoreChunk.data) = (1, .init(rows)) }
-        #expect(try self.run { $0.restoreCommit.id = 1 }.result.ok)
-        #expect(self.registry.hashes == self.registry.recomputedHashes())
-    }
-}
-
-private func agent(_ name: String, _ id: UInt64, key: UInt64 = 1) -> Newcomer {
-    Newcomer(name: name, id: NodeID(id), role: .agent, key: NodeID(key))
-}
 
 @Suite struct LedgerTests {
     @Test func ofTwoNodesThatDecideByTheSameStateOnlyOneSpendsTheToken() throws {
         var world = try World()
         let proof = Ledger.Proof.token(try world.token(.init(isForOneUse: true)))
         let nodes = [agent("a", 1), agent("b", 2)]
-        for step in nodes.map({ world.ledger.step(for: $0, with: proof, at: 1) }) {
+        for step in try nodes.map({ try world.step($0, proof) }) {
             guard case .write(let document, let index) = step else {
                 Issue.record("\(step) before the token is spent")
                 return
@@ -120,6 +40,7 @@ private func agent(_ name: String, _ id: UInt64, key: UInt64 = 1) -> Newcomer {
 
     @Test func aTokenForOneNameDoesNotBringTheIDOfAnotherNode() throws {
         var world = try World()
+        try world.join(agent("db-1", 1), .token(try world.token()))
         try world.register("db-1", 1)
         let proof = Ledger.Proof.token(try world.token(.init(node: "web-7")))
         #expect(try world.join(agent("web-7", 1), proof).contains("node db-1 has this node's id"))
@@ -209,7 +130,7 @@ private func agent(_ name: String, _ id: UInt64, key: UInt64 = 1) -> Newcomer {
         var world = try World(level: 4)
         let backup = world.registry
         guard
-            case .write(let document, _) = world.ledger.step(for: agent("a", 1), with: .token(try world.token()), at: 1)
+            case .write(let document, _) = try world.step(agent("a", 1), .token(try world.token()))
         else {
             Issue.record("nothing is recorded")
             return
@@ -226,6 +147,7 @@ private func agent(_ name: String, _ id: UInt64, key: UInt64 = 1) -> Newcomer {
         try world.register("n1", 1)
         let surplus = world.ledger.surplus(of: Registry.joinKind, now: .now(), limit: 3)
         #expect(surplus.compactMap { Join($0)?.node.name } == ["n2", "n3"])
+        #expect(surplus.filter { Join($0) == nil }.map(\.name) == [2, 3].map { "key/" + NodeID($0).uuid })
         #expect(world.ledger.surplus(of: Registry.joinTokenKind, now: .now(), limit: 0).isEmpty)
         #expect(world.ledger.surplus(of: Registry.joinTokenKind, now: UnixSeconds(.max), limit: 0).count == 1)
     }
@@ -245,7 +167,7 @@ private func agent(_ name: String, _ id: UInt64, key: UInt64 = 1) -> Newcomer {
     }
 
     @Test func aJWTHasOneFingerprintWhateverItsSignatureIs() {
-        let prints = ["a.b.c", "a.b.d\n", "a.x.c"].map { Introduction(datacenter: "dc1", jwt: $0).fingerprint }
+        let prints = ["a.b.c", "a.b.d\n", "a.x.c"].map { Introduction(datacenter: "dc1", jwt: Secret($0)).fingerprint }
         #expect(prints[0] == prints[1] && prints[0] != prints[2] && !JoinToken.isID(prints[0]))
     }
 }

@@ -80,7 +80,7 @@ import Units
             try await nodes.start("server-1")
             await nodes.stop("server-1")
             let foreign = try JoinToken(role: .server, secret: .generate()).text
-            let text = await self.refusal(nodes, "server-1") { $0.joinToken = foreign }
+            let text = await self.refusal(nodes, "server-1") { $0.joinToken = Secret(foreign) }
             #expect(text.contains("belongs to cluster"))
             // Now the key itself is replaced.
             let key = nodes.dataDirectory("server-1") + "/cluster.key"
@@ -94,7 +94,7 @@ import Units
     @Test func aWrongTokenIsRefusedAtOnce() async throws {
         try await TestNodes.with { nodes in
             let agentToken = try JoinToken(role: .agent, secret: .generate()).text
-            let role = await self.refusal(nodes, "server-1") { $0.joinToken = agentToken }
+            let role = await self.refusal(nodes, "server-1") { $0.joinToken = Secret(agentToken) }
             #expect(role.contains("role"))
             let garbled = await self.refusal(nodes, "server-1") { $0.joinToken = "serai-server-1.xyz" }
             #expect(garbled.contains("token"))
@@ -102,7 +102,7 @@ import Units
             #expect(none.contains("join token"))
             let expired = try JoinToken(role: .agent, secret: .generate(), now: UnixSeconds(1_000_000), lifetime: 60)
                 .text
-            let late = await self.refusal(nodes, "agent-1") { $0.joinToken = expired }
+            let late = await self.refusal(nodes, "agent-1") { $0.joinToken = Secret(expired) }
             #expect(late.contains("expired"))
         }
     }
@@ -143,7 +143,7 @@ import Units
         try await TestNodes.with(expect: 1) { nodes in
             try await nodes.start("server-1")
             let foreign = try JoinToken(role: .agent, secret: .generate()).text
-            try await nodes.start("agent-1") { $0.joinToken = foreign }
+            try await nodes.start("agent-1") { $0.joinToken = Secret(foreign) }
             // No server of that cluster exists, and the agent never sends its token to a server of another one.
             let answer = try await nodes.get("agent-1", "/v1/kv/a")
             #expect(answer.status == 500)

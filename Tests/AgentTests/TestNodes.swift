@@ -77,7 +77,7 @@ final class TestNodes: @unchecked Sendable {
         configuration.retryJoin =
             self.expect == 1 && configuration.server
             ? [] : (1...self.expect).map { self.address("server-\($0)") }
-        configuration.joinToken = configuration.server ? self.serverToken : self.agentToken
+        configuration.joinToken = Secret(configuration.server ? self.serverToken : self.agentToken)
         configuration.replica.raft.heartbeatInterval = .milliseconds(50)
         // Several servers keep the times of production. With shorter ones, a busy machine would depose their leader.
         if self.expect == 1 {

@@ -38,6 +38,15 @@ func rules(_ assertions: String...) -> AdmissionRules {
         #expect(both.refusal(of: identity, as: "a") == nil)
     }
 
+    /// As in "After a leak".
+    @Test func aFurtherAssertionKeepsOneNameOut() {
+        let both = rules(#"value.name == "${node}""#, #"value.name != "web-7""#)
+        let admitted = ["web-7", "web-8"].filter {
+            both.refusal(of: ProvenIdentity(values: ["name": $0]), as: $0) == nil
+        }
+        #expect(admitted == ["web-8"])
+    }
+
     @Test func aComplaintNamesTheKey() {
         #expect(rules(#"value.name == "${node}""#).complaint == nil)
         #expect(rules("value.name ==").complaint?.hasPrefix("claim_assertions: `value.name ==` is invalid") == true)

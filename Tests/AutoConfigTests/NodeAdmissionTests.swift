@@ -1,4 +1,5 @@
 import AccessPolicy
+import Admission
 import AutoConfig
 import Certificates
 import Foundation
@@ -48,13 +49,19 @@ private struct Issuer: IdentityProviders {
             envelope.command.register.checks = [check]
             _ = try registry.apply(envelope, at: registry.appliedIndex.next, term: Term(1))
         }
-        let nodes = KnownNodes(registry, servers: [self.keys[1].nodeID: "server-1"])
+        let ledger = Ledger(registry, servers: [self.keys[1].nodeID: "server-1"])
         let signer = NodeAdmission.Signer(
-            clusterID: ClusterSecret.generate().clusterID, datacenter: "dc1", nodes: { hasLeader ? nodes : nil },
+            clusterID: ClusterSecret.generate().clusterID, datacenter: "dc1",
             sign: { _, node in
                 var response = PeerResponse()
                 response.certificate.clusterID = "signed for \(node.role) \(node.name)"
                 return response
+            },
+            admit: { node, key, proof throws(JoinRefusal) in
+                guard hasLeader else { throw JoinRefusal(status: 503, "this server has no leader") }
+                if case .refuse(let text) = ledger.step(forAgent: node, key: key, with: proof, at: 1) {
+                    throw JoinRefusal(text)
+                }
             })
         let silent = Logger(label: "test") { _ in SwiftLogNoOpLogHandler() }
         return NodeAdmission(rules, signer: signer, identities: Issuer(), audit: nil, logger: silent)
@@ -69,7 +76,7 @@ private struct Issuer: IdentityProviders {
         var request = PeerSignCertificate()
         (request.name, request.nodeID, request.role) = (name, (id ?? self.keys[key].nodeID).rawValue, role)
         request.csrDer = .init((try? self.keys[key].certificateRequest(name: "any")) ?? [])
-        let introduction = Introduction(datacenter: datacenter, jwt: jwt ?? "for:\(name.lowercased())")
+        let introduction = Introduction(datacenter: datacenter, jwt: Secret(jwt ?? "for:\(name.lowercased())"))
         let response = await admission.answer(request, introduction, from: address)
         return response.error.isEmpty ? response.certificate.clusterID : response.error
     }

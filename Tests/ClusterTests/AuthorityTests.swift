@@ -87,8 +87,8 @@ import Units
         nameless.register.node.id = ""
         skipping.register.skipNodeUpdate = true
         for command in [nameless, skipping] { #expect(!Server.mayWrite(command, self.agent, in: registry)) }
-        // The agent may still request the name.
-        #expect(Server.mayWrite(own.command, self.agent, in: registry))
+        // Without the check of its agent, the other node would leave its services to this one.
+        #expect(!Server.mayWrite(own.command, self.agent, in: registry))
         // The agent gets the name when the other machine's agent is gone. Before that, such a batch would only remove.
         var mixed = LogCommand()
         mixed.batch.commands = [service, own.command]
@@ -99,6 +99,8 @@ import Units
             lease.command.register.checks = [check]
             _ = try registry.apply(lease, at: registry.appliedIndex.next, term: Term(1))
             #expect(Server.mayWrite(mixed, self.agent, in: registry) == isAllowed)
+            // The agent may always request the name.
+            #expect(Server.mayWrite(own.command, self.agent, in: registry))
         }
         _ = try registry.apply(own, at: registry.appliedIndex.next, term: Term(1))
         for command in [node, service, check, batch, nameless, skipping] {

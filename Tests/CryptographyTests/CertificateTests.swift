@@ -97,6 +97,26 @@ private func certificate(
         }
     }
 
+    @Test(arguments: ["-sha256", "-sha384", "-sha512"]) func aSignatureByPSSIsCheckedOrRefusedWithItsCause(
+        digest: String
+    ) throws {
+        let key = try Program.run("genpkey", "-algorithm", "RSA", "-pkeyopt", "rsa_keygen_bits:2048")
+        func signed(salt: String) throws -> [UInt8] {
+            let text = try Program.run(
+                "req", "-x509", "-new", "-key", "key", "-subj", "/CN=root", digest, "-sigopt", "rsa_padding_mode:pss",
+                "-sigopt", "rsa_pss_saltlen:\(salt)", files: ["key": Array(key.utf8)])
+            return try PEM(text).bytes
+        }
+        var der = try signed(salt: "digest")
+        let read = try Certificate(der: der)
+        #expect(read.isSigned(by: read.publicKey))
+        der[der.count - 1] ^= 1
+        #expect(try !Certificate(der: der).isSigned(by: read.publicKey))
+        let long = try signed(salt: "max")
+        let error = #expect(throws: CryptographyError.self) { try Certificate(der: long) }
+        #expect(error.map { "\($0)" }?.contains("RSA-PSS") == true)
+    }
+
     /// UTCTime ends in 2049, and 2100 is not a leap year.
     @Test func timesKeepTheirSecond() throws {
         for time: Int64 in [

@@ -22,7 +22,8 @@ struct MismatchRulesTests {
         var ward = Ward()
         ward.kill("s3")
         for other in ["s1", "s2"] { ward.cut(other, "s3", CallFailure("not trusted", mismatch: .oldKey)) }
-        #expect(ward.report.findings.map(\.command) == ["serai cluster token -role server"])
+        let command = "ssh 10.0.0.1 sudo serai cluster token -role server -key /data/cluster.key"
+        #expect(ward.report.findings.map(\.command) == [command])
     }
 
     @Test(arguments: [true, false])

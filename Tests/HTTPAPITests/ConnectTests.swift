@@ -114,7 +114,10 @@ import Testing
     @Test(arguments: [
         (#"{"Provider":"aws-pca"}"#, "Provider: \"aws-pca\" is not offered"),
         (#"{"Provider":"vault"}"#, "Address: must be the URL of Vault"),
-        (#"{"Provider":"vault","Config":{"Token":"hidden"}}"#, "Token: 'hidden' means the stored one"),
+        (
+            #"{"Provider":"vault","Config":{"Address":"https://v","RootPKIPath":"r","Token":"hidden"}}"#,
+            "Token: 'hidden' means the stored one"
+        ),
         (#"{"Provider":"consul","Config":{"LeafCertTTL":"59m"}}"#, "LeafCertTTL: must be at least 1h"),
         (#"{"Provider":"consul","Config":{"LeafCertTTL":"x"}}"#, "Request decode failed: time: invalid duration \"x\""),
         (#"{"Provider":"consul","Config":{"PrivateKeyType":"rsa"}}"#, "PrivateKeyType: only \"ec\""),

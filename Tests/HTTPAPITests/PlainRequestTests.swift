@@ -19,7 +19,7 @@ import Testing
         "\r\n", "\n", "\r", " ", "\t", ":", "#", "?", "0", "-", "+", ",", "\0", "\u{7F}", "é", "close",
         "Content-Length: 1\r\n",
         "Transfer-Encoding: chunked\r\n", "Connection: close\r\n", "Connection: upgrade\r\n", "Upgrade: h2c\r\n",
-        "Proxy-Connection: close\r\n", "Expect: 100-continue\r\n", "Trailer: a\r\n",
+        "Proxy-Connection: close\r\n", "Connection: keep-alive\r\n", "Expect: 100-continue\r\n", "Trailer: a\r\n",
     ]
 
     private func parsed(_ bytes: ByteBuffer) throws -> [HTTPServerRequestPart] {
@@ -65,6 +65,13 @@ import Testing
             for changed in changes where try self.compare(Array(changed)) { plain += 1 }
         }
         #expect(plain > 500)
+    }
+
+    @Test func severalChangesAtOnceAreReadAlikeOrLeftToTheParser() throws {
+        var plain = 0
+        for bytes in Mutations(of: Self.usual.map { Array(($0 + Self.next).utf8) }, words: Self.pieces, count: 5000)
+        where try self.compare(bytes) { plain += 1 }
+        #expect(plain > 200)
     }
 
     @Test func headersBeyondTheLimitAreLeftToTheParser() throws {

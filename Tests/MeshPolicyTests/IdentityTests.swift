@@ -8,6 +8,17 @@ struct IdentityTests {
         #expect(ServiceIdentity(uri: identity.uri) == identity)
     }
 
+    @Test(arguments: [
+        ("my web", ["my%20web", "my web"]), ("wü", ["w%C3%BC"]), ("vaul%74", ["vaul%2574"]), ("a/b?", ["a%2Fb%3F"]),
+        ("a:b@c+d", ["a:b@c+d"]),
+    ])
+    func aNameIsEncodedAndTheOldSpellingStillCounts(name: String, spellings: [String]) {
+        let identity = ServiceIdentity(trustDomain: "a", datacenter: "d", service: name)
+        #expect(identity.uris == spellings.map { "spiffe://a/ns/default/dc/d/svc/" + $0 })
+        #expect(identity.uris.allSatisfy { ServiceIdentity(uri: $0) == identity })
+        #expect(ServiceIdentity(uri: "spiffe://a/ns/default/dc/d/svc/vaul%74") == nil)
+    }
+
     @Test(
         arguments: [
             "", "spiffe://", "https://a/ns/default/dc/dc1/svc/web", "spiffe://a/ns/default/dc/dc1/svc/",

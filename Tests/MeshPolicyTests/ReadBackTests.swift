@@ -14,7 +14,7 @@ struct ReadBackTests {
     }
 
     @Test(arguments: ConfigEntry.Kind.allCases) func everyFieldComesBackAsItWasWritten(kind: ConfigEntry.Kind) throws {
-        var maker = RandomEntries(kind: kind)
+        var maker = RandomFields(kind: kind)
         for seed in UInt64(1)...150 {
             let (written, expected) = maker.entry(seed: seed)
             let entry = try ConfigEntry(unvalidated: written)
@@ -27,7 +27,7 @@ struct ReadBackTests {
             let body = try HCLDocument.parse(entry.document.body, syntax: .json, file: "document")
             try #require(try ConfigEntry(unvalidated: body).body == entry.body, "seed \(seed)")
         }
-        let paths = Set(kind.fieldPaths).subtracting(RandomEntries.fixed)
+        let paths = Set(kind.fieldPaths).subtracting(RandomFields.fixed)
         #expect(paths.subtracting(maker.empty).isEmpty && paths.subtracting(maker.filled).isEmpty)
     }
 
@@ -116,7 +116,7 @@ struct ReadBackTests {
 }
 
 /// Makes entries that have the structure of their kind. Their values need not be valid.
-private struct RandomEntries {
+struct RandomFields {
     /// What is written, and what the API must show for it.
     typealias Pair = (written: HCLValue, shown: HCLValue)
 

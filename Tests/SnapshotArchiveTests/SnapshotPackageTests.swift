@@ -1,9 +1,11 @@
 import ClusterAPI
 import Foundation
+import Gzip
 import NIOCore
 import Processes
 import SnapshotArchive
 import Synchronization
+import TestSupport
 import Testing
 
 private final class Pieces: Sendable {
@@ -61,6 +63,29 @@ struct SnapshotPackageTests {
             let bytes = Array(text.utf8)
             #expect(try await all(SnapshotPackage.unpacked(Pieces(bytes, of: 4).stream)) == bytes)
         }
+    }
+
+    /// The damage lies below gzip, whose checksum would catch it first.
+    @Test func aDamagedTarGivesItsStateOrAnError() async throws {
+        let state = Self.bytes(700)
+        let inflater = try #require(GzipReader())
+        inflater.feed(
+            try await all(SnapshotPackage.packed(Pieces(state, of: 1000).stream, size: 700, index: 1, term: 1)))
+        var tar: [UInt8] = []
+        while let piece = try inflater.next() { tar += piece }
+        var whole = 0
+        for bytes in Mutations(of: [tar], words: ["77777777777", "state.bin", "ustar", "SHA256SUMS"], count: 1000) {
+            let packed = Array(try #require(GzipWriter()).write(bytes, isLast: true).readableBytesView)
+            do {
+                let unpacker = Unpacker(Pieces(packed, of: 100).stream)
+                let found = try await all { try await unpacker.next() }
+                // An archive may lack its checksums. The state has a hash of its own.
+                guard await unpacker.description != nil else { continue }
+                #expect(found == state)
+                whole += 1
+            } catch is ClusterError {}
+        }
+        #expect(whole > 10)
     }
 
     @Test func whatIsDamagedOrSomethingElseIsRefused() async throws {

@@ -1,6 +1,6 @@
 import LocalAgent
+import TestSupport
 import Testing
-import Units
 import Xds
 
 @Suite("Envoy's report of its metrics")
@@ -45,11 +45,13 @@ struct MetricsMessageTests {
     @Test func brokenBytesAreRefused() {
         #expect(MetricsMessage([]) != nil)
         for length in 1..<10 { #expect(MetricsMessage(Array(self.message.prefix(length))) == nil) }
-        var dice = SplitMix64(seed: 7)
-        for _ in 0..<20_000 {
-            var bytes = self.message
-            for _ in 0...dice.below(4) { bytes[dice.below(bytes.count)] = UInt8(dice.below(256)) }
-            _ = MetricsMessage(Array(bytes.prefix(dice.below(bytes.count + 1))))
+        let extremes = [-1, 1e300, .infinity, 1.8e19].flatMap { value in
+            self.family("cluster.api.upstream_rq_5xx", value)
+                + self.family("cluster.outside~a.membership_total", value, type: 1)
+                + self.family("cluster.upstream_cx_total", value)
+                + self.family("cluster.outside~a.membership_change", value)
         }
+        let mutations = Mutations(of: [self.message, extremes], words: ["cluster.", "outside~", "."], count: 20_000)
+        #expect(mutations.count { MetricsMessage($0) != nil } > 500)
     }
 }

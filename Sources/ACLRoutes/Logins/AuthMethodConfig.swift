@@ -9,8 +9,8 @@ extension AuthMethod {
     private var guarded: [String: String] {
         [
             "host": self.settings.host, "jwksurl": self.settings.keysURL,
-            "oidcclientsecret": self.settings.clientSecret,
-            "oidcdiscoveryurl": self.settings.discoveryURL, "serviceaccountjwt": self.settings.reviewerToken,
+            "oidcclientsecret": self.settings.clientSecret.exposed,
+            "oidcdiscoveryurl": self.settings.discoveryURL, "serviceaccountjwt": self.settings.reviewerToken.exposed,
         ]
     }
 
@@ -87,12 +87,12 @@ extension AuthMethodSettings {
         self.claims = try fields.stringMap("ClaimMappings")
         self.listClaims = try fields.stringMap("ListClaimMappings")
         self.clientID = try fields.string("OIDCClientID")
-        self.clientSecret = try fields.string("OIDCClientSecret")
+        self.clientSecret = Secret(try fields.string("OIDCClientSecret"))
         self.redirectURLs = try fields.oneOrMore("AllowedRedirectURIs")
         self.scopes = try fields.oneOrMore("OIDCScopes")
         self.classes = try fields.oneOrMore("OIDCACRValues")
         self.host = try fields.string("Host")
-        self.reviewerToken = try fields.string("ServiceAccountJWT")
+        self.reviewerToken = Secret(try fields.string("ServiceAccountJWT"))
         let (keys, discovery) = (try fields.string("JWKSCACert"), try fields.string("OIDCDiscoveryCACert"))
         if !keys.isEmpty, self.keysURL.isEmpty {
             throw JSONError("'JWKSCACert' should not be set unless 'JWKSURL' is set")
@@ -112,8 +112,8 @@ extension AuthMethodSettings {
             }
         let texts = [
             (authority, self.authorities), ("BoundIssuer", self.issuer), ("Host", self.host), ("JWKSURL", self.keysURL),
-            ("OIDCClientID", self.clientID), ("OIDCClientSecret", self.clientSecret),
-            ("OIDCDiscoveryURL", self.discoveryURL), ("ServiceAccountJWT", self.reviewerToken),
+            ("OIDCClientID", self.clientID), ("OIDCClientSecret", self.clientSecret.exposed),
+            ("OIDCDiscoveryURL", self.discoveryURL), ("ServiceAccountJWT", self.reviewerToken.exposed),
         ]
         let lists = [
             ("AllowedRedirectURIs", self.redirectURLs), ("BoundAudiences", self.audiences),

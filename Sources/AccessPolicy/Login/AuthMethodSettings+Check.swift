@@ -53,7 +53,7 @@ extension AuthMethodSettings {
 
     private func checkKubernetes() throws(AccessRecordError) {
         for (field, value) in [
-            ("Host", self.host), ("CACert", self.authorities), ("ServiceAccountJWT", self.reviewerToken),
+            ("Host", self.host), ("CACert", self.authorities), ("ServiceAccountJWT", self.reviewerToken.exposed),
         ] where value.isEmpty {
             throw AccessRecordError("Config.\(field) is required")
         }

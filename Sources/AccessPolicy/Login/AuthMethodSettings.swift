@@ -1,3 +1,5 @@
+import Units
+
 /// Where an auth method gets its knowledge of people and programs from (see Consul's API documentation, "ACL Auth
 /// Methods"). The secrets are in clear text here; whoever stores the settings seals them first.
 public struct AuthMethodSettings: Sendable, Equatable, Codable {
@@ -31,7 +33,7 @@ public struct AuthMethodSettings: Sendable, Equatable, Codable {
     // MARK: - OIDC
 
     public var clientID = ""
-    public var clientSecret = ""
+    @EncodedSecret public var clientSecret: Secret = ""
     public var redirectURLs: [String] = []
     public var scopes: [String] = []
     /// Requested classes of authentication (`acr_values`).
@@ -42,7 +44,7 @@ public struct AuthMethodSettings: Sendable, Equatable, Codable {
     /// The URL of its API.
     public var host = ""
     /// The service account that may review tokens.
-    public var reviewerToken = ""
+    @EncodedSecret public var reviewerToken: Secret = ""
 
     public init() {}
 }

@@ -42,6 +42,7 @@ struct AgentFiles: Sendable {
         do {
             let token = try settings.joinToken.flatMap { try Self.read($0) }
             var credentials: NodeCredentials? = try Self.credentials(settings, logger)
+            try Self.giveUpIDWithoutKey(in: directory, logger)
             let key = try NodeKey.loadOrCreate(in: directory)
             let heard: (generation: Generation?, damage: String?)? = try credentials.map {
                 try GenerationFiles(in: directory).readNewest(of: $0.identity.clusterID)
@@ -66,7 +67,9 @@ struct AgentFiles: Sendable {
                 }
             }
             var nodeID: NodeID = try Self.nodeID(in: directory, certified: credentials?.identity.nodeID, logger)
-            if credentials == nil, let text = settings.joinToken { _ = try JoinToken.parse(text, expecting: .agent) }
+            if credentials == nil, let text = settings.joinToken {
+                _ = try JoinToken.parse(secret: text, expecting: .agent)
+            }
             if credentials == nil, settings.introduction != nil, nodeID != key.nodeID {
                 nodeID = key.nodeID
                 try Self.replace("\(directory)/node-id", by: "\(nodeID.uuid)\n", files)
@@ -110,10 +113,21 @@ struct AgentFiles: Sendable {
         return nil
     }
 
+    /// The servers give an id to no other key. This runs before a new key is made, so that a crash can't bring the two together.
+    private static func giveUpIDWithoutKey(in directory: String, _ logger: Logger) throws {
+        let (path, files): (String, PosixFileSystem) = ("\(directory)/node-id", PosixFileSystem())
+        guard try files.size("\(directory)/\(NodeKey.fileName)") == nil, try files.size(path) != nil else { return }
+        try SecretFile.setAside(path)
+        try files.syncDirectory(directory)
+        logger.warning(
+            "\(path) is of no use without its \(NodeKey.fileName): this agent joins with a new id, and gets its name when that is free"
+        )
+    }
+
     /// Nil for an expired token. That matters only if the node still has to join.
-    private static func read(_ text: String) throws(CertificatesError) -> JoinToken? {
+    private static func read(_ text: Secret) throws(CertificatesError) -> JoinToken? {
         do throws(CertificatesError) {
-            return try JoinToken.parse(text, expecting: .agent)
+            return try JoinToken.parse(secret: text, expecting: .agent)
         } catch .tokenExpired {
             return nil
         }

@@ -73,7 +73,7 @@ extension AgentLink {
         let settings: AgentLinkSettings = try await self.latestSettings()
         guard settings.joinToken != nil || settings.introduction != nil else {
             throw TransportError.joinRefused(
-                settings.joinTokenFile.map { "join_token_file \($0) does not exist" }
+                settings.joinTokenFile.map { "join_token_file \(Secret.shown(path: $0)) does not exist" }
                     ?? "there is no join token: set join_token_file, and restart this agent")
         }
         let places = await ResolvedAddresses.of(self.state.withLock { $0.core.candidates.addresses })

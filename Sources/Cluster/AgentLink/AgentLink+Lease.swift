@@ -152,7 +152,7 @@ extension AgentLink {
     /// Updates the list of servers and renews the certificate. That may be slow, so the lease does not wait for it. Runs until
     /// cancelled.
     func maintain(_ wire: Wire) async {
-        var wanted: ServedNames?
+        var (wanted, wasInCatalog): (ServedNames?, Bool) = (nil, false)
         for await (server, learnsServers) in self.maintenanceRequests.stream {
             if learnsServers { await self.learnServers(wire, from: server) }
             let credentials: NodeCredentials = wire.security.credentials
@@ -162,7 +162,10 @@ extension AgentLink {
                     of: credentials.identity, datacenter: self.settings.datacenter, wishes: self.settings.servedNames)
             wanted = names
             let isDue: Bool = self.state.withLock {
-                $0.trust.attemptIsDue(credentials, at: SystemClock.now())
+                // The names and addresses of the node that this one replaces are free now.
+                if $0.core.isInCatalog, !wasInCatalog { $0.renewalTimes = RenewalTimes() }
+                wasInCatalog = $0.core.isInCatalog
+                return $0.trust.attemptIsDue(credentials, at: SystemClock.now())
                     || $0.renewalTimes.attemptIsDue(credentials, names: names, now: .now())
             }
             if isDue { await self.renew(wire, at: server) }

@@ -20,11 +20,11 @@ public struct AgentLinkSettings: Sendable {
     /// The time after which an agent ends if it has found no server since its start. Nil for no limit.
     public var joinTime: Nanoseconds?
     /// An agent's join token. Nil when the agent already has a certificate.
-    public var joinToken: String?
+    public var joinToken: Secret?
     /// The file from which the token was read. It is part of the error if the file was missing.
     public var joinTokenFile: String?
     /// Reads the join token again, for each attempt to join. It may block.
-    public var readJoinToken: (@Sendable () throws -> String?)?
+    public var readJoinToken: (@Sendable () throws -> Secret?)?
     /// Returns the JWT that replaces the join token. It is called for each attempt to get the first certificate.
     public var introduction: (@Sendable () async throws -> JoinProof)?
     /// Returns the id of the cluster whose CA goes with the JWT, or nil if that is unknown. It may block.
@@ -54,12 +54,12 @@ public struct AgentLinkSettings: Sendable {
     func proof() async throws -> JoinProof {
         if let introduction { return try await introduction() }
         guard let joinToken else { throw TransportError.joinRefused(self.tokenLack) }
-        return try JoinProof(token: joinToken)
+        return try JoinProof(token: joinToken.exposed)
     }
 
     var tokenLack: String {
         "no certificate yet, and "
-            + (self.joinTokenFile.map { "join_token_file \($0) does not exist" }
+            + (self.joinTokenFile.map { "join_token_file \(Secret.shown(path: $0)) does not exist" }
                 ?? "no join token: set join_token_file (`serai cluster token` creates a token)")
     }
 }

@@ -11,7 +11,7 @@ enum FirstKey {
 
     /// Nil without a token, and for one that is faulty or has expired.
     static func token(_ settings: ServerSettings) -> JoinToken? {
-        settings.joinToken.flatMap { try? JoinToken.parse($0, expecting: .server) }
+        settings.joinToken.flatMap { try? JoinToken.parse(secret: $0, expecting: .server) }
     }
 
     /// Frees the data directory from a cluster that this server has never been a member of. Nothing is deleted: the key may be

@@ -6,7 +6,7 @@ import Storage
 import Units
 
 extension OpenedLog {
-    /// The shut-outs in the entries after the snapshot. A server applies these entries only when it has found a leader, but it
+    /// The shut-outs and the bindings of keys in the entries after the snapshot. A server applies these entries only when it has found a leader, but it
     /// must refuse the nodes from its start on. Blocks.
     func unappliedShutOuts() throws(StorageError) -> Ledger {
         let restored = self.recovery.restored
@@ -19,7 +19,7 @@ extension OpenedLog {
                 try storage.entries(from: next, to: restored.lastIndex, maxBytes: 1 << 20)
             }
             guard let last = page.last else { break }
-            commands += page.flatMap(Self.shutOuts)
+            commands += page.flatMap(Self.records)
             next = last.index.next
         }
         var registry = Registry()
@@ -32,15 +32,19 @@ extension OpenedLog {
         return Ledger(registry)
     }
 
-    /// Decodes only the few entries that contain the name of the kind.
-    private static func shutOuts(in entry: Entry) -> [LogCommand] {
+    /// Decodes only the few entries that contain the name of such a record.
+    private static func records(in entry: Entry) -> [LogCommand] {
         guard case .command(let bytes) = entry.payload else { return [] }
-        let (kind, first) = (Array(ShutOut.kind.utf8), UInt8(ascii: "s"))
-        guard bytes.indices.contains(where: { bytes[$0] == first && bytes[$0...].starts(with: kind) }),
+        func has(_ word: String) -> Bool {
+            let first: UInt8? = word.utf8.first
+            return bytes.indices.contains { bytes[$0] == first && bytes[$0...].starts(with: word.utf8) }
+        }
+        guard has(ShutOut.kind) || has(Registry.bindingPrefix) && has(Registry.joinKind),
             let envelope = try? bytes.withUnsafeBytes({ try LogEnvelope(wire: $0) })
         else { return [] }
-        return envelope.command.batch.commands.filter { command in
-            if case .documentPut(let put)? = command.kind { put.kind == ShutOut.kind } else { false }
+        return ([envelope.command] + envelope.command.batch.commands).filter { command in
+            guard case .documentPut(let put)? = command.kind else { return false }
+            return put.kind == ShutOut.kind || put.kind == Registry.joinKind
         }
     }
 }

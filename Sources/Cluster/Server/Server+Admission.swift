@@ -30,14 +30,26 @@ extension Server: JoinTokenIssuer {
     func admit(_ request: PeerSignCertificate, from address: String) async -> PeerResponse {
         let signed = self.sign(request, for: nil)
         guard signed.error.isEmpty else { return signed }
-        guard let token = try? JoinToken.decode(request.token) else { return .failure(403, "malformed join token") }
-        let id = NodeID(request.nodeID)
-        if self.currentConfiguration.contains(id) {
-            return .failure(403, "a server has this node's id: use an empty data directory")
-        }
-        let key = NodeKey.nodeID(inRequest: Array(request.csrDer))
-        let node = Newcomer(name: request.name, id: id, role: .agent, key: key)
-        return await self.refusal(of: node, with: JoinTerms(token), from: address) ?? signed
+        guard let token = try? JoinToken.decode(request.token), let key = KeyHash(inRequest: Array(request.csrDer)),
+            let agent = try? NodeIdentity(
+                clusterID: self.clusterID, role: .agent, name: request.name, nodeID: NodeID(request.nodeID))
+        else { return .failure(403, "malformed join token") }
+        let terms: JoinTerms = JoinTerms(token)
+        return await self.refusal(of: agent.name, with: terms, from: address) { () throws(JoinRefusal) in
+            try await self.gate.admit(agent: agent, key: key, with: .token(terms))
+        } ?? signed
+    }
+
+    package var gate: Gate {
+        let servers: [(NodeID, String)] = self.currentConfiguration.allMembers.map { ($0.id, $0.name) }
+        return Gate(self, servers: Dictionary(servers) { $1 }, logger: self.logger)
+    }
+
+    /// Answers a node that has a certificate. A client agent gets the next one only for the same key.
+    func renewCertificate(_ request: PeerSignCertificate, of peer: NodeIdentity) -> PeerResponse {
+        let ledger: Ledger = Ledger(self.loop.published.withLock { $0.registry })
+        let refusal: String? = KeyHash(inRequest: Array(request.csrDer)).flatMap { ledger.refusal(of: $0, for: peer) }
+        return refusal.map { .failure(403, $0) } ?? self.sign(request, for: peer)
     }
 
     /// Nil if a new server may be added. It has proved that it has the cluster's key, so its word about its token counts. One
@@ -46,24 +58,29 @@ extension Server: JoinTokenIssuer {
         if join.tokenTerms.isEmpty { return nil }
         guard let terms = JoinTerms(bytes: Array(join.tokenTerms)) else { return .failure(400, "malformed join token") }
         let node = Newcomer(name: join.member.name, id: NodeID(join.member.id), role: .server)
-        return await self.refusal(of: node, with: terms, from: (try? PeerAddress(join.member.address))?.host ?? "")
+        let address: String = (try? PeerAddress(join.member.address))?.host ?? ""
+        return await self.refusal(of: node.name, with: terms, from: address) { () throws(JoinRefusal) in
+            try await self.gate.admit(server: node, with: terms)
+        }
     }
 
-    private func refusal(of node: Newcomer, with terms: JoinTerms, from address: String) async -> PeerResponse? {
+    private func refusal(
+        of name: String, with terms: JoinTerms, from address: String, admit: () async throws(JoinRefusal) -> Void
+    ) async -> PeerResponse? {
         let audit = self.handlers.withLock { $0.audit }
-        var event = AuditEvent(.rpc, .done, action: "join", resource: node.name)
+        var event = AuditEvent(.rpc, .done, action: "join", resource: name)
         (event.accessor, event.address) = (terms.id, address)
         do throws(JoinRefusal) {
-            try await Gate(self).admit(node, with: .token(terms))
+            try await admit()
         } catch {
             guard error.status == 403 else { return .failure(error.status, error.text) }
-            let isNews = self.refusedJoins.isNew("\(terms.id) \(node.name)", of: address)
+            let isNews = self.refusedJoins.isNew("\(terms.id) \(name)", of: address)
             // The file counts equal events in one line, and the sender chooses the name.
-            (event.outcome, event.resource) = (.refused, isNews ? node.name : "")
+            (event.outcome, event.resource) = (.refused, isNews ? name : "")
             audit?.write(event)
             self.logger.log(
                 level: isNews ? .warning : .debug, "refused a node with a join token",
-                metadata: ["name": "\(node.name)", "address": "\(address)", "reason": "\(error.text)"])
+                metadata: ["name": "\(name)", "address": "\(address)", "reason": "\(error.text)"])
             return .failure(error.status, error.text)
         }
         return await audit?.record(beforeAnswering: event).map {
@@ -77,11 +94,34 @@ extension Server: JoinTokenIssuer {
         let me = Newcomer(name: self.identity.nodeName, id: self.nodeID, role: .server)
         while (try? await Task.sleep(nanoseconds: 100_000_000)) != nil {
             guard self.currentView != nil, self.currentConfiguration.contains(self.nodeID),
-                (try? await Gate(self).record(me, with: terms)) != nil
+                (try? await self.gate.record(me, with: terms)) != nil
             else { continue }
             let directory = self.settings.dataDirectory
             try? await self.files.run { try FirstKey.forgetTerms(in: directory) }
             return
+        }
+    }
+
+    /// Binds the client agents that an older version has admitted to the keys that they connect with. Runs until cancelled.
+    func bindConnectedAgents() async {
+        var checked: UInt64 = 0
+        while (try? await EverySecond.shared.next()) != nil {
+            guard let listener = self.life.withLock({ $0.listener }), case let count = listener.greetingCount,
+                count != checked, let registry = self.currentView?.registry, registry.hasDocuments
+            else { continue }
+            let ledger: Ledger = Ledger(registry)
+            let unbound: [NodeBinding] = listener.peers.compactMap { peer in
+                let node: NodeIdentity = peer.remote.identity
+                guard node.role == .agent, let key = peer.nodeKey, !ledger.isBound(node.nodeID) else { return nil }
+                return NodeBinding(id: node.nodeID, name: node.name, key: key)
+            }
+            if unbound.isEmpty {
+                checked = count
+            } else {
+                // After a failure, the next round finds the same agents.
+                let command: LogCommand = DocumentStore.creation(of: unbound.prefix(1000).map(\.document))
+                _ = try? await self.propose(command, identity: self.identity.nodeName, timeout: .seconds(10))
+            }
         }
     }
 

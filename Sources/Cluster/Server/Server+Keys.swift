@@ -125,7 +125,9 @@ extension ServerFiles {
     static func newest(
         _ stored: ClusterSecret, _ settings: ServerSettings, recoveredAs id: NodeID?
     ) throws(StartError) -> ClusterSecret {
-        guard let offered = settings.joinToken.flatMap({ try? JoinToken.parse($0, expecting: .server) })?.clusterSecret,
+        guard
+            let offered = settings.joinToken.flatMap({ try? JoinToken.parse(secret: $0, expecting: .server) })?
+                .clusterSecret,
             offered.number > stored.number
         else { return stored }
         if let id, offered.clusterID == stored.clusterID {
@@ -133,8 +135,8 @@ extension ServerFiles {
             throw .key(
                 "this server was recovered, but other servers have replaced the key without it. With that key it would stop them, "
                     + "and their writes would be lost. If you want that, copy their cluster.key into \(directory). To keep their "
-                    + "writes, give up the recovery, and start again:\n  \(Self.putLogAside(of: id, in: directory)) && rm -f "
-                    + Words.quoted("\(directory)/\(GenerationFiles.File.newest.rawValue)"))
+                    + "writes, give up the recovery, and start again:\n  \(Self.putLogAside(of: id, in: directory)) && "
+                    + Shell.line("rm -f \(path: "\(directory)/\(GenerationFiles.File.newest.rawValue)")"))
         }
         let secret = stored.merged(with: offered)
         do throws(CertificatesError) {
@@ -149,9 +151,7 @@ extension ServerFiles {
     static func refuseRetired(_ secret: ClusterSecret, from source: String, _ settings: ServerSettings)
         throws(StartError)
     {
-        guard let last = try? NodeCredentials.load(from: settings.dataDirectory), last.isNewer(than: secret) else {
-            return
-        }
+        guard NodeCredentials.areNewer(in: settings.dataDirectory, than: secret) else { return }
         throw .key(
             "\(source) has a key of the cluster that was replaced. Put the newest cluster.key into \(settings.dataDirectory), from "
                 + "another server or from your safe copy. Or make a token on another server, and put it into the join_token_file of "

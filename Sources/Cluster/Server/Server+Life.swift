@@ -60,6 +60,12 @@ extension Server {
                     let code: RefusalCode = ledger?.shutOut(identity.nodeID) == nil ? .removed : .shutOut
                     return ledger?.refusal(ofNode: identity.name, id: identity.nodeID).map { NodeRefusal(code, $0) }
                 },
+                keyRefusal: { [unapplied = files.unappliedShutOuts] identity, key in
+                    loop.published.withLock { published in
+                        Ledger(published.registry).refusal(of: key, for: identity)
+                            ?? (published.isReady ? nil : unapplied?.refusal(of: key, for: identity))
+                    }
+                },
                 clusterLevel: { loop.published.withLock { $0.registry.featureLevel } })
             let peers = PeerDirectory()
             let cluster = files.credentials.identity.clusterID
@@ -132,6 +138,7 @@ extension Server {
         self.keep(Task { await self.lookAfterServers() })
         self.keep(Task { await self.recordOwnToken() })
         self.keep(Task { await self.obeyAdmissionRecords() })
+        self.keep(Task { await self.bindConnectedAgents() })
         self.keep(Task { await PeerSearch(self).run() })
         self.keep(Task { [stored = files.generations.newest] in await self.followGenerations(stored: stored) })
         self.keep(Task { await self.callFormerServers() })

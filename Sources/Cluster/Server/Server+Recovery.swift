@@ -71,7 +71,7 @@ extension Server {
             self.logger.error(
                 """
                 this server is from before \(successor), and serves nothing any more. To join as a new server, run: \
-                serai operator raft rejoin -data-dir \(self.settings.dataDirectory)
+                \(Shell.line("serai operator raft rejoin -data-dir \(path: self.settings.dataDirectory)"))
                 """)
         }
     }

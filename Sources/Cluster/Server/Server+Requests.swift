@@ -123,7 +123,8 @@ extension Server {
         WriterStanding(of: envelope, forwardedBy: server.name, id: server.nodeID)
     }
 
-    /// Nil for the usual registrations, which the registry checks by itself. The leader then need not apply them twice.
+    /// Nil for the usual registrations, so that the leader need not apply them twice. The agent's server has checked them, and
+    /// without access control a race gives nobody more than the HTTP API does.
     private static func agentWithoutToken(_ command: LogCommand) -> WriteAuthor? {
         OwnNodeRule.onlyClaimsName(command) ? nil : .agentWithoutToken
     }
@@ -150,6 +151,7 @@ extension Server {
         case .register(let register) where register.hasLease: false
         case .register(let register):
             register.node.name == peer.name && (register.node.id.isEmpty || register.node.id == peer.nodeID.uuid)
+                && OwnNodeRule.isPlain(address: register.node.address)
                 && register.checks.allSatisfy { $0.node.isEmpty || $0.node == peer.name }
         case .deregister(let deregister): deregister.node == peer.name
         case .batch(let batch): batch.commands.allSatisfy { Self.concernsOwnNode($0, of: peer) }
@@ -171,7 +173,7 @@ extension Server {
         case .status: await self.answerStatus()
         // Before its first leader, a server may not know yet that the node is shut out.
         case .signCertificate where self.currentView == nil: .failure(503, "this server has no leader")
-        case .signCertificate(let request): self.sign(request, for: peer)
+        case .signCertificate(let request): self.renewCertificate(request, of: peer)
         case .keys(let keys):
             peer.role == .server
                 ? await self.keyRotation.answer(keys, from: peer.nodeID)

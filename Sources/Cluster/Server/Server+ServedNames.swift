@@ -1,4 +1,5 @@
 import Certificates
+import ClusterAPI
 import Registry
 import Transport
 import Units
@@ -16,8 +17,8 @@ extension Server {
         let (own, reserved) = (identity.name.lowercased(), self.settings.reservedNames)
         var addresses = Set(servers.compactMap { (try? PeerAddress($0.address))?.host }.compactMap { IPAddress($0) })
         addresses.formUnion(reserved.addresses.map(\.unmapped))
-        // An agent replaces the node of its name if that has failed, or has no agent.
-        let replaces = registry.check(Registry.agentCheckID, onNode: own)?.status ?? .critical == .critical
+        // A failed agent may return. Its successor asks again when the catalog has given it the name.
+        let replaces: Bool = NameHolder(of: own, askedBy: identity.nodeID, in: registry) == .consulAgent
         func isOther(_ node: Node) -> Bool {
             node.id != identity.nodeID.uuid && !(replaces && node.name.lowercased() == own)
         }

@@ -175,7 +175,7 @@ struct ServerFiles: Sendable {
     /// A line for a shell.
     static func putLogAside(of id: NodeID, in dataDirectory: String) -> String {
         let folder: String = Self.logDirectory(dataDirectory)
-        return "mv -T \(Words.quoted(folder)) \(Words.quoted("\(folder).left-\(id)"))"
+        return Shell.line("mv -T \(path: folder) \(path: "\(folder).left-\(id)")")
     }
 
     static func logDirectory(_ dataDirectory: String) -> String { "\(dataDirectory)/raft" }
@@ -186,19 +186,21 @@ struct ServerFiles: Sendable {
         let path = "\(settings.dataDirectory)/\(ClusterSecret.fileName)"
         if let secret = try Self.storedSecret(path) {
             // A token that is no longer needed may have expired. But a token of another cluster is an error to report.
-            if let text = settings.joinToken, let token = try? JoinToken.parse(text, expecting: .server),
+            if let text = settings.joinToken, let token = try? JoinToken.parse(secret: text, expecting: .server),
                 token.clusterID != secret.clusterID
             {
                 throw .otherCluster(directory: secret.clusterID, key: token.clusterID)
             }
             return secret
         }
-        if let offered = settings.joinToken.flatMap({ try? JoinToken.parse($0, expecting: .server) })?.clusterSecret {
+        if let offered = settings.joinToken.flatMap({ try? JoinToken.parse(secret: $0, expecting: .server) })?
+            .clusterSecret
+        {
             try Self.refuseRetired(offered, from: "the join token", settings)
         }
         do throws(CertificatesError) {
             if let text = settings.joinToken {
-                let token = try JoinToken.parse(text, expecting: .server)
+                let token = try JoinToken.parse(secret: text, expecting: .server)
                 guard let secret = token.clusterSecret else {
                     throw .malformedToken("it does not contain the secret of the cluster")
                 }

@@ -33,7 +33,7 @@ public struct ServerSettings: Sendable {
     /// forever.
     public var joinTime: Nanoseconds?
     /// The text of a server's join token. Nil once `cluster.key` exists.
-    public var joinToken: String?
+    public var joinToken: Secret?
     /// The file that should contain the token. Error messages name it if it does not exist.
     public var joinTokenFile: String?
     /// If true, the server takes no write of another node until it has got its `CallerDirectory`.

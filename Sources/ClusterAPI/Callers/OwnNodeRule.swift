@@ -6,21 +6,29 @@ import Units
 package enum OwnNodeRule {
     package static let refusal = "an agent may write only its own node's registrations"
 
-    /// While an agent's name belongs to another machine, the agent can't change or remove that machine's node, services
-    /// or checks. If that machine's agent is gone, a batch that also registers something is allowed, because the
-    /// registration takes over the name.
-    package static func mayUseName(
-        _ name: String, id: NodeID, for command: LogCommand, in registry: @autoclosure () -> Registry
-    ) -> Bool {
-        let parts = Self.parts(of: command)
-        // The registry itself refuses a registration that claims the name of a living node for another id.
-        if parts.allSatisfy({ Self.claimsName($0) }) { return true }
-        let registry = registry()
-        let owner = registry.node(named: name).value?.id ?? ""
-        if owner.isEmpty || owner == id.uuid { return true }
-        let ownerCheck = registry.check(Registry.agentCheckID, onNode: name)
-        return (ownerCheck?.status ?? .critical) == .critical && !parts.allSatisfy { Self.isRemoval($0) }
-            && parts.allSatisfy { Self.isRemoval($0) || Self.claimsName($0) }
+    /// While an agent's name belongs to another node, the agent can't change or remove that node, its services or its checks. A
+    /// registration takes over the name of a failed agent, but never its services.
+    package static func mayUseName(_ name: String, id: NodeID, for command: LogCommand, in registry: Registry) -> Bool {
+        let holder: NameHolder = NameHolder(of: name, askedBy: id, in: registry)
+        let parts: [LogCommand] = Self.parts(of: command)
+        let takesOver: Bool =
+            parts.contains { Self.claimsName($0) } && parts.allSatisfy { Self.isRemoval($0) || Self.claimsName($0) }
+        return switch holder {
+        case .nobody, .asker: true
+        case .byHand: false
+        // The registry refuses these itself, and names the other node.
+        case .livingAgent: parts.allSatisfy { Self.claimsName($0) }
+        case .consulAgent: takesOver || registry.node(named: name).value?.id == ""
+        // The registry leaves the old rows in place if the agent's check is gone, or if it renames a node.
+        case .failedAgent:
+            takesOver && registry.node(withID: id.uuid).value == nil
+                && !parts.contains { $0.deregister.checkID.asciiLowercased == Registry.agentCheckID.asciiLowercased }
+        }
+    }
+
+    /// People and scripts pass a node's address to `ssh`.
+    package static func isPlain(address: String) -> Bool {
+        !address.hasPrefix("-") && address.utf8.allSatisfy { $0 > 0x20 && $0 != 0x7F }
     }
 
     /// The commands of a batch, or the command itself.

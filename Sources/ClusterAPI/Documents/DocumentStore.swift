@@ -122,6 +122,15 @@ public struct DocumentStore: Sendable {
         return command
     }
 
+    /// One command that writes several documents. Those that exist are left as they are.
+    package static func creation(of documents: [Document]) -> LogCommand {
+        var command: LogCommand = LogCommand()
+        command.batch.commands = documents.map {
+            Self.replacing(Document(kind: $0.kind, name: $0.name, body: []), by: $0)
+        }
+        return command
+    }
+
     /// One command that deletes several documents. Those that have changed since are left out.
     package static func deletion(of kind: String, _ documents: [(name: String, modifyIndex: UInt64)]) -> LogCommand {
         var command = LogCommand()

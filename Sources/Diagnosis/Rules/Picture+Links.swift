@@ -1,3 +1,5 @@
+import Units
+
 // The network between nodes that run.
 extension Picture {
     private struct Link {
@@ -43,7 +45,7 @@ extension Picture {
         }
         let firewall: String = "Let each server reach the RPC port of all others. Look at the firewalls of both ends."
         let rules: (Link) -> String = { Words.command("sudo nft list ruleset", on: [$0.to.host, $0.from.host]) }
-        let ping: (Link) -> String = { Words.command("ping -c 20 \(Words.quoted($0.to.host))", on: [$0.from.host]) }
+        let ping: (Link) -> String = { Words.command(Shell.line("ping -c 20 \($0.to.host)"), on: [$0.from.host]) }
         let findings: [Finding?] = [
             Self.finding(
                 "link-down", dead.filter { !$0.worksBack }, "Servers run, but can't reach each other",

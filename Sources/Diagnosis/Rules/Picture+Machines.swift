@@ -1,3 +1,5 @@
+import Units
+
 // The disks, processors and clocks.
 extension Picture {
     var machineFindings: [Finding] {
@@ -21,14 +23,14 @@ extension Picture {
             summary: "\(headline): \(Words.examples(found.map { "on \($0.server.name), \($0.detail)" })).",
             remedy: remedy,
             command: Words.command(
-                command(Words.quoted(first.standing?.folder ?? ".")), on: found.map(\.server.host)))
+                command(first.standing?.folder ?? "."), on: found.map(\.server.host)))
     }
 
     private var fullDisks: Finding? {
         self.finding(
             "disk-full", .critical, "A server with a full disk can't lead or store writes",
             remedy: "Free at least 32 MiB, but delete none of Serai's files. The server then goes on by itself.",
-            command: { "sudo df -h \($0)" }
+            command: { Shell.line("sudo df -h \(path: $0)") }
         ) { server in
             let isFull: Bool =
                 server.standing?.isFull == true || self.troubles[server.name]?.contains { $0.kind == .diskFull } == true

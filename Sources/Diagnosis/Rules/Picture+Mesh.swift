@@ -1,3 +1,5 @@
+import Units
+
 // The mesh's CA and its routes.
 extension Picture {
     private static let day: Int64 = 86_400
@@ -36,14 +38,14 @@ extension Picture {
 
     private var deadRoutes: Finding? {
         guard let routes = self.catalog?.deadRoutes, let first = routes.first else { return nil }
-        let name: String = Words.quoted(first.name)
         return Finding(
             "route-nowhere", .warning, subjects: routes.map(\.name),
             summary: "\(routes.count == 1 ? "A route leads" : "\(routes.count) routes lead") nowhere: "
                 + "\(Words.examples(routes.map(\.text))).",
             remedy:
-                "Start a healthy instance with its sidecar, or change the config entry or upstream that leads there.",
-            command: first.entry.map { "serai config read -kind \($0) -name \(name)" }
-                ?? "serai catalog nodes -service \(name)")
+                "Start a healthy instance with its sidecar, or change the config entry or upstream that leads there. "
+                + "The command needs service:read" + (first.entry == nil ? " and node:read." : "."),
+            command: first.entry.map { Shell.line("serai config read -kind \(value: $0) -name \(value: first.name)") }
+                ?? Shell.line("serai catalog nodes -service \(value: first.name)"))
     }
 }

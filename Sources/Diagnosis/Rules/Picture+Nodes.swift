@@ -1,3 +1,5 @@
+import Units
+
 // Client agents, versions, and what nodes say about themselves.
 extension Picture {
     /// The leader ends a lease after 15 s. If all servers have told their leases, 5 s of silence are enough.
@@ -20,7 +22,7 @@ extension Picture {
                     "No server hears from \(silent.count) of \(Words.count(self.agents.count, "client agent")), so "
                     + "\(silent.count == 1 ? "its" : "their") services count as failed: \(Words.list(silent)).",
                 remedy: "Start Serai there. If it runs, serai doctor on that machine says why it is cut off. If a "
-                    + "machine is gone for good: serai force-leave \(Words.quoted(first))",
+                    + "machine is gone for good: " + Shell.line("serai force-leave \(first)"),
                 command: self.command(Words.start, on: silent))
         ]
     }
@@ -101,7 +103,7 @@ extension Picture {
     }
 
     private static func advice(_ trouble: Trouble) -> Advice? {
-        let object: String = Words.quoted(trouble.object)
+        let object: String = trouble.object
         let renewal: String =
             "Nodes renew it by themselves, and their logs say why that fails. After its end, a client agent needs a "
             + "new join token."
@@ -110,11 +112,13 @@ extension Picture {
             Advice(
                 code: "disk-full", severity: .critical,
                 headline: "Services can't be registered, because the disk is full on",
-                remedy: "Free some space, but delete none of Serai's files.", command: "sudo df -h \(object)")
+                remedy: "Free some space, but delete none of Serai's files.",
+                command: Shell.line("sudo df -h \(path: object)"))
         case .diskLow:
             Advice(
                 code: "disk-low", headline: "The disk is nearly full on",
-                remedy: "Free some space, but delete none of Serai's files.", command: "sudo df -h \(object)")
+                remedy: "Free some space, but delete none of Serai's files.",
+                command: Shell.line("sudo df -h \(path: object)"))
         case .certificateExpiring:
             Advice(code: "certificate-expiring", headline: "The node's certificate is not renewed on", remedy: renewal)
         case .certificateEnding:
@@ -151,14 +155,15 @@ extension Picture {
                 remedy:
                     "Put a valid token into the file \(trouble.object).token on that node, and into its configuration. "
                     + Self.token("agent:write for that node"),
-                command: "serai acl set-agent-token -token-file operator.token \(object) @\(object).token")
+                command: Shell.line(
+                    "serai acl set-agent-token -token-file operator.token \(object) @\(path: object + ".token")"))
         case .clientTokenRefused:
             Advice(
                 code: "token-refused", headline: "A client keeps sending unknown tokens to",
                 remedy:
                     "Its token was deleted or has expired, or somebody guesses. Find the program, and give it a valid one.",
                 command:
-                    "sudo ss -tnp dst \(Words.quoted(trouble.object.contains(":") ? "[\(trouble.object)]" : trouble.object))"
+                    Shell.line("sudo ss -tnp dst \(object.contains(":") ? "[\(object)]" : object)")
             )
         case .proxyRefused:
             Advice(
@@ -178,7 +183,7 @@ extension Picture {
                 code: "proxy-unconfigured", headline: "Registered proxies don't ask for their configuration on",
                 remedy: "Start their Envoys. If they run, their logs say why they don't reach the agent's gRPC port. "
                     + Self.token("service:write for the proxy's service", in: "service.token"),
-                command: "serai connect envoy -token-file service.token -proxy-id \(object)")
+                command: Shell.line("serai connect envoy -token-file service.token -proxy-id \(value: object)"))
         case .serverSilent, .unknown: nil
         }
     }

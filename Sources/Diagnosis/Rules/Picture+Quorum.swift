@@ -1,3 +1,5 @@
+import Units
+
 // Which servers are there, and whether one of them leads.
 extension Picture {
     var quorumFindings: [Finding] {
@@ -87,7 +89,7 @@ extension Picture {
         return (
             "Too many servers have lost their logs, so no election can succeed. Unless you have their true files, go on with "
                 + "\(name(best)). The command changes nothing: it shows what may be lost, and the next step.",
-            Words.command("sudo serai operator raft recover -data-dir \(Words.quoted(folder))", on: [best.host])
+            Words.command(Shell.line("sudo serai operator raft recover -data-dir \(path: folder)"), on: [best.host])
         )
     }
 
@@ -112,7 +114,8 @@ extension Picture {
             summary: "\(silent.count == 1 ? "The server" : "The servers") \(self.silence(of: silent, naming: \.name)). "
                 + (spare > 0 ? "\(spare) more may fail." : "If one more fails, the cluster loses its quorum."),
             remedy:
-                "\(advice.remedy) If \(first.name) is gone for good: serai operator raft remove-peer -id \(first.member.id)",
+                "\(advice.remedy) If \(first.name) is gone for good: "
+                + Shell.line("serai operator raft remove-peer -id \(value: "\(first.member.id)")"),
             command: advice.command)
     }
 
@@ -127,7 +130,7 @@ extension Picture {
                 "Only \(Words.list(voters.map(\.name), "votes", "vote")), so the failure of any server stops the cluster.",
             remedy: "Add servers until there are three. Each needs a join token.",
             command: Words.command(
-                "sudo serai cluster token -role server -key \(Words.quoted(key))",
+                Shell.line("sudo serai cluster token -role server -key \(path: key)"),
                 on: [(self.leader ?? voters[0]).host]))
     }
 

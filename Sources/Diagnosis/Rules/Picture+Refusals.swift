@@ -1,3 +1,5 @@
+import Units
+
 // The servers run, and refuse the node that was asked.
 extension Picture {
     func refusal(subjects: [String]) -> Finding? {
@@ -46,7 +48,8 @@ extension Picture {
         case .oldKey:
             (
                 "It runs, but has missed a new key of the cluster. Make a join token, put it into its join_token_file, and "
-                    + "restart it. Keep its data directory.", "serai cluster token -role server"
+                    + "restart it. Keep its data directory.",
+                Self.serverToken(on: self.leader?.host, in: self.leader?.standing?.folder ?? "/var/lib/serai")
             )
         case .dates, .distrust:
             (
@@ -57,12 +60,20 @@ extension Picture {
         }
     }
 
+    /// Without access control, the API makes no server token. A server's key file always does.
+    private static func serverToken(on host: String?, in folder: String) -> String {
+        let command: String = Shell.line("sudo serai cluster token -role server -key \(path: folder + "/cluster.key")")
+        return Words.command(command, on: host.map { [$0] } ?? [])
+    }
+
     /// Servers with a replaced key may have elected a leader among themselves.
     private var isCutOffByKey: Bool { self.failedCalls.contains { $0.failure.refusal == .oldKey(role: "server") } }
 
     private func advice(after refusal: CallFailure.Refusal) -> (why: String, remedy: String, command: String) {
         var folder: String = "/var/lib/serai"
         if case .answered(let own) = self.seen.outcomes[""] { folder = own.standing.folder }
+        let refuser: String? = self.failedCalls.first { $0.failure.refusal == refusal }?.address
+        let serverToken: String = Self.serverToken(on: refuser.map { Words.host(of: $0) }, in: folder)
         return switch refusal {
         case .beforeRecovery:
             (
@@ -73,7 +84,7 @@ extension Picture {
             (
                 "an operator has shut it out",
                 "A rebuilt machine joins with an empty data directory and a new join token. After a mistake, run this on "
-                    + "another node.", "serai cluster shut-out -undo \(Words.quoted(id))"
+                    + "another node.", Shell.line("serai cluster shut-out -undo \(id)")
             )
         case .notJoined:
             (
@@ -86,7 +97,7 @@ extension Picture {
             (
                 "it was removed from the cluster",
                 "Stop it, move its data directory aside, and start it with a join token. Make the token on another node.",
-                "serai cluster token -role server"
+                serverToken
             )
         case .oldKey(let role):
             (
@@ -94,7 +105,8 @@ extension Picture {
                 "Make a join token on another node, and put it into the join_token_file of this one. "
                     + (role == "server"
                         ? "Then restart it." : "With auto_config, give it the new ca.pem and a JWT instead.")
-                    + " Keep its data directory.", "serai cluster token -role \(role)"
+                    + " Keep its data directory.",
+                role == "server" ? serverToken : Shell.line("serai cluster token -role \(value: role)")
             )
         }
     }

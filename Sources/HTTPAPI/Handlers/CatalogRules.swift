@@ -1,9 +1,13 @@
+import ClusterAPI
 import Protocol
 
-/// Errors that are detected before a command reaches the log, in registrations and in transactions. The texts are Consul's.
+/// Errors that are detected before a command reaches the log, in registrations and in transactions. The texts are Consul's, if it has the rule.
 enum CatalogRules {
     static func problem(of node: LogNode) -> String? {
         if node.name.isEmpty { return "Must provide node" }
+        if !OwnNodeRule.isPlain(address: node.address) {
+            return "Invalid node address: it begins with a dash, or has a space or a control character"
+        }
         return node.id.isEmpty ? nil : self.problem(ofUUID: node.id).map { "Bad node ID: " + $0 }
     }
 

@@ -36,7 +36,7 @@ package struct PlainRequest {
         guard let method, target.first == UInt8(ascii: "/"), scanner.skip(" HTTP/1.1\r\n") else { return nil }
         var headers: [(String, String)] = []
         headers.reserveCapacity(6)
-        var length: Int?
+        var (length, hasConnection): (Int?, Bool) = (nil, false)
         while !scanner.skip("\r\n") {
             let name = scanner.take(while: Self.mayStandInName)
             guard !name.isEmpty, headers.count < Self.headersMax, scanner.skip(": ") else { return nil }
@@ -45,7 +45,11 @@ package struct PlainRequest {
             if name.spells("content-length") {
                 guard length == nil, let number = Self.number(value) else { return nil }
                 length = number
-            } else if Self.changesConnection(name, value) {
+            } else if name.spells("connection") {
+                // SwiftNIO closes the connection if the header is repeated.
+                guard !hasConnection, value.spells("keep-alive") else { return nil }
+                hasConnection = true
+            } else if Self.changesConnection(name) {
                 return nil
             }
             headers.append((name.text, value.text))
@@ -60,9 +64,8 @@ package struct PlainRequest {
     }
 
     /// True for headers that change how the body or further requests are read.
-    private static func changesConnection(_ name: UnsafeRawBufferPointer, _ value: UnsafeRawBufferPointer) -> Bool {
-        if name.spells("connection") { return !value.spells("keep-alive") }
-        return name.spells("transfer-encoding") || name.spells("upgrade") || name.spells("expect")
+    private static func changesConnection(_ name: UnsafeRawBufferPointer) -> Bool {
+        name.spells("transfer-encoding") || name.spells("upgrade") || name.spells("expect")
             || name.spells("proxy-connection")
     }
 

@@ -5,6 +5,7 @@ import NIOSSL
 import NIOTLS
 import Synchronization
 import TextFiles
+import Units
 
 /// The certificate of a listener and the clients that it accepts. The values come from `tls.https` or `tls.grpc`, or else
 /// from `tls.defaults`.
@@ -53,7 +54,7 @@ public enum ServerTLSError: Error, Sendable, Equatable, CustomStringConvertible 
 
     public var description: String {
         switch self {
-        case .unreadable(let file, let reason): "\(file): can't be read: \(reason)"
+        case .unreadable(let file, let reason): "\(Secret.shown(path: file)): can't be read: \(reason)"
         case .malformed(let file, let reason): "\(file): \(reason)"
         case .noAuthorities: "verify_incoming needs ca_file or ca_path with the CAs of the clients' certificates"
         case .refused(let reason): reason

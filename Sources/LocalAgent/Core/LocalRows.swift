@@ -1,4 +1,5 @@
 import APIModel
+import ClusterAPI
 import HealthChecks
 import Protocol
 import Registry
@@ -29,11 +30,12 @@ struct LocalNode: Sendable {
     /// rows could belong to another node.
     var holdsName = false
 
-    /// True if the row belongs to another node. A row without an id was registered by hand, and may be replaced.
+    /// True if the row belongs to another node. One without an id was registered by hand, unless it comes from Consul.
     /// - Parameter inherits: true if the rows of a node without an agent are those of this agent's predecessor.
     func isAnother(_ found: CatalogNode, inherits: Bool) -> Bool {
         if inherits, !found.checks.contains(where: { $0.id == Registry.agentCheckID }) { return false }
-        return !found.node.id.isEmpty && found.node.id.lowercased() != self.row.id.lowercased()
+        if found.node.id.isEmpty { return found.node.meta[NameHolder.markOfAgents] == nil }
+        return found.node.id.lowercased() != self.row.id.lowercased()
     }
 }
 

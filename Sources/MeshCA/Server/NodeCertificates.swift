@@ -34,7 +34,7 @@ package struct NodeCertificates: Sendable {
         _ wanted: MeshSignRequest, by authority: MeshAuthorityService, token: String?, from sender: TokenSender
     ) async throws(ClusterError) -> MeshSignAnswer {
         let service = wanted.service
-        // Whoever parses the certificate's URI would read "vault?" or "vaul%74" as the name "vault".
+        // Older servers don't encode the name. Whoever parses their URI would read "vault?" or "vaul%74" as "vault".
         if self.callers.isEnabled, service.utf8.contains(where: { $0 < 0x20 || "/?#%".utf8.contains($0) }) {
             throw Self.invalidName(service)
         }

@@ -43,7 +43,7 @@ extension DestinationRules {
     /// The sources with the same rule.
     private struct Group {
         var rule: Intention.Rule
-        /// The names as in certificates. If this is empty, the group contains everyone except `others`.
+        /// The names in lower case. If this is empty, the group contains everyone except `others`.
         var names: [String]
         var others: [String]
 
@@ -83,7 +83,7 @@ extension DestinationRules {
 
 /// For example `(?:a|b)`.
 private func alternatives(_ names: [String]) -> String {
-    "(?:" + names.map(quotedExpression).joined(separator: "|") + ")"
+    "(?:" + names.flatMap(ServiceIdentity.spellings).map(quotedExpression).joined(separator: "|") + ")"
 }
 
 extension EnvoyPolicy {

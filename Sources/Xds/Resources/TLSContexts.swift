@@ -41,10 +41,10 @@ extension EnvoyUpstreamTlsContext {
         self.commonTlsContext.tlsParams = EnvoyTlsParameters(settings)
         self.commonTlsContext.tlsCertificateSdsSecretConfigs = [EnvoySdsSecretConfig(MeshName.leaf)]
         var validation = EnvoyCommonTlsContext.CombinedCertificateValidationContext()
-        validation.defaultValidationContext.matchTypedSubjectAltNames = cluster.identities.map { identity in
+        validation.defaultValidationContext.matchTypedSubjectAltNames = cluster.identities.flatMap(\.uris).map { uri in
             var name = EnvoySubjectAltNameMatcher()
             name.sanType = .uri
-            name.matcher = .exact(identity.uri)
+            name.matcher = .exact(uri)
             return name
         }
         validation.validationContextSdsSecretConfig = EnvoySdsSecretConfig(MeshName.roots)

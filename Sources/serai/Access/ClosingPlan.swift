@@ -126,7 +126,7 @@ package struct ClosingPlan {
         """
         #!/bin/sh
         # Creates the policies in this folder, and tokens for them. Run it with a management token:
-        #   CONSUL_HTTP_TOKEN_FILE=management.token \(Self.quoted("./apply"))
+        #   CONSUL_HTTP_TOKEN_FILE=management.token \(Shell.word("./apply"))
         # It can run again after a failure. The secrets of new tokens are in the folder tokens.
         set -eu
         umask 077
@@ -148,13 +148,6 @@ package struct ClosingPlan {
 
         """ + self.parts.map { "\n" + $0.commands }.joined()
     }
-
-    fileprivate static func quoted(_ text: String) -> String {
-        let isPlain = text.utf8.allSatisfy { byte in
-            (0x61...0x7A).contains(byte | 0x20) || (0x2D...0x39).contains(byte) || byte == UInt8(ascii: "_")
-        }
-        return isPlain && !text.isEmpty ? text : "'" + text.replacing("'", with: #"'\''"#) + "'"
-    }
 }
 
 extension ClosingPlan.Part {
@@ -165,13 +158,13 @@ extension ClosingPlan.Part {
     }
 
     fileprivate var commands: String {
-        let description = ClosingPlan.quoted(self.purpose)
+        let description = Shell.word(self.purpose)
         var lines = ["# \(self.purpose)", "policy \(self.name) \(description)"]
         let secret = "tokens/\(self.name).token"
         switch self.holder {
         case .token(let accessor):
             lines.append(
-                "\"$serai\" acl token update -id \(ClosingPlan.quoted(accessor)) -append-policy-name \(self.name) "
+                "\"$serai\" acl token update -id \(Shell.word(accessor)) -append-policy-name \(self.name) "
                     + ">/dev/null")
         case .everybody:
             lines.insert("# Everybody who reaches a node may do this then.", at: 1)
@@ -194,6 +187,6 @@ extension ClosingPlan.Part {
     }
 
     private func tokenLines(_ description: String, _ advice: String) -> [String] {
-        ["token \(self.name) \(description)", "echo \(ClosingPlan.quoted(advice.printable))"]
+        ["token \(self.name) \(description)", "echo \(Shell.word(advice.printable))"]
     }
 }

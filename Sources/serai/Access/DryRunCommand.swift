@@ -165,16 +165,3 @@ extension AccessUse {
         }
     }
 }
-
-extension String {
-    /// Without characters that could end a line of a terminal, a comment or a script.
-    package var printable: String {
-        String(String.UnicodeScalarView(self.unicodeScalars.map { $0.properties.generalCategory.isPlain ? $0 : "?" }))
-    }
-}
-
-extension Unicode.GeneralCategory {
-    fileprivate var isPlain: Bool {
-        ![.control, .format, .lineSeparator, .paragraphSeparator, .surrogate, .unassigned, .privateUse].contains(self)
-    }
-}

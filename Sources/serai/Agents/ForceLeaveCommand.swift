@@ -64,7 +64,7 @@ package enum ForcedLeave {
         if let id = stillServer {
             return
                 "\(name) is a running server, so it was not removed. To remove it, run serai leave on that machine. If you "
-                + "can't log in there, run serai operator raft remove-peer -id \(id)"
+                + "can't log in there, run " + Shell.line("serai operator raft remove-peer -id \(value: id)")
         }
         if isInCatalog {
             return "\(name) is running, so it was not removed. To remove it, run serai leave on that machine."

@@ -72,7 +72,7 @@ struct ClusterShutOut: AsyncParsableCommand {
         for id in Set(nodes.flatMap(\.tokens).filter { $0.state == .valid }.map(\.id)).sorted() {
             steps.append(
                 "Its join token is still valid. With it, the machine can come back under a new id. Revoke it:\n"
-                    + "    serai cluster revoke-token \(id)")
+                    + Shell.line("    serai cluster revoke-token \(id)"))
         }
         if nodes.contains(where: { $0.tokens.isEmpty && !$0.hasUsedJWT }) {
             steps.append(

@@ -100,7 +100,7 @@ struct KVGet: AsyncParsableCommand {
             try answer.demandSuccess(failing: "Error querying agent")
         }
         if self.api.format == .json { return Output.line(answer.text) }
-        if self.keys { return try answer.decoded([String].self).forEach(Output.line) }
+        if self.keys { return try answer.decoded([String].self).map(Output.name).forEach(Output.line) }
         let entries = try answer.decoded([KVRow].self)
         if self.recurse { self.showAll(entries) } else if let entry = entries.first { self.show(entry) }
     }
@@ -117,7 +117,8 @@ struct KVGet: AsyncParsableCommand {
     private func showAll(_ entries: [KVRow]) {
         if self.detailed { return Output.line(entries.map(self.details).joined(separator: "\n\n")) }
         for entry in entries {
-            Output.bytes(Array(entry.key.utf8) + [UInt8(ascii: ":")] + self.shown(entry) + [UInt8(ascii: "\n")])
+            Output.bytes(
+                Array(Output.name(entry.key).utf8) + [UInt8(ascii: ":")] + self.shown(entry) + [UInt8(ascii: "\n")])
         }
     }
 

@@ -59,15 +59,16 @@ struct DoctorCommand: AsyncParsableCommand {
 
     private static func noAnswer(_ reason: Substring, _ client: APIClient) -> Report {
         let base: String = "\(client.base)"
-        let secure: String = Words.quoted(base.replacing("http://", with: "https://"))
+        let secure: String = Shell.line(
+            "serai doctor -http-addr \(value: base.replacing("http://", with: "https://")) -ca-file /run/serai/ca.pem")
         let advice: (remedy: String, command: String) =
             if reason.contains("certificate") {
                 (
                     "The agent runs. Name the cluster's CA, and an address that its certificate has.",
-                    "serai doctor -http-addr \(secure) -ca-file /run/serai/ca.pem"
+                    secure
                 )
             } else if reason.contains("closed the connection"), !base.hasPrefix("https://") {
-                ("The port may speak HTTPS.", "serai doctor -http-addr \(secure) -ca-file /run/serai/ca.pem")
+                ("The port may speak HTTPS.", secure)
             } else {
                 ("Start Serai on that machine, or ask another node with -http-addr.", "sudo systemctl start serai")
             }

@@ -86,7 +86,9 @@ struct JournalCommand: AsyncParsableCommand {
             return Output.line(String(decoding: (try? encoder.encode(change)) ?? Data(), as: UTF8.self))
         }
         let author = change.byName.isEmpty ? change.by : change.byName
-        Output.line("\(change.localTime)  \(change.sentence)" + (author.isEmpty ? "" : "  (by \(author))"))
+        // A line end in a name would forge a line.
+        Output.line(
+            Output.harmless("\(change.localTime)  \(change.sentence)" + (author.isEmpty ? "" : "  (by \(author))")))
     }
 }
 

@@ -108,7 +108,7 @@ struct RaftRecover: AsyncParsableCommand {
             throw CommandFailure(
                 """
                 Error! This server is from before \(successor). Nothing was changed. To make it a server of that cluster:
-                  serai operator raft rejoin -data-dir \(self.directory)
+                  \(Shell.line("serai operator raft rejoin -data-dir \(path: self.directory)"))
                 To give up all that was written since that recovery, stop all servers, and run this command with -force.
                 """)
         }
@@ -172,9 +172,9 @@ struct RaftRecover: AsyncParsableCommand {
     }
 
     private func command(risks: [String]) -> String {
-        let others = self.survivors.map { " -survivor \($0)" }.joined()
+        let others = self.survivors.map { Shell.line(" -survivor \(path: $0)") }.joined()
         let flags = (self.force ? " -force" : "") + (self.newCluster ? " -new-cluster" : "")
-        return "serai operator raft recover -data-dir \(self.directory)\(others)\(flags) "
+        return Shell.line("serai operator raft recover -data-dir \(path: self.directory)") + "\(others)\(flags) "
             + (risks.isEmpty ? "-confirm" : "-allow-data-loss")
     }
 }

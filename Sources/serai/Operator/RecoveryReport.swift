@@ -1,5 +1,6 @@
 import Diagnosis
 import RaftRecovery
+import Units
 
 /// What `raft recover` prints.
 struct RecoveryReport: Encodable {
@@ -56,14 +57,20 @@ struct RecoveryReport: Encodable {
 
     /// A line for a shell that puts an earlier log in the place of the present one, which it keeps.
     static func wayBack(to log: String, in directory: String) -> String {
-        let (present, old): (String, String) = (Words.quoted("\(directory)/raft"), Words.quoted(log))
-        let generation: String = Words.quoted("\(directory)/generation")
-        // After `rejoin`, a server has no log until it starts.
-        let aside: String = "mv -T --backup=numbered \(present) \(Words.quoted(log + ".undone"))"
-        let isStopped: String =
-            "flock -n \(Words.quoted("\(directory)/raft/lock")) true || ! echo 'Stop the server first.'"
-        return
-            "test -d \(old) && mkdir -p \(present) && (\(isStopped)) && \(aside) && mv -T \(old) \(present) && rm -f \(generation)"
+        let present: String = "\(directory)/raft"
+        let steps: [Shell.Line] = [
+            "test -d \(path: log)",
+            // After `rejoin`, a server has no log until it starts.
+            "mkdir -p \(path: present)",
+            "(flock -n \(path: present + "/lock") true || ! echo 'Stop the server first.')",
+            "mv -T --backup=numbered \(path: present) \(path: log + ".undone")", "mv -T \(path: log) \(path: present)",
+            "rm -f \(path: directory + "/generation")",
+        ]
+        return steps.map(Shell.line).joined(separator: " && ")
+    }
+
+    private static func newToken(_ role: String, in directory: String) -> String {
+        Shell.line("serai cluster token -role \(value: role) -key \(path: directory + "/cluster.key")")
     }
 
     private mutating func noteWayBack(to copy: String, then more: String = "", after steps: String) {
@@ -112,7 +119,7 @@ struct RecoveryReport: Encodable {
         }
         steps += [
             "Start new servers until there are three or five. Each needs retry_join and a join token. This makes one:",
-            "  serai cluster token -role server -key \(directory)/cluster.key",
+            "  " + Self.newToken("server", in: directory),
         ]
         self.text += """
 
@@ -138,12 +145,12 @@ struct RecoveryReport: Encodable {
             \(directory) is now the only server of cluster \(id), with everything up to entry \(self.plan.chosen.lastIndex).
             Next:
               start its agent as before, but without the old join token
-              serai cluster token -role server -key \(directory)/cluster.key   for each further server
-              serai cluster token -role agent -key \(directory)/cluster.key    for each client agent
+              \(Self.newToken("server", in: directory))   for each further server
+              \(Self.newToken("agent", in: directory))    for each client agent
             The other servers and the agents join with empty data directories. Tokens of the old cluster are no longer valid.
             """
         let key: String = "\(directory)/cluster.key"
-        let keys: String = " && mv -b \(Words.quoted("\(key).of-\(self.plan.chosen.cluster)")) \(Words.quoted(key))"
+        let keys: String = Shell.line(" && mv -b \(path: "\(key).of-\(self.plan.chosen.cluster)") \(path: key)")
         self.noteWayBack(to: copy, then: keys, after: "stop this server, and run:")
     }
 }

@@ -146,7 +146,7 @@ struct RemainingServer {
             let flaw: String
             do throws(CertificatesError) {
                 let secret: ClusterSecret = try ClusterSecret.load(from: path)
-                guard try NodeCredentials.load(from: self.directory)?.isNewer(than: secret) == true else { return }
+                guard NodeCredentials.areNewer(in: self.directory, than: secret) else { return }
                 flaw = "\(path) has a key that was replaced"
             } catch {
                 flaw = "\(error)"

@@ -94,6 +94,9 @@ import Units
         func refusals() -> [String] {
             [server, agent].map { $0.refusal(of: envelope, in: self.cluster.committed) ?? "" }
         }
+        #expect(refusals()[1].contains("only its own node"))
+        let own = #"{"Node":"n1","Address":"10.0.0.1","ID":"\#(NodeID(7).uuid)"}"#
+        _ = await self.put(("catalog/register", own), self.root)
         #expect(refusals() == ["", ""])
         _ = await self.put(Self.service("db", id: "x"), self.root)
         #expect(refusals()[0] == "ACL not found" && refusals()[1].hasSuffix(#"'service:write' on "db""#))

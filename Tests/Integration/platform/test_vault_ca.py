@@ -360,6 +360,8 @@ def test_the_leader_logs_in_again_and_renews_tokens(vault, folder):
         # The files of the servers are for their own Vault.
         elsewhere = server.get(CONFIGURATION)["Config"] | {"Address": f"https://127.0.0.1:{free_port()}"}
         assert "a request can't choose files" in configure(server, elsewhere).text
+        for change in ({"Namespace": "thief"}, {"TLSSkipVerify": True}):
+            assert "a request can't choose files" in configure(server, elsewhere | {"Address": vault.url} | change).text
         assert configure(server, elsewhere | {"Address": vault.url, "LeafCertTTL": "2h"}).ok
 
         jwt = {"role": "serai", "jwt": signed_jwt(vault, folder)}
@@ -433,11 +435,41 @@ def test_namespaces_and_a_client_certificate_are_sent(vault, folder):
 
     config = vault.settings("spaces", Token=vault.token(vault.policy("spaces", SIGN)))
     config |= {"Address": f"https://127.0.0.1:{port}", "Namespace": "team", "RootPKINamespace": "admin/pki"}
-    with Workload(port, respond, tls=tls) as proxy, Cluster(folder, SINGLE) as cluster:
-        assert not configure(cluster.servers[0], config).ok
-        assert configure(cluster.servers[0], config | {"CertFile": str(own.chain), "KeyFile": str(own.key)}).ok
+    pair = {"CertFile": str(own.chain), "KeyFile": str(own.key)}
+    in_files = {"connect": {"ca_provider": "vault", "ca_config": config | pair}}
+    with Workload(port, respond, tls=tls) as proxy, Cluster(folder, SINGLE, in_files) as cluster:
+        server = cluster.servers[0]
+        eventually(lambda: active_root(server)["Name"] == "spaces")
+        assert not configure(server, config).ok
+        assert configure(server, config | pair | {"LeafCertTTL": "2h"}).ok
+        of_node = {"CertFile": str(server.data / "node.pem"), "KeyFile": str(server.data / "node-key.pem")}
+        for change in (of_node, pair | {"Address": vault.url}):
+            assert "CertFile: a request can't choose files" in configure(server, config | change).text
         sent = {(asked.path.split("/")[2], asked.headers["X-Vault-Namespace"]) for asked in list(proxy.requests)}
         assert sent == {("auth", "team"), ("spaces", "admin/pki")}
+
+
+def test_each_kind_of_key_that_vault_makes_is_used_or_refused_with_its_cause(vault, folder, envoy):
+    kinds = [("rsa", 3072, False), ("rsa", 2048, True), ("ec", 384, False), ("ec", 521, False), ("ed25519", 0, False)]
+    with Cluster(folder, SINGLE) as cluster, Mesh(cluster, envoy) as mesh:
+        server = cluster.servers[0]
+
+        def move(kind, bits, has_pss):
+            mount = f"kind-{kind}-{bits}"
+            vault.mount(mount)
+            wish = {"common_name": mount, "ttl": "8760h", "key_type": kind, "key_bits": bits, "use_pss": has_pss}
+            vault.ask(f"{mount}/root/generate/internal", wish)
+            config = vault.settings(mount, Token=vault.token(vault.policy(mount, SIGN)))
+            return configure(server, config, ForceWithoutCrossSigning=True)
+
+        assert "use P-256, P-384, P-521, RSA or Ed25519" in move("ec", 224, False).text
+        for number, kind in enumerate(kinds):
+            assert move(*kind).ok, kind
+            assert active_root(server)["PrivateKeyType"] == kind[0]
+            mesh.allow(f"web-{number}", f"api-{number}")
+            mesh.service(f"api-{number}", envoy=False)
+            mesh.service(f"web-{number}", upstreams=[f"api-{number}"]).reaches(f"api-{number}")
+            assert is_trusted(leaf(server, f"web-{number}"), active_root(server)["RootCert"])
 
 
 def test_a_leaked_token_is_replaced_as_the_guide_says(vault, folder):

@@ -221,7 +221,7 @@ def test_only_the_name_of_a_failed_node_can_be_taken(cluster, issuer, new_agent)
     introduce(first, issuer)
     first.start(wait=False)
     wait_until_alive(cluster, first)
-    assert {"shared", first.host} <= served_names(first)
+    eventually(lambda: {"shared", first.host} <= served_names(first))
 
 
 def test_further_names_are_served_and_follow_the_configuration(cluster, issuer, new_agent, folder):

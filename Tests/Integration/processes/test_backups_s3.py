@@ -72,12 +72,12 @@ class Relay(http.server.BaseHTTPRequestHandler):
 
     def relay(self):
         fault, body = self.server.fault, self.rfile.read(int(self.headers.get("Content-Length", 0)))
-        is_object = "?" not in self.path
+        is_object, self.server.signature = "?" not in self.path, self.headers["Authorization"]
         if fault == "silent":
             self.server.waiting.set()
             self.server.ended.wait(120)
             return
-        code, answer, tag = 200, b"", ""
+        code, answer, headers = 200, b"", {}
         if body:
             self.server.checksums.add(self.headers["Content-MD5"] == md5(body))
         if fault == "repeats":
@@ -93,7 +93,8 @@ class Relay(http.server.BaseHTTPRequestHandler):
             with contextlib.closing(http.client.HTTPConnection("127.0.0.1", self.server.behind, timeout=60)) as moto:
                 moto.request(self.command, self.path, body, dict(self.headers))
                 response = moto.getresponse()
-                code, answer, tag = response.status, response.read(), response.getheader("ETag", "")
+                code, answer = response.status, response.read()
+                headers = {name: response.getheader(name, "") for name in ("ETag", "Content-Range")}
             if "partNumber" in self.path:
                 self.server.parts.append(len(body))
         if fault == "stale" and self.command == "GET" and is_object:
@@ -102,8 +103,12 @@ class Relay(http.server.BaseHTTPRequestHandler):
             self.server.first = body
         self.send_response(code)
         self.send_header("Content-Length", str(len(answer)))
-        self.send_header("ETag", tag)
+        for name, value in headers.items():
+            self.send_header(name, value)
         self.end_headers()
+        if fault == "cuts" and self.command == "GET" and is_object:
+            self.server.ranges.append(self.headers["Range"])
+            answer = answer[:400_000]
         self.wfile.write(answer)
 
     do_GET = do_PUT = do_POST = do_DELETE = relay
@@ -130,7 +135,7 @@ def moto(tmp_path_factory):
 def relay(moto):
     with http.server.ThreadingHTTPServer(("127.0.0.1", 0), Relay) as server:
         server.behind, server.fault, server.first = moto.port, "", b""
-        server.checksums, server.turns, server.parts = set(), itertools.count(), []
+        server.checksums, server.turns, server.parts, server.ranges = set(), itertools.count(), [], []
         server.waiting, server.ended = threading.Event(), threading.Event()
         server.url = f"http://127.0.0.1:{server.server_port}"
         threading.Thread(target=server.serve_forever, daemon=True).start()
@@ -144,7 +149,7 @@ def test_a_cluster_comes_back_from_s3_with_the_commands_of_the_guide(folder, mot
     monkeypatch.setenv("AWS_ACCESS_KEY_ID", moto.id)
     monkeypatch.setenv("AWS_SECRET_ACCESS_KEY", moto.secret)
     (folder / "etc").mkdir()
-    block = "snapshot_agent {{\nsnapshot {{\ninterval = \"1s\"\nretain = 2\n}}\n{}}}"
+    block = 'snapshot_agent {{\nsnapshot {{\ninterval = "1s"\nretain = 2\n}}\n{}}}'
     (folder / "etc/backups.hcl").write_text(block.format(PAGE.block("aws_storage {").code))
     cluster = Cluster(folder, PRODUCTION.sized(1, 1))
     server = cluster.any_server()
@@ -218,6 +223,31 @@ def test_each_request_is_repeated_after_a_passing_error_and_parts_are_equal(fold
         assert relay.parts[:-1] == [8 << 20] * 2 and not server.logged("has failed")
         path = f"s3://{storage['s3_bucket']}/{moto.keys(storage)[0]}"
         server.serai("snapshot", "restore", "-dry-run", "-config-file", server.folder / "config.json", path)
+
+
+def test_the_shared_file_names_the_store_and_a_download_goes_on_where_it_was_cut(folder, moto, relay, monkeypatch):
+    storage = moto.storage()
+    with Cluster(folder, OPEN) as cluster:
+        server = cluster.any_server()
+        for count in range(2):
+            server.put(f"/v1/kv/{count}", os.urandom(500_000))
+        server.config |= schedule("1h", aws_storage=storage)
+        server.reload()
+        wait_for_more(server)
+        server.delete("/v1/kv/0")
+        (folder / "config").write_text(
+            '[profile "b"]\nRegion: eu-west-1\nendpoint_url = http://127.0.0.1:1\nservices = own\n'
+            "s3 =\n  region = bad!\n"
+            f"aws_access_key_id = {moto.id}\naws_secret_access_key = {moto.secret}\n"
+            f"[services own]\ns3 =\n  endpoint_url = {relay.url}\n"
+        )
+        monkeypatch.delenv("AWS_ENDPOINT_URL")
+        monkeypatch.setenv("AWS_CONFIG_FILE", str(folder / "config"))
+        monkeypatch.setenv("AWS_PROFILE", "b")
+        relay.fault = "cuts"
+        server.serai("snapshot", "restore", f"s3://{storage['s3_bucket']}/{moto.keys(storage)[0]}")
+        assert server.ask("/v1/kv/0").ok and {"bytes=400000-", "bytes=800000-"} <= set(relay.ranges)
+        assert "/eu-west-1/s3/" in relay.signature
 
 
 def test_a_store_that_lies_or_hangs_costs_no_backup_and_no_write(folder, moto, relay):

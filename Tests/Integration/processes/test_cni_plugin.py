@@ -57,7 +57,20 @@ def test_add_sets_the_rules_once_and_passes_the_result_on(plugin: Plugin) -> Non
         assert plugin.rules().count("redirect to :26407") == 1
 
 
-@pytest.mark.parametrize("command", ["DEL", "CHECK", "GC", "STATUS"])
+def test_check_tells_whether_the_rules_are_those_of_add(plugin: Plugin) -> None:
+    given = {
+        "CNI_ARGS": arguments(ExcludeOutboundCIDRs=["10.0.0.0/8"], ExcludeOutboundPorts=list(map(str, range(1, 99))))
+    }
+    assert "The rules are gone" in json.loads(plugin.call("CHECK", **given).stdout)["msg"]
+    plugin.call("ADD", **given)
+    done = plugin.call("CHECK", **given)
+    assert (done.returncode, done.stdout) == (0, "")
+    run("nsenter", f"--net={plugin.namespace}", "nft", "flush", "chain", "inet", "serai_redirect", "inbound")
+    done = plugin.call("CHECK", **given)
+    assert done.returncode == 1 and "were changed" in json.loads(done.stdout)["msg"]
+
+
+@pytest.mark.parametrize("command", ["DEL", "GC", "STATUS"])
 def test_other_commands_succeed_without_arguments(plugin: Plugin, command: str) -> None:
     done = plugin.call(command, CNI_ARGS="", CNI_NETNS="")
     assert (done.returncode, done.stdout) == (0, "")
@@ -69,6 +82,9 @@ def test_other_commands_succeed_without_arguments(plugin: Plugin, command: str) 
         ("REMOVE", INPUT, {}, 4, "CNI_COMMAND"),
         ("ADD", "{", {}, 6, "standard input"),
         ("ADD", INPUT | {"cniVersion": "9.0.0"}, {}, 1, "9.0.0"),
+        ("DEL", INPUT | {"cniVersion": "9.0.0"}, {}, 1, "9.0.0"),
+        ("CHECK", INPUT | {"cniVersion": "9.0.0"}, {}, 1, "9.0.0"),
+        ("CHECK", INPUT | {"cniVersion": "0.3.1"}, {}, 1, "0.3.1"),
         ("ADD", INPUT | {"prevResult": None}, {}, 7, "prevResult"),
         ("ADD", INPUT, {"CNI_NETNS": ""}, 4, "CNI_NETNS"),
         ("ADD", INPUT, {"CNI_NETNS": "/nonexistent"}, 100, "/nonexistent"),

@@ -1,4 +1,4 @@
-# takes: 200 s
+# takes: 330 s
 # needs: envoy
 """Each file of a data directory gets each kind of damage, while the node runs and while it is stopped.
 

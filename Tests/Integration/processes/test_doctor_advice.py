@@ -12,7 +12,7 @@ from machines import followers
 def test_a_server_and_an_agent_that_have_missed_a_new_key(folder):
     with Cluster(folder, PRODUCTION.sized(3, 2)) as cluster:
         cluster.expect("refus", "key was replaced without this")
-        late, token = followers(cluster)[0], cluster.token('operator = "write"\nacl = "write"')
+        late = followers(cluster)[0]
         away, writer = cluster.agent(2), cluster.token('operator = "write"')
         late.kill()
         away.kill()
@@ -22,7 +22,7 @@ def test_a_server_and_an_agent_that_have_missed_a_new_key(folder):
         finding = doctor.finds(away, "node-refused", Summary="replaced without it")
         (folder / "keys/agent.token").write_text(advice.follow(cluster, cluster.agent(), finding, token=writer))
         finding = doctor.finds(cluster.agent(), "server-unreachable", late, Remedy="has missed a new key")
-        (late.folder / "join.token").write_text(advice.follow(cluster, cluster.agent(), finding, token=token))
+        (late.folder / "join.token").write_text(advice.follow(cluster, cluster.agent(), finding))
         late.config["join_token_file"] = str(late.folder / "join.token")
         late.stop()
         late.start()
@@ -58,6 +58,20 @@ def test_a_new_agent_with_the_token_of_a_replaced_key(folder):
         (folder / "keys/agent.token").write_text(advice.follow(cluster, server, finding))
         agent.wait_for_leader()
         doctor.is_well(agent)
+
+
+def test_a_server_without_access_control_that_has_missed_a_new_key(folder):
+    with Cluster(folder, OPEN.sized(3, 0)) as cluster:
+        cluster.expect("refus", "key was replaced without this")
+        asked, late = cluster.leader(), followers(cluster)[0]
+        late.kill()
+        asked.serai("cluster", "rotate-key", "-force")
+        late.start(wait=False)
+        finding = doctor.finds(asked, "server-unreachable", late, Remedy="has missed a new key")
+        (folder / "keys/server.token").write_text(advice.follow(cluster, asked, finding))
+        late.stop()
+        late.start()
+        doctor.is_well(asked)
 
 
 def test_a_new_cluster_that_lacks_servers(folder):

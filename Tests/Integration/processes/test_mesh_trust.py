@@ -95,6 +95,23 @@ def call(instance, client):
     return request(f"https://{instance.node.host}:{instance.sidecar_port}/", tls=client)
 
 
+def test_a_name_is_encoded_in_its_certificate_and_intentions_find_it(mesh, authority, api):
+    agent = mesh.cluster.agent()
+    for name, encoded in [("my web", "my%20web"), ("wü", "w%C3%BC")]:
+        leaf = agent.get(f"/v1/agent/connect/ca/leaf/{encoded}")
+        assert leaf["ServiceURI"] == uri(mesh, encoded)
+        assert f"URI:{uri(mesh, encoded)}\n" in run("openssl", "x509", "-text", stdin=leaf["CertPEM"]).stdout
+        client = mesh.client(leaf["CertPEM"] + leaf["PrivateKeyPEM"])
+        assert not call(api, client).ok
+        agent.put(f"/v1/connect/intentions/exact?source={encoded}&destination=api", {"Action": "allow"})
+        eventually(lambda client=client: call(api, client).ok, what=f"{name} gets through")
+        if name == "my web":
+            # Earlier versions have signed it so.
+            assert call(api, mesh.client(authority.leaf(uri(mesh, name)))).ok
+        agent.delete(f"/v1/connect/intentions/exact?source={encoded}&destination=api")
+        eventually(lambda client=client: not call(api, client).ok, what=f"{name} is refused again")
+
+
 def test_only_a_valid_certificate_with_an_intention_is_let_in(mesh, instances, authority, api, folder):
     web = uri(mesh, "web")
     assert call(api, mesh.client(mesh.identity(instances["web"]))).ok

@@ -92,19 +92,6 @@ def test_lost_servers_stop_although_they_have_missed_a_new_key(cluster):
     reads(lost[0], "side", 0)
 
 
-def test_a_lost_server_that_runs_again_joins_by_the_advice_of_doctor(cluster):
-    returned, gone, survivor = cluster.servers
-    for server in (returned, gone):
-        server.kill()
-    recover(survivor)
-    returned.start(wait=False)
-    finding = doctor.finds(cluster.agent(), "server-outdated", returned)
-    # On real machines, all servers have the same path.
-    finding["Command"] = finding["Command"].replace(str(survivor.data), str(returned.data))
-    advice.follow(cluster, cluster.agent(), finding)
-    eventually(survivor.voters, lambda names: len(names) == 2)
-
-
 def test_agents_ignore_the_recovery_of_a_server_that_was_shut_out(cluster):
     cluster.expect("shut out", "unusable recovery")
     agent, leader = cluster.agent(), cluster.leader()

@@ -8,7 +8,7 @@ import pytest
 from answers import restored
 from backups import into, number, status
 from harness import eventually, run
-from newcomers import catalog_id, enter, listed, newcomer
+from newcomers import catalog_id, enter, impostor, listed, newcomer, node_id
 from releases import RELEASES
 
 each_release = pytest.mark.parametrize("release", [one for one in RELEASES if "secrets" in one.answers], ids=str)
@@ -67,6 +67,14 @@ def test_join_tokens_and_a_shut_out_hold(release, folder):
         eventually(lambda: late.logged("the join token was made with a key that was replaced"))
         late.kill()
         enter(cluster, with_token("unused"))
+        # The stored agent was bound to its key when it connected. The catalog alone would forget its id now.
+        own = node_id(cluster.agent())
+        cluster.agent().stop()
+        assert not catalog_id(cluster, cluster.agent().name)
+        cluster.serai("cluster", "token", "-role", "agent", "-out", folder / "new.token")
+        other = impostor(cluster, folder / "new.token", "other", own)
+        assert "belongs to a node with another key" in other.refusal_to_start()
+        assert enter(cluster, cluster.agent()) == own
         if release.is_later:
             assert "the join token expired" in with_token("expiring").refusal_to_start()
         else:

@@ -28,6 +28,16 @@ def newcomer(cluster: Cluster, token: pathlib.Path, name: str = "", role: str = 
     return node
 
 
+def impostor(cluster: Cluster, token: pathlib.Path, name: str, claimed: str) -> Node:
+    """An agent with a key of its own and the id of another node. It does not run yet."""
+    node = newcomer(cluster, token, name)
+    node.data.mkdir(parents=True)
+    key = node.data / "node-key.pem"
+    run("openssl", "genpkey", "-algorithm", "EC", "-pkeyopt", "ec_paramgen_curve:P-256", "-out", key)
+    (node.data / "node-id").write_text(claimed + "\n")
+    return node
+
+
 def node_id(node: Node) -> str:
     return str(node.get("/v1/agent/self")["Config"]["NodeID"])
 

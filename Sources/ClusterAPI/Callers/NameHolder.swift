@@ -1,0 +1,34 @@
+import Registry
+import Units
+
+/// Who has a node's name in the catalog, from the view of a client agent that wants it. Admission, writes and the names in
+/// certificates all go by this.
+package enum NameHolder: Sendable {
+    case nobody
+    case asker
+    case livingAgent
+    /// Its rows go when the name passes on.
+    case failedAgent
+    /// From Consul's backup or its mirror. The first agent that comes gets its rows.
+    case consulAgent
+    /// No agent may have it. The catalog would leave its services to that agent.
+    case byHand
+
+    package init(of name: String, askedBy id: NodeID, in registry: Registry) {
+        guard let node = registry.node(named: name).value else {
+            self = .nobody
+            return
+        }
+        let health: HealthCheck? = registry.check(Registry.agentCheckID, onNode: name)
+        self =
+            switch (NodeID(uuid: node.id), health) {
+            case (id, _): .asker
+            case (.some, let health?): health.status == .critical ? .failedAgent : .livingAgent
+            case (nil, nil) where node.meta[Self.markOfAgents] != nil: .consulAgent
+            default: .byHand
+            }
+    }
+
+    /// Consul gives this key to the metadata of each node that has an agent.
+    package static let markOfAgents: String = "consul-network-segment"
+}
