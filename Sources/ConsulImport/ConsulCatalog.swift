@@ -1,3 +1,4 @@
+import ClusterAPI
 import HTTPAPI
 import JSON
 import Protocol
@@ -21,6 +22,14 @@ package struct ConsulNode: Sendable, Equatable {
 
     /// Nil for a node without an agent.
     package var gossipCheck: HealthCheck? { self.checks[Self.key(Registry.agentCheckID)] }
+
+    /// The row for Serai's catalog. An agent without `node:write` can't store its metadata, but Serai's must be let in.
+    package var markedRow: Node {
+        guard self.gossipCheck != nil, self.row.meta[NameHolder.markOfAgents] == nil else { return self.row }
+        var row: Node = self.row
+        row.meta = StringMap(row.meta.dictionary.merging([NameHolder.markOfAgents: ""]) { $1 })
+        return row
+    }
 
     /// The checks whose service is there, with its present name and tags. Sorted by id.
     package var usableChecks: [HealthCheck] {

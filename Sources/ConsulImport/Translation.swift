@@ -167,7 +167,7 @@ extension Translation {
 
     /// - Parameter keepsID: false for the name of one of Serai's servers. The leader would remove that node with its sessions.
     private mutating func load(_ node: ConsulNode, keepsID: Bool, into registry: inout Registry) {
-        var row: Node = node.row
+        var row: Node = node.markedRow
         // A moved machine has an id of Serai.
         let hasMoved: Bool = node.checks[ConsulNode.key(ConsulNode.leaseCheckID)] != nil
         if !keepsID || hasMoved || registry.node(withID: row.id).value != nil { row.id = "" }

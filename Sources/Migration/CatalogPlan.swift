@@ -109,7 +109,7 @@ package struct CatalogPlan: Sendable {
             commands.append(Self.removal(name) { $0.serviceID = service.id })
         }
         var register: LogCommand = LogCommand()
-        register.register.node = theirs.row.message
+        register.register.node = theirs.markedRow.message
         register.register.node.datacenter = datacenter
         if theirs.row.id.isEmpty { register.register.node.id = node?.id ?? "" }
         if node?.message != register.register.node { commands.append(register) }

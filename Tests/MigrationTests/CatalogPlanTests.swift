@@ -1,3 +1,4 @@
+import ClusterAPI
 import ConsulImport
 import ConsulRecords
 import JSON
@@ -68,6 +69,13 @@ struct CatalogPlanTests {
         for record in try reader.feed(Array(parts.joined())[...]) + reader.finish() { try state.take(record) }
         let found = Translation(state, for: .init(now: 1)).failedSession(in: self.moved())
         #expect(found?.id == (check == "gone" ? "s" : nil))
+    }
+
+    /// Its agent lacks `node:write`, so the node has no metadata.
+    @Test(arguments: [true, false]) func onlyANodeWithAnAgentWaitsForOneOfSerai(hasAgent: Bool) throws {
+        let consul = try self.consul(hasAgent ? ["serfHealth"] : [])
+        let serai = self.mirrored(self.plan(consul, Registry(), hasMoved: false), over: Registry())
+        #expect(NameHolder(of: "m", askedBy: NodeID(1), in: serai) == (hasAgent ? .consulAgent : .byHand))
     }
 
     @Test func aMachineOfConsulIsCopiedOnceAndGetsNoLease() throws {
