@@ -34,9 +34,13 @@ package struct Gate: Sendable {
     }
 
     /// Returns when the agent may join and the cluster has recorded that. The same agent may ask again.
-    package func admit(agent: NodeIdentity, key: KeyHash, with proof: Ledger.Proof) async throws(JoinRefusal) {
+    package func admit(agent: NodeIdentity, key: KeyHash, with proof: Ledger.Proof, isCertified: Bool = false)
+        async throws(JoinRefusal)
+    {
         let node: Newcomer = Newcomer(name: agent.name, id: agent.nodeID, role: .agent, key: key)
-        try await self.admit(node, with: proof) { $0.step(forAgent: agent, key: key, with: proof, at: $1) }
+        try await self.admit(node, with: proof) {
+            $0.step(forAgent: agent, key: key, with: proof, isCertified: isCertified, at: $1)
+        }
     }
 
     /// The same for a server.

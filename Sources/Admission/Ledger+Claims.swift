@@ -5,18 +5,17 @@ import Units
 
 // Which ids and names a node can join with, whatever its proof is.
 //
-// A certificate with the name of another agent gives no power over that node: `OwnNodeRule` decides each write by the
-// id.
+// A certificate with the name of another agent gives no power over that node: `OwnNodeRule` decides each write by the id.
 extension Ledger {
     /// Why the agent can't have its id or its name. Nil if it can.
-    func conflict(of node: NodeBinding, key: KeyHash, with proof: Proof) -> String? {
+    func conflict(of node: NodeBinding, key: KeyHash, with proof: Proof, isCertified: Bool) -> String? {
         let name: String = node.name.asciiLowercased
         if self.servers.contains(where: { $0.key == node.id || $0.value.asciiLowercased == name }) {
             return
                 "a server has the name or the id of node \(node.name): set another node_name, or use an empty data_dir"
         }
         let bound: NodeBinding? = NodeBinding(self.bindingDocument(of: node.id))
-        guard bound.map({ $0.key == node.key }) ?? self.mayBind(node.id, to: key) else {
+        guard bound.map({ $0.key == node.key }) ?? (isCertified || self.mayBind(node.id, to: key)) else {
             return Self.foreignID(node.id)
         }
         // The catalog would rename that node, and remove its services.

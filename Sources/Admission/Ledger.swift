@@ -89,11 +89,17 @@ package struct Ledger: Sendable {
     }
 
     /// The same for a client agent, whose id is bound to its key first. Each admission gets a record.
-    /// - Parameter time: the same for all steps of one admission.
-    package func step(forAgent agent: NodeIdentity, key: KeyHash, with proof: Proof, at time: UInt64) -> Step {
+    /// - Parameters:
+    ///   - isCertified: the agent has shown an earlier certificate for this id and key.
+    ///   - time: the same for all steps of one admission.
+    package func step(
+        forAgent agent: NodeIdentity, key: KeyHash, with proof: Proof, isCertified: Bool = false, at time: UInt64
+    ) -> Step {
         let node: Newcomer = Newcomer(name: agent.name, id: agent.nodeID, role: .agent, key: key)
         let binding: NodeBinding = NodeBinding(id: agent.nodeID, name: agent.name, key: key)
-        if let text = self.refusal(of: node, with: proof) ?? self.conflict(of: binding, key: key, with: proof) {
+        if let text = self.refusal(of: node, with: proof)
+            ?? self.conflict(of: binding, key: key, with: proof, isCertified: isCertified)
+        {
             return .refuse(text)
         }
         guard self.registry.hasDocuments else { return .admit }

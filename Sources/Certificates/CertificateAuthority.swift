@@ -227,6 +227,16 @@ public struct CertificateAuthority: Sendable {
         return certificate.der
     }
 
+    /// True if this CA has once signed the certificate for this id and key. Its dates don't matter.
+    public func hasIssued(_ der: [UInt8], for id: NodeID, key: KeyHash) -> Bool {
+        guard der.count <= Self.requestBytesMax, let certificate = try? CertificateVerifier.parse(der),
+            [self.issuer, self.other].contains(where: { $0.map { certificate.isSigned(by: $0.key.publicKey) } ?? false }
+            ),
+            let identity = try? CertificateVerifier.identity(of: certificate)
+        else { return false }
+        return identity.role == .agent && identity.nodeID == id && KeyHash(certificate.publicKey) == key
+    }
+
     // MARK: Answering requests
 
     /// A server's answer to `SignCertificate`. There are two kinds of requesters:

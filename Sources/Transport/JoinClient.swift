@@ -26,10 +26,11 @@ public enum JoinClient {
     /// to answer. If all fail, this throws the error that says most.
     /// The refusal of a join token is `joinRefused`. That of a JWT is `refused`, because a later attempt may succeed.
     ///
-    /// The agent wants a certificate with `wishes`.
+    /// The agent wants a certificate with `wishes`. `former` is its last one, which shows that the id belongs to its key.
     public static func join(
         _ addresses: [String], proof: JoinProof, name: String, nodeID: NodeID, key: NodeKey,
-        wishes: ServedNames = .none, group: any EventLoopGroup, settings: TransportSettings = TransportSettings(),
+        wishes: ServedNames = .none, former: [UInt8] = [], group: any EventLoopGroup,
+        settings: TransportSettings = TransportSettings(),
         now: UnixSeconds = .now(),
         logger: Logger
     ) async throws(TransportError) -> Joined {
@@ -39,7 +40,7 @@ public enum JoinClient {
                 clusterID: proof.verifier.clusterID, role: .agent, name: name, nodeID: nodeID)
             request = Request(
                 proof: proof, identity: identity, key: key,
-                csr: try key.certificateRequest(name: name, wishes: wishes), now: now)
+                csr: try key.certificateRequest(name: name, wishes: wishes), former: former, now: now)
         } catch {
             throw .joinRefused("\(error)")
         }
@@ -61,11 +62,13 @@ public enum JoinClient {
         let identity: NodeIdentity
         let key: NodeKey
         let csr: [UInt8]
+        let former: [UInt8]
         let now: UnixSeconds
 
         var wire: PeerRequest {
             var signing = PeerSignCertificate()
             signing.csrDer = Data(self.csr)
+            signing.formerCertificateDer = Data(self.former)
             signing.token = self.proof.text
             signing.name = self.identity.name
             signing.nodeID = self.identity.nodeID.rawValue

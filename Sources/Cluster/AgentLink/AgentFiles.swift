@@ -25,6 +25,8 @@ struct AgentFiles: Sendable {
     var generation: Generation?
     /// The servers that the cluster has last named as shut out.
     var shutOut: [NodeID] = []
+    /// The certificate on the disk, also if the agent must join again.
+    var formerCertificate: [UInt8] = []
 
     static func open(_ settings: AgentLinkSettings, _ logger: Logger) throws(StartError) -> AgentFiles {
         guard NodeIdentity.isValid(name: settings.nodeName) else {
@@ -42,6 +44,7 @@ struct AgentFiles: Sendable {
         do {
             let token = try settings.joinToken.flatMap { try Self.read($0) }
             var credentials: NodeCredentials? = try Self.credentials(settings, logger)
+            let former: [UInt8] = credentials?.certificateDER ?? []
             try Self.giveUpIDWithoutKey(in: directory, logger)
             let key = try NodeKey.loadOrCreate(in: directory)
             let heard: (generation: Generation?, damage: String?)? = try credentials.map {
@@ -83,7 +86,7 @@ struct AgentFiles: Sendable {
             let known: (addresses: [String], shutOut: [NodeID]) = Self.servers(in: directory, files)
             return AgentFiles(
                 lock: lock, key: key, nodeID: nodeID, credentials: credentials, servers: known.addresses,
-                generation: heard?.generation, shutOut: known.shutOut)
+                generation: heard?.generation, shutOut: known.shutOut, formerCertificate: former)
         } catch let error as StartError {
             throw error
         } catch let error as StorageError {

@@ -28,6 +28,7 @@ public final class AgentLink: Sendable {
     /// Nil after `stop`.
     private let lock: Mutex<HeldLock?>
     let key: NodeKey
+    private let formerCertificate: [UInt8]
     let credentialNotices = AsyncStream.makeStream(of: Void.self, bufferingPolicy: .bufferingNewest(1))
     let nodeID: NodeID
     let generations: GenerationGate
@@ -95,6 +96,7 @@ public final class AgentLink: Sendable {
         self.files = thread
         self.lock = Mutex(files.lock)
         self.key = files.key
+        self.formerCertificate = files.formerCertificate
         self.nodeID = files.nodeID
         self.generations = GenerationGate(newest: files.generation)
         self.generations.ignored = files.shutOut
@@ -250,7 +252,8 @@ public final class AgentLink: Sendable {
     func enter(at addresses: [String]) async throws {
         let joined = try await JoinClient.join(
             addresses, proof: try await self.latestSettings().proof(), name: self.settings.nodeName,
-            nodeID: self.nodeID, key: self.key, wishes: self.settings.servedNames, group: self.group,
+            nodeID: self.nodeID, key: self.key, wishes: self.settings.servedNames, former: self.formerCertificate,
+            group: self.group,
             settings: self.settings.transport, logger: self.logger)
         let directory = self.settings.dataDirectory
         try await self.files?.run { try joined.credentials.save(in: directory) }

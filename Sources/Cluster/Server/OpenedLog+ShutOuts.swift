@@ -6,8 +6,8 @@ import Storage
 import Units
 
 extension OpenedLog {
-    /// The shut-outs and the bindings of keys in the entries after the snapshot. A server applies these entries only when it has found a leader, but it
-    /// must refuse the nodes from its start on. Blocks.
+    /// The shut-outs and the bindings of keys in the entries after the snapshot. A server applies these entries only when it has
+    /// found a leader, but it must refuse the nodes from its start on. Blocks.
     func unappliedShutOuts() throws(StorageError) -> Ledger {
         let restored = self.recovery.restored
         var level = LogCommand()

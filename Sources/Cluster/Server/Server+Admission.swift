@@ -35,8 +35,10 @@ extension Server: JoinTokenIssuer {
                 clusterID: self.clusterID, role: .agent, name: request.name, nodeID: NodeID(request.nodeID))
         else { return .failure(403, "malformed join token") }
         let terms: JoinTerms = JoinTerms(token)
+        let isCertified: Bool = self.authority.hasIssued(
+            Array(request.formerCertificateDer), for: agent.nodeID, key: key)
         return await self.refusal(of: agent.name, with: terms, from: address) { () throws(JoinRefusal) in
-            try await self.gate.admit(agent: agent, key: key, with: .token(terms))
+            try await self.gate.admit(agent: agent, key: key, with: .token(terms), isCertified: isCertified)
         } ?? signed
     }
 

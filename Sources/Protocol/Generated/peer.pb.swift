@@ -1346,6 +1346,9 @@ public nonisolated struct PeerSignCertificate: Sendable {
   /// the sender takes other_ca_der, so its CA may be another than that of the servers
   public var trustsSeveral: Bool = false
 
+  /// of an agent that joins again; it may have expired
+  public var formerCertificateDer: Data = Data()
+
   public var unknownFields = SwiftProtobuf.UnknownStorage()
 
   public init() {}
@@ -4437,7 +4440,7 @@ nonisolated extension PeerJoinCluster: SwiftProtobuf.Message, SwiftProtobuf._Mes
 
 nonisolated extension PeerSignCertificate: SwiftProtobuf.Message, SwiftProtobuf._MessageImplementationBase, SwiftProtobuf._ProtoNameProviding {
   public static let protoMessageName: String = _protobuf_package + ".SignCertificate"
-  public static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{3}csr_der\0\u{1}token\0\u{1}name\0\u{3}node_id\0\u{1}role\0\u{4}(trusts_several\0")
+  public static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{3}csr_der\0\u{1}token\0\u{1}name\0\u{3}node_id\0\u{1}role\0\u{4}(trusts_several\0\u{3}former_certificate_der\0")
 
   public mutating func decodeMessage<D: SwiftProtobuf.Decoder>(decoder: inout D) throws {
     while let fieldNumber = try decoder.nextFieldNumber() {
@@ -4451,6 +4454,7 @@ nonisolated extension PeerSignCertificate: SwiftProtobuf.Message, SwiftProtobuf.
       case 4: try { try decoder.decodeSingularUInt64Field(value: &self.nodeID) }()
       case 5: try { try decoder.decodeSingularStringField(value: &self.role) }()
       case 45: try { try decoder.decodeSingularBoolField(value: &self.trustsSeveral) }()
+      case 46: try { try decoder.decodeSingularBytesField(value: &self.formerCertificateDer) }()
       default: break
       }
     }
@@ -4475,6 +4479,9 @@ nonisolated extension PeerSignCertificate: SwiftProtobuf.Message, SwiftProtobuf.
     if self.trustsSeveral != false {
       try visitor.visitSingularBoolField(value: self.trustsSeveral, fieldNumber: 45)
     }
+    if !self.formerCertificateDer.isEmpty {
+      try visitor.visitSingularBytesField(value: self.formerCertificateDer, fieldNumber: 46)
+    }
     try unknownFields.traverse(visitor: &visitor)
   }
 
@@ -4485,6 +4492,7 @@ nonisolated extension PeerSignCertificate: SwiftProtobuf.Message, SwiftProtobuf.
     if lhs.nodeID != rhs.nodeID {return false}
     if lhs.role != rhs.role {return false}
     if lhs.trustsSeveral != rhs.trustsSeveral {return false}
+    if lhs.formerCertificateDer != rhs.formerCertificateDer {return false}
     if lhs.unknownFields != rhs.unknownFields {return false}
     return true
   }

@@ -46,7 +46,7 @@ package enum ServiceFile {
         do throws(FileFailure) {
             return try Files.document(path)
         } catch {
-            throw CommandFailure("Error: config: Open failed on \(path). \(error.text)")
+            throw CommandFailure("Error: config: Open failed on \(Secret.shown(path: path)). \(error.text)")
         }
     }
 

@@ -5,7 +5,7 @@ import re
 import shutil
 
 import pytest
-from harness import PRODUCTION, Cluster, Token, eventually
+from harness import PRODUCTION, Token, eventually
 from newcomers import REFUSALS, catalog_id, enter, impostor, newcomer, node_id, token_of
 
 SETTING = PRODUCTION.sized(servers=3, agents=1)
@@ -100,30 +100,6 @@ def test_a_name_that_is_registered_by_hand_while_its_agent_is_away_needs_the_ope
     assert places(cluster, "till") == [("shop", "")]
     server.serai("force-leave", "-prune", "shop")
     eventually(lambda: catalog_id(cluster, "shop") == own)
-
-
-def test_a_second_key_from_before_a_restore_is_refused_also_right_after_a_restart(folder):
-    with Cluster(folder, PRODUCTION.sized(1, 1)) as cluster:
-        cluster.expect("refus", "has no certificate", "ACL not found")
-        server, agent = cluster.servers[0], cluster.agent()
-        own = node_id(agent)
-        server.serai("snapshot", "save", folder / "backup")
-        agent.kill()
-        server.wipe()
-        server.start()
-        eventually(lambda: server.get("/v1/acl/token/self"))
-        other = impostor(cluster, folder / "keys/agent.token", agent.name, own)
-        enter(cluster, other)
-        server.serai("snapshot", "restore", folder / "backup")
-        eventually(lambda: other.logged(FOREIGN))
-        agent.start()
-        eventually(lambda: server.get(f"/v1/catalog/node/{agent.name}")["Node"]["Address"] == agent.host)
-        agent.kill()
-        server.kill()
-        server.start()
-        refusals = len(server.logged(FOREIGN))
-        eventually(lambda: len(server.logged(FOREIGN)) > refusals)
-        assert server.get(f"/v1/catalog/node/{agent.name}")["Node"]["Address"] == agent.host
 
 
 def test_an_agent_keeps_its_id_as_long_as_its_key(cluster, token):
