@@ -272,6 +272,9 @@ public final class AgentLink: Sendable {
             request.signCertificate.role = NodeRole.agent.rawValue
             request.signCertificate.trustsSeveral = true
             let response = try await wire.pool.call(request, to: server, timeout: .seconds(5))
+            if response.errorCode == 503 {
+                throw TransportError.unreachable(address: server, reason: response.error, reached: .node)
+            }
             guard case .certificate(let signed) = response.kind else {
                 throw TransportError.joinRefused(response.error)
             }
