@@ -119,7 +119,7 @@ public struct CertificateVerifier: Sendable {
         do {
             return try Certificate(der: der)
         } catch {
-            throw .malformedCertificate("not an X.509 certificate")
+            throw .malformedCertificate("not an X.509 certificate that Serai can use (\(error))")
         }
     }
 

@@ -363,6 +363,10 @@ final class AcceptorHandler: ChannelInboundHandler {
             return
         }
         let handler = self.surroundings.handler
+        // A restore can give the id to another key at any moment, also one that a starting server applies again.
+        if peer.role == .agent, let refusal = self.surroundings.security.complaint(aboutKeyOf: self.verified) {
+            return self.turnAway(refusal.text, refusal.code, context)
+        }
         guard self.isAccepted(context), self.admit(call, context) else { return }
         let reply: @Sendable (PeerResponse) -> Void = { replies.finish(call, $0) }
         let isTaken =

@@ -42,7 +42,7 @@ public final class TransportSecurity: Sendable {
     ///   - now: the time for checking the validity of certificates.
     ///   - refusal: rejects nodes with a valid certificate, such as revoked ones, and says why. It
     ///     runs on event loops and must return quickly.
-    ///   - keyRefusal: the same for a node whose id belongs to another key. It runs before the first request.
+    ///   - keyRefusal: the same for a node whose id belongs to another key. It runs before each request of a client agent.
     ///   - clusterLevel: the cluster's feature level. Servers with a lower one are rejected. It must return quickly, too.
     public init(
         _ credentials: NodeCredentials,
@@ -100,8 +100,11 @@ public final class TransportSecurity: Sendable {
                     + "It needs this version of Serai and a new join token (serai cluster token). Keep its data directory"
             )
         }
-        return self.refusal(of: remote.identity, level: remote.featureLevel)
-            ?? peer.chain.flatMap { self.keyRefusal($0.identity, $0.key) }.map { NodeRefusal(.other, $0) }
+        return self.refusal(of: remote.identity, level: remote.featureLevel) ?? self.complaint(aboutKeyOf: peer)
+    }
+
+    func complaint(aboutKeyOf peer: VerifiedPeer) -> NodeRefusal? {
+        peer.chain.flatMap { self.keyRefusal($0.identity, $0.key) }.map { NodeRefusal(.other, $0) }
     }
 
     /// Begins a handshake. The callback stores in `peer` what the peer's certificates prove.
