@@ -9,7 +9,7 @@ package struct AWSSession {
     /// Nil for a call that needs no signature.
     private let signer: AWSSigner?
     private let surroundings: Surroundings
-    /// What an error of the service must not repeat. The error about a wrong signature contains the signed headers.
+    /// An error of the service must not repeat these texts. The error about a wrong signature contains the signed headers.
     var secrets: [Secret]
     private var calls = 0
 

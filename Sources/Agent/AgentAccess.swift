@@ -49,7 +49,7 @@ final class AgentAccess: Sendable {
             link.observe { callers.take($0) }
             self.callers = callers
             self.storage = (file, callers)
-            self.work = { await callers.follow { ["", slots.current.dns] } }
+            self.work = { await callers.follow { ["", slots.current.dns.exposed] } }
         }
     }
 
@@ -111,7 +111,7 @@ final class AgentAccess: Sendable {
     var tokenForNames: @Sendable () -> String {
         { [slots = self.slots] in
             let tokens = slots.current
-            return tokens.dns.isEmpty ? tokens.standard : tokens.dns
+            return (tokens.dns.isEmpty ? tokens.standard : tokens.dns).exposed
         }
     }
 

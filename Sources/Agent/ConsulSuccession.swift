@@ -41,13 +41,21 @@ final class ConsulSuccession: Sendable {
         }
     }
 
-    /// Replaces this agent's registrations and stored tokens by those of Consul's, if that one has run last.
+    /// Replaces this agent's registrations and stored tokens by those of Consul's, once after each move.
     /// - Returns: true if it has.
     func takeOver(into store: LocalStore, _ configuration: AgentConfiguration) async throws -> Bool {
         guard let folder else { return false }
         let logger: Logger = self.logger
         let found: Registrations? = try await NIOThreadPool.singleton.runIfActive {
-            guard try folder.needsTakeover() else { return nil }
+            if try folder.hasNewerFiles() {
+                logger.warning(
+                    """
+                    Consul's agent has run here after Serai took over. Serai keeps its own services and checks. To take Consul's \
+                    instead, stop Serai and delete this file
+                    """, metadata: ["file": "\(folder.takenFile)"])
+                try folder.noteTakeover()
+            }
+            guard folder.needsTakeover else { return nil }
             if configuration.keepsTokens { try AccessTokenFile(in: folder.own).write(try folder.tokens()) }
             return try folder.registrations {
                 logger.warning("a file of Consul is left out", metadata: ["file": "\($0)"])
@@ -109,9 +117,8 @@ final class ConsulSuccession: Sendable {
 
 /// Joins the cluster as the agent with this configuration, and asks for the migration. It registers nothing, and opens no port.
 /// The agent's start is quick afterwards, because it has its certificate.
-/// - Returns: nil if the cluster has no migration.
-package func migrationPhase(askingAs configuration: AgentConfiguration, logger: Logger) async throws -> MigrationPhase?
-{
+/// A migration that has just begun gets ten seconds for its first copy.
+package func migrationNews(askingAs configuration: AgentConfiguration, logger: Logger) async throws -> MigrationNews {
     let failure: Mutex<String?> = Mutex(nil)
     var settings: AgentLinkSettings = RunningAgent.linkSettings(
         configuration, try RunningAgent.joinToken(configuration), { reason in failure.withLock { $0 = reason } }, logger
@@ -120,9 +127,14 @@ package func migrationPhase(askingAs configuration: AgentConfiguration, logger: 
     let link: AgentLink = try await AgentLink.start(
         settings, group: MultiThreadedEventLoopGroup.singleton, logger: logger)
     do {
-        let phase: MigrationPhase? = try await AgentMigration.phase(at: link, timeout: .seconds(10))
+        var news: MigrationNews = try await MigrationNews(from: link)
+        let end: Instant = SystemClock.now() + .seconds(10)
+        while news.phase == .following, !news.hasNode, SystemClock.now() < end {
+            try await Task.sleep(for: .milliseconds(100))
+            news = try await MigrationNews(from: link)
+        }
         await link.stop()
-        return phase
+        return news
     } catch {
         await link.stop()
         throw AgentFailure(failure.withLock { $0 } ?? "\(error)")

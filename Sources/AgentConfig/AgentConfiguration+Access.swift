@@ -38,18 +38,18 @@ extension ConfigurationKeys {
             "a UUID: the leader creates this token with all rights; `serai acl bootstrap` is then refused",
             alias: "acl.tokens.master"),
         .used("acl.tokens.master", .text, "the same as `initial_management`"),
-        .live("acl.tokens.default", .text(\.accessTokens.standard), "token for all requests without one"),
+        .live("acl.tokens.default", .secret(\.accessTokens.standard), "token for all requests without one"),
         .live(
-            "acl.tokens.agent", .text(\.accessTokens.agent),
+            "acl.tokens.agent", .secret(\.accessTokens.agent),
             "accepted; the node's certificate allows its own entries in the catalog"),
         .live(
-            "acl.tokens.agent_recovery", .text(\.accessTokens.recovery),
+            "acl.tokens.agent_recovery", .secret(\.accessTokens.recovery),
             "opens this agent's own routes even while no server can be reached", alias: "acl.tokens.agent_master"),
         .live("acl.tokens.agent_master", .text, "the same as `agent_recovery`"),
-        .live("acl.tokens.replication", .text(\.accessTokens.replication), "accepted; there is only one datacenter"),
+        .live("acl.tokens.replication", .secret(\.accessTokens.replication), "accepted; there is only one datacenter"),
         .live(
-            "acl.tokens.config_file_service_registration", .text(\.accessTokens.configuredServices),
+            "acl.tokens.config_file_service_registration", .secret(\.accessTokens.configuredServices),
             "token for services from configuration files"),
-        .live("acl.tokens.dns", .text(\.accessTokens.dns), "token for DNS; otherwise `default` counts"),
+        .live("acl.tokens.dns", .secret(\.accessTokens.dns), "token for DNS; otherwise `default` counts"),
     ]
 }

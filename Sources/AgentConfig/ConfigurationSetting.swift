@@ -132,6 +132,8 @@ extension ConfigurationSetting {
         self.reading(.text, property, rule) { $0.reader.text($0.key).map(convert) }
     }
 
+    static func secret(_ property: Property<Secret>) -> Self { self.text(property, as: { Secret($0) }) }
+
     static func optionalText(_ property: Property<String?>) -> Self { self.text(property, as: { $0 }) }
 
     /// One part of a domain name. It is kept in lower case.

@@ -22,10 +22,13 @@ struct AccessStatusHandlers {
         guard api.callers.isEnabled else { throw APIError(401, "ACL support disabled") }
         let tokens = api.callers.slots.current
         let seesNames: [AccessQuestion] = [.init(.read, .node, .any), .init(.read, .service, .any)]
-        var slots = [await self.slot("default", tokens.standard, needs: tokens.dns.isEmpty ? seesNames : [], api)]
-        if !tokens.dns.isEmpty { slots.append(await self.slot("dns", tokens.dns, needs: seesNames, api)) }
+        var slots = [
+            await self.slot("default", tokens.standard.exposed, needs: tokens.dns.isEmpty ? seesNames : [], api)
+        ]
+        if !tokens.dns.isEmpty { slots.append(await self.slot("dns", tokens.dns.exposed, needs: seesNames, api)) }
         if !tokens.configuredServices.isEmpty {
-            slots.append(await self.slot("config_file_service_registration", tokens.configuredServices, needs: [], api))
+            slots.append(
+                await self.slot("config_file_service_registration", tokens.configuredServices.exposed, needs: [], api))
         }
         var services: [(registration: LocalRegistration, slot: Slot)] = []
         for registration in await self.agent.registrations() {

@@ -17,7 +17,7 @@ enum AgentTokenHandlers {
         guard let slot = AccessTokens.Slot(named: name) else { throw APIError(404, "Token \"\(name)\" is unknown") }
         do {
             // Storing the tokens may block.
-            try await NIOThreadPool.singleton.runIfActive { try api.callers.slots.set(slot, to: token) }
+            try await NIOThreadPool.singleton.runIfActive { try api.callers.slots.set(slot, to: Secret(token)) }
         } catch {
             throw APIError(500, "the token was not set, because it can't be stored: \(error)")
         }

@@ -185,7 +185,7 @@ public final class AgentCallers: CallerDirectory {
     }
 
     /// The token in the request, or the one for callers without a token.
-    private func used(_ token: String) -> String { token.isEmpty ? self.slots.current.standard : token }
+    private func used(_ token: String) -> String { token.isEmpty ? self.slots.current.standard.exposed : token }
 
     public func nextChange(after version: UInt64, timeout: Nanoseconds) async -> UInt64 {
         let sleep = Task { _ = try? await Task.sleep(nanoseconds: timeout.rawValue) }

@@ -165,7 +165,7 @@ public final class ServerCallers: CallerDirectory {
     }
 
     /// The token in the request, or the one for callers without a token.
-    private func used(_ token: String) -> String { token.isEmpty ? self.slots.current.standard : token }
+    private func used(_ token: String) -> String { token.isEmpty ? self.slots.current.standard.exposed : token }
 
     private func caller(_ secret: String, _ mark: TokenMark, in view: ReadView) -> Caller? {
         let kept = self.state.withLock { $0.caller(mark, in: view) }

@@ -15,7 +15,7 @@ public struct AuthorityID: Sendable, Hashable {
     }
 }
 
-/// What the certificate of a node proves.
+/// The facts that the certificate of a node proves.
 public struct VerifiedChain: Sendable {
     public let identity: NodeIdentity
     public let key: KeyHash

@@ -20,7 +20,7 @@ package struct ConsulFolder: Sendable {
     package var own: String { "\(self.path)/serai" }
     /// Serai reads it after Consul's configuration. It replaces the keys that say how to join.
     package var joinFile: String { "\(self.own)/join.json" }
-    private var takenFile: String { "\(self.own)/taken-over" }
+    package var takenFile: String { "\(self.own)/taken-over" }
     private var moveFile: String { "\(self.own)/move.json" }
 
     private static let folders: [String] = ["serf", "services", "checks"]
@@ -84,9 +84,12 @@ package struct ConsulFolder: Sendable {
         return newest
     }
 
-    /// True at Serai's first start here, and if Consul has run since.
-    package func needsTakeover() throws(TakeoverFailure) -> Bool {
-        guard FileManager.default.fileExists(atPath: self.takenFile) else { return true }
+    /// True at Serai's first start here, and after `forgetTakeover`.
+    package var needsTakeover: Bool { !FileManager.default.fileExists(atPath: self.takenFile) }
+
+    /// True if Consul has run after the takeover. That may be a mistake, so its old registrations must not replace Serai's.
+    package func hasNewerFiles() throws(TakeoverFailure) -> Bool {
+        if self.needsTakeover { return false }
         let text: String = String(decoding: try Self.read(self.takenFile), as: UTF8.self)
         return try self.lastChange() > Int(text.filter { !$0.isWhitespace }) ?? 0
     }
@@ -110,7 +113,7 @@ package struct ConsulFolder: Sendable {
         var chosen: AccessTokenSlots.Chosen = [:]
         for (name, value) in json.fields {
             if let slot = AccessTokens.Slot(named: name), let token = value.text, !token.isEmpty {
-                chosen[slot] = token
+                chosen[slot] = Secret(token)
             }
         }
         return chosen
@@ -119,7 +122,7 @@ package struct ConsulFolder: Sendable {
     package func write(tokens: AccessTokenSlots.Chosen) throws(TakeoverFailure) {
         guard tokens != (try? self.tokens()) else { return }
         var fields: [String: JSONValue] = [:]
-        for (slot, token) in tokens { fields[slot.rawValue] = .string(token) }
+        for (slot, token) in tokens { fields[slot.rawValue] = .string(token.exposed) }
         // Its name before Consul 1.11.
         fields["agent_master"] = fields[AccessTokens.Slot.recovery.rawValue]
         try Self.write(JSONValue(fields).encoded(), to: "\(self.path)/acl-tokens.json")

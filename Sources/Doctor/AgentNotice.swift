@@ -34,7 +34,9 @@ extension AccessTokens {
     /// Those that have an effect, by their keys.
     var inUse: [String: String] {
         let slots: [Slot] = [.standard, .dns, .configuredServices]
-        return Dictionary(uniqueKeysWithValues: slots.map { ($0.rawValue, self[$0]) }).filter { !$0.value.isEmpty }
+        return Dictionary(uniqueKeysWithValues: slots.map { ($0.rawValue, self[$0].exposed) }).filter {
+            !$0.value.isEmpty
+        }
     }
 }
 

@@ -2,6 +2,7 @@ import AccessPolicy
 import Authentication
 import Certificates
 import ClusterAPI
+import JSON
 import MeshPolicy
 import PreparedQueries
 import Protocol
@@ -17,8 +18,10 @@ package struct Resealing {
     /// Each kind of document that has sealed values.
     package static let kinds = [
         MeshAuthorityState.kind, AccessToken.kind, AuthMethod.kind, PreparedQuery.kind,
-        ConfigEntry.Kind.inlineCertificate.rawValue,
+        ConfigEntry.Kind.inlineCertificate.rawValue, Self.migrationKind,
     ]
+    /// Its field `sealedAccess` has the token for Consul.
+    private static let migrationKind: String = "migration"
     private static let mostInCommand = 64
     private static let commandBytes = 128 * 1024
     private static let mostRounds = 8
@@ -82,6 +85,13 @@ package struct Resealing {
                 self.outdated(query.openedToken) != nil
             else { return nil }
             return try? query.opened(self.all).sealed(self.present).document
+        case Self.migrationKind:
+            guard var fields = (try? JSONValue.parse(document.body))?.fields, let sealed = fields["sealedAccess"]?.text,
+                let access = self.outdated({ try $0.open(sealed, "", context: document.kind) }),
+                let next = try? self.present.seal(access, "", context: document.kind)
+            else { return nil }
+            fields["sealedAccess"] = .string(next)
+            return Document(kind: document.kind, name: document.name, body: JSONValue(fields).encoded())
         default:
             guard let entry = ConfigEntry(document),
                 let key = self.outdated({ try $0.openKey(entry.privateKey, ofCertificate: entry.documentName) })

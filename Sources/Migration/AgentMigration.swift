@@ -26,23 +26,13 @@ package final class AgentMigration: Relay {
 
     package func answer(_ request: APIRequest, _ api: HTTPAPI) async throws(APIError) -> APIResponse? { nil }
 
-    /// Nil if the cluster has no migration. Servers of older versions don't know the path.
-    package static func phase(at forwarder: any RequestForwarder, timeout: Nanoseconds) async throws -> MigrationPhase?
-    {
-        let answer: PeerHTTPResponse = try await forwarder.forward(
-            MigrationPath.request("GET", MigrationPath.phase), timeout: timeout)
-        if answer.status == 404 { return nil }
-        guard answer.status == 200 else { throw ConsulFailure(answer.text) }
-        return MigrationPhase(rawValue: try answer.json.text("Phase"))
-    }
-
     /// Runs until cancelled.
     /// - Parameter ended: is called when the servers say that Serai is the owner.
     package func run(ended: () async -> Void) async {
         for await _ in self.news.stream {
             repeat {
                 let phase: MigrationPhase?
-                do { phase = try await Self.phase(at: self.forwarder, timeout: .seconds(10)) } catch { continue }
+                do { phase = try await MigrationNews(from: self.forwarder).phase } catch { continue }
                 self.isActive.store(phase != nil && phase != .finished, ordering: .relaxed)
                 if phase == nil || phase == .finished {
                     await ended()
@@ -50,5 +40,23 @@ package final class AgentMigration: Relay {
                 }
             } while await pause(.seconds(5))
         }
+    }
+}
+
+/// The servers' answer to a client agent that asks for the migration.
+package struct MigrationNews: Sendable {
+    /// Nil if the cluster has no migration.
+    package private(set) var phase: MigrationPhase?
+    /// True if Serai's catalog has the agent's node. Tokens, intentions and the CA are copied before the catalog.
+    package private(set) var hasNode: Bool = false
+
+    package init(from forwarder: any RequestForwarder) async throws {
+        let answer: PeerHTTPResponse = try await forwarder.forward(
+            MigrationPath.request("GET", MigrationPath.phase), timeout: .seconds(10))
+        // Servers of older versions don't know the path.
+        if answer.status == 404 { return }
+        guard answer.status == 200 else { throw ConsulFailure(answer.text) }
+        let json: JSONValue = try answer.json
+        (self.phase, self.hasNode) = (MigrationPhase(rawValue: json.text("Phase")), json.text("Node") == "known")
     }
 }

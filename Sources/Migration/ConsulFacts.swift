@@ -47,7 +47,9 @@ package struct ConsulFacts: Sendable {
     /// For calls that no intention matches.
     package private(set) var defaultIntention: String = "allow"
     package private(set) var members: [ByteKey: ConsulMember] = [:]
-    /// What a migration can't begin with.
+    /// The nodes that a migration has registered in Consul.
+    private(set) var nodesOfSerai: [String] = []
+    /// A migration can't begin with these.
     package private(set) var obstacles: [String] = []
     package private(set) var remarks: [String] = []
 
@@ -62,6 +64,8 @@ package struct ConsulFacts: Sendable {
             self.take(own, at: address, hasAccessControl: hasAccessControl)
         }
         self.members = try await client.members()
+        self.nodesOfSerai = try await client.json("/v1/health/state/any?filter=CheckID%3D%3D\(CatalogPlan.leaseCheck)")
+            .elements.filter { $0.text("CheckID") == CatalogPlan.leaseCheck }.map { $0.text("Node") }
         let servers: Int = self.members.values.count(where: \.isServer)
         if client.addresses.count < min(servers, 2) {
             self.remarks.append(

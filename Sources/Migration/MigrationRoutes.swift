@@ -30,6 +30,7 @@ package struct MigrationRoutes: Sendable {
                 await migration.state.withLock { $0.mirror }?.catchUp(within: .seconds(4))
                 return true
             },
+            self.forServers(MigrationPath.active) { migration, _ in migration.isActive.load(ordering: .relaxed) },
             self.forServers(MigrationPath.writes) { migration, _ in await migration.passedWrites() },
             self.forServers(MigrationPath.status) { await $0.status(isFresh: $1.query.has("fresh")) },
         ]
@@ -73,9 +74,12 @@ package struct MigrationRoutes: Sendable {
     /// It says no more than the answers of other routes do.
     private func phase(_ api: HTTPAPI, _ request: APIRequest) async throws(APIError) -> APIResponse {
         // A server that lags may not know of the start yet. An agent would then stop standing in for Consul's.
-        let record: MigrationRecord? = MigrationRecord(in: try await api.view(.default).registry)
+        let registry: Registry = try await api.view(.default).registry
+        let record: MigrationRecord? = MigrationRecord(in: registry)
+        let node: Node? = request.origin.flatMap { registry.node(named: $0).value }
         return Self.answer([
             "Phase": record?.phase.rawValue ?? "none", "Finish": record?.finish == nil ? "none" : "asked",
+            "Node": node == nil ? "unknown" : "known",
         ])
     }
 
@@ -155,6 +159,12 @@ package struct MigrationRoutes: Sendable {
         let twins: [String] = nodes.map(\.name).filter { facts.members[ConsulNode.key($0)] != nil }
         if !twins.isEmpty {
             found.append("Both clusters have nodes with these names: \(listing(twins)). Rename those of Serai")
+        }
+        // Each cluster would remove the nodes of the other one from Consul.
+        if !facts.nodesOfSerai.isEmpty {
+            found.append(
+                "Another cluster of Serai has registered these nodes in Consul: \(listing(facts.nodesOfSerai)). "
+                    + "Return its machines, switch it off, and deregister its nodes in Consul")
         }
         let kinds: [String] = ConfigEntry.Kind.allCases.map(\.rawValue) + [PreparedQuery.kind]
         let counts: [(String, Int)] = [

@@ -69,7 +69,12 @@ extension Mirror {
         let members: [ByteKey: ConsulMember] = try await listed
         if !obstacles.isEmpty { return obstacles }
 
-        try await self.write(try await self.plan(last.state.catalog, members, self.newest().registry), record)
+        let catalog: CatalogPlan = try await self.plan(last.state.catalog, members, self.newest().registry)
+        let moving: [String] = catalog.owners.filter { $0.value == .undecided }.map(\.key.description)
+        if !moving.isEmpty {
+            return ["These machines are between both sides: \(listing(moving)). Try again when they run Serai"]
+        }
+        try await self.write(catalog, record)
         var comparisons: [Comparison] = try await self.write(record) { last.final(on: $0) }
         if let session = last.failedSession(in: try await self.newest().registry) {
             let why: String = "A check of the session \(session.id) on \(session.node) has failed. Try again"
@@ -123,6 +128,10 @@ extension Mirror {
             "Consul has client agents that are stopped or failed, and that may come back: \($0). Move them, or run consul force-leave -prune NAME"
         }
         let nodes: [ByteKey: ConsulNode] = now.state.catalog.nodes
+        // The server that has listed the members may have missed one. Its leader has not.
+        add(nodes.filter { $0.value.gossipCheck != nil && members[$0.key] == nil }.map(\.value.row.name)) {
+            "Consul's catalog has agents that its gossip lacks: \($0). See consul members on each server, and try again"
+        }
         add(
             nodes.values.filter(\.isServer).flatMap { node in
                 node.services.values.map { "\($0.id) on \(node.row.name)" }

@@ -155,6 +155,7 @@ final class Mirror: Sendable {
         let (wanted, began): (UInt64, Instant) = (self.state.withLock { $0.wanted }, SystemClock.now())
         var record: MigrationRecord = try await self.newest().record
         guard record.phase == .following else { throw Outdated() }
+        if record.indexFloor == 0 { try await self.demandAllServers() }
         let translation: Translation = try await self.translation(&record)
         let comparisons: [Comparison] = try await self.write(record) { _ in translation.mirrored }
         let known: [ImportReport.Note] = self.state.withLock { $0.report?.leftOut } ?? []
@@ -169,6 +170,21 @@ final class Mirror: Sendable {
             (state.report, state.consulIndex) = (translation.report, translation.state.index)
         }
         return translation
+    }
+
+    /// A server that has missed the start would apply writes to Serai, and the next copy would drop them. No machine moves
+    /// before the first copy, so that one waits for all servers. A server that starts later passes writes on from the beginning.
+    private func demandAllServers() async throws {
+        var unaware: [String] = []
+        for _ in 0..<10 {
+            unaware = await self.cluster.askOthers(
+                MigrationPath.request("PUT", MigrationPath.active), timeout: .seconds(1)
+            ).filter { $0.answer?.text != "true" }.map(\.name)
+            if unaware.isEmpty { return }
+            guard await pause(.milliseconds(50)) else { break }
+        }
+        throw ConsulFailure(
+            "the first copy waits for these servers of Serai: \(listing(unaware)). Start or remove them")
     }
 
     /// Reads Consul's state, and lifts Serai's indexes above it if they are not.

@@ -206,13 +206,19 @@ extension ServerMigration: Relay {
             result = try await self.wait(for: request, route, record, api, blocks: false)
         }
         if Task.isCancelled || request.connection?.ending == .closed { throw .clientGone }
+        // The mirror's index is higher than Consul's, so its answer makes the next one go back. One failure is not worth that.
+        if hasFallback, (try? result.get().status) ?? 500 >= 500 {
+            guard try await self.record(.stale, api) != nil, self.state.withLock({ $0.isReachable }),
+                await (try? self.client(for: record))?.findsLeader() == true
+            else { return nil }
+            result = try await self.wait(for: request, route, record, api, blocks: false)
+        }
         // During the last copy, Consul may show a write that will not count.
         let after: MigrationRecord? =
             consistency == .stale ? try await self.record(.stale, api) : try await self.record(after: [.copying], api)
         guard after != nil else { return nil }
         switch result {
-        case .success(let answer):
-            return hasFallback && (answer.status >= 500 || answer.status == 429) ? nil : api.decode(answer)
+        case .success(let answer): return api.decode(answer)
         case .failure(let failure):
             if hasFallback { return nil }
             throw APIError(500, "\(failure). It owns the data until serai migrate finish")

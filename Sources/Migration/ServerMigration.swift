@@ -148,7 +148,9 @@ package final class ServerMigration: Sendable {
         while self.state.withLock({ $0.writesUnderWay }) > 0, SystemClock.now() < end,
             await pause(.milliseconds(2))
         {}
-        return self.state.withLock { $0.passed.writes }
+        // The writes of an earlier finish would hide direct ones.
+        let id: UInt32? = self.look()?.record?.finish?.id
+        return self.state.withLock { $0.passed.id == id ? $0.passed.writes : PassedWrites() }
     }
 
     /// A server that does not answer can't confirm a write either, once the last copy has begun.
@@ -182,6 +184,7 @@ package final class ServerMigration: Sendable {
 enum MigrationPath {
     static let phase: StaticString = "/v1/internal/migration/phase"
     static let copy: StaticString = "/v1/internal/migration/copy"
+    static let active: StaticString = "/v1/internal/migration/active"
     static let writes: StaticString = "/v1/internal/migration/writes"
     static let status: StaticString = "/v1/internal/migration/status"
 

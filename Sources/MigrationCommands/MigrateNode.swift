@@ -203,9 +203,9 @@ struct MigrateNode: AsyncParsableCommand {
             if let first = unreadable.first { throw Self.unchanged("Serai can't use a registration: \(first)") }
             var logger: Logger = Logger(label: "migrate", factory: { StreamLogHandler.standardError(label: $0) })
             logger.logLevel = .error
-            let phase: MigrationPhase?
+            let news: MigrationNews
             do {
-                phase = try await migrationPhase(askingAs: configuration, logger: logger)
+                news = try await migrationNews(askingAs: configuration, logger: logger)
             } catch {
                 let why: String =
                     "\(error)".contains("belongs to cluster")
@@ -213,10 +213,12 @@ struct MigrateNode: AsyncParsableCommand {
                     : "\(error)".replacing("No known Consul servers", with: "no server answers")
                 throw Self.unchanged("it can't join Serai at \(join.servers.joined(separator: ", ")): \(why)")
             }
-            guard phase != nil, phase != .finished else {
-                throw Self.unchanged(
-                    phase == nil
-                        ? "Serai does not follow Consul yet: run serai migrate start" : "the migration is finished")
+            guard let phase = news.phase else {
+                throw Self.unchanged("Serai does not follow Consul yet: run serai migrate start")
+            }
+            guard phase != .finished else { throw Self.unchanged("the migration is finished") }
+            guard news.hasNode else {
+                throw Self.unchanged("Serai's copy of Consul lacks this machine so far: see serai migrate status")
             }
             try folder.store(ConsulFolder.Move(member: member, servers: servers, program: agent.program))
             folder.forgetTakeover()
@@ -230,10 +232,10 @@ struct MigrateNode: AsyncParsableCommand {
         guard let reply, reply.status == 200,
             let secret = (try? JSONValue.parse(Array(reply.text.utf8)))?.fields["SecretID"]?.text
         else { return }
-        let stored: String? =
+        let stored: Secret? =
             machine.configuration.keepsTokens
             ? try await machine.agent.asOwner { try machine.folder.tokens()[.standard] } : nil
-        if ["anonymous", stored, machine.configuration.accessTokens.standard].contains(secret) { return }
+        if ["anonymous", stored, machine.configuration.accessTokens.standard].contains(Secret(secret)) { return }
         throw Self.unchanged(
             "its default token is only in its memory. Write it into acl.tokens of its configuration, and also each other "
                 + "token of consul acl set-agent-token")
@@ -340,7 +342,7 @@ struct MigrateNode: AsyncParsableCommand {
     private static func giveBack(_ machine: Machine) throws {
         let folder: ConsulFolder = machine.folder
         // Serai may have ended before it took anything over.
-        guard try !folder.needsTakeover() else { return }
+        guard !folder.needsTakeover else { return }
         let rows: [StoredRow] = try AgentStorage(directory: folder.own).rows().compactMap { row in
             StoredRow.Kind(rawValue: row.kind).map { StoredRow(kind: $0, id: row.id, bytes: row.bytes) }
         }

@@ -19,7 +19,7 @@ extension DefaultStringInterpolation {
     public mutating func appendInterpolation(_ secret: Secret) { self.appendLiteral(Secret.hidden) }
 }
 
-/// Lets a `Codable` type encode a secret as text. Whoever stores such a value seals it first.
+/// Lets a `Codable` type encode a secret as text. The caller seals or protects the result.
 @propertyWrapper
 public struct EncodedSecret: Sendable, Equatable, Codable {
     public var wrappedValue: Secret

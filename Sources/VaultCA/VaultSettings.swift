@@ -105,7 +105,7 @@ extension VaultSettings: CustomStringConvertible, CustomReflectable {
 /// An auth method of Vault.
 struct VaultLogin: Sendable, Equatable {
     var mount: String
-    /// What the login sends, by Vault's names.
+    /// The fields of the login, by Vault's names.
     var parameters: [String: JSONValue] = [:]
     /// The same for values that are read from files at each login.
     var files: [String: String] = [:]

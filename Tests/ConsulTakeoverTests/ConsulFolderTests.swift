@@ -67,12 +67,12 @@ final class ConsulFolderTests {
         #expect(try folder.registrations { _ in } == Registrations())
     }
 
-    @Test func seraiTakesOverAgainOnlyIfConsulHasRunSince() throws {
+    @Test func aLaterStartOfConsulIsNoticedAndReplacesNothing() throws {
         let folder = try self.filled()
-        #expect(try folder.needsTakeover())
+        #expect(folder.needsTakeover)
         try folder.noteTakeover()
-        #expect(try !folder.needsTakeover())
+        #expect(try !folder.needsTakeover && !folder.hasNewerFiles())
         try FileManager.default.setAttributes([.modificationDate: Date() + 10], ofItemAtPath: "\(self.path)/checks/b")
-        #expect(try folder.needsTakeover())
+        #expect(try !folder.needsTakeover && folder.hasNewerFiles())
     }
 }

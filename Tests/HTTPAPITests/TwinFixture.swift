@@ -44,7 +44,7 @@ struct TwinFixture {
         var access = AccessSettings()
         (access.isEnabled, access.defaultPolicy, access.tokenTTL) = (true, .deny, .seconds(3600))
         var tokens = AccessTokens()
-        tokens.recovery = Self.recovery
+        tokens.recovery = Secret(Self.recovery)
         self.fixture = APIFixture(
             settings: settings, access: access, slots: AccessTokenSlots(tokens), audit: audit,
             forward: { [counter = self.forwardedOnLoop] in await Self.forward($0, to: $1, counter) })

@@ -301,8 +301,11 @@ extension Server {
     ) async -> PeerResponse {
         var envelope = envelope
         guard self.mayWrite(envelope.command, peer) else { return Self.onlyOwnNode }
+        let starting: PeerResponse = .failure(503, "this server is starting", notProposed: true)
+        // The agent's key was checked against an old state. A restore in the rest of the log may give its id to another key.
+        guard self.currentView != nil else { return starting }
         let callers: (any CallerDirectory)?
-        do { callers = try self.callers() } catch { return .failure(503, "this server is starting", notProposed: true) }
+        do { callers = try self.callers() } catch { return starting }
         do throws(CallerFailure) {
             try await callers?.admit(envelope.command, token: token, to: self)
         } catch .refused(let refusal) {

@@ -1,17 +1,18 @@
 import Synchronization
+import Units
 
 /// The tokens that this node uses by itself, and for callers without one (`acl.tokens`).
 public struct AccessTokens: Sendable, Equatable, Codable {
     /// For every request without a token.
-    public var standard = ""
+    @EncodedSecret public var standard: Secret = ""
     /// For the node's own entries in the catalog.
-    public var agent = ""
+    @EncodedSecret public var agent: Secret = ""
     /// Opens this agent's own routes even while no server can be reached.
-    public var recovery = ""
-    public var replication = ""
+    @EncodedSecret public var recovery: Secret = ""
+    @EncodedSecret public var replication: Secret = ""
     /// For services that are defined in configuration files.
-    public var configuredServices = ""
-    public var dns = ""
+    @EncodedSecret public var configuredServices: Secret = ""
+    @EncodedSecret public var dns: Secret = ""
 
     /// The raw values are the keys in `acl.tokens`.
     public enum Slot: String, Sendable, CaseIterable, Codable {
@@ -34,7 +35,7 @@ public struct AccessTokens: Sendable, Equatable, Codable {
             }
         }
 
-        fileprivate var field: WritableKeyPath<AccessTokens, String> {
+        fileprivate var field: WritableKeyPath<AccessTokens, Secret> {
             switch self {
             case .standard: \.standard
             case .agent: \.agent
@@ -48,7 +49,7 @@ public struct AccessTokens: Sendable, Equatable, Codable {
 
     public init() {}
 
-    public subscript(slot: Slot) -> String {
+    public subscript(slot: Slot) -> Secret {
         get { self[keyPath: slot.field] }
         set { self[keyPath: slot.field] = newValue }
     }
@@ -57,7 +58,7 @@ public struct AccessTokens: Sendable, Equatable, Codable {
 /// The tokens in use: those of the configuration, unless a slot was set over the API.
 public final class AccessTokenSlots: Sendable {
     /// The slots that were set over the API. "" is a value, too.
-    public typealias Chosen = [AccessTokens.Slot: String]
+    public typealias Chosen = [AccessTokens.Slot: Secret]
     /// Stores them. It may block, and throws if they would be lost at the next start.
     public typealias Save = @Sendable (Chosen) throws -> Void
 
@@ -72,7 +73,7 @@ public final class AccessTokenSlots: Sendable {
             var tokens = configured
             for (slot, token) in chosen { tokens[slot] = token }
             (self.configured, self.chosen, self.tokens) = (configured, chosen, tokens)
-            self.recovery = tokens.recovery.isEmpty ? nil : TokenMark(tokens.recovery)
+            self.recovery = tokens.recovery.isEmpty ? nil : TokenMark(tokens.recovery.exposed)
         }
     }
 
@@ -106,7 +107,7 @@ public final class AccessTokenSlots: Sendable {
     }
 
     /// The token is stored before it takes effect.
-    public func set(_ slot: AccessTokens.Slot, to token: String) throws {
+    public func set(_ slot: AccessTokens.Slot, to token: Secret) throws {
         try self.saving.withLock { _ in
             try self.save?(self.state.withLock { $0.chosen }.merging([slot: token]) { $1 })
             self.state.withLock { $0 = State($0.configured, $0.chosen.merging([slot: token]) { $1 }) }

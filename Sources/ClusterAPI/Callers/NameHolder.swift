@@ -1,7 +1,7 @@
 import Registry
 import Units
 
-/// Who has a node's name in the catalog, from the view of a client agent that wants it. Admission, writes and the names in
+/// The holder of a node's name in the catalog, from the view of a client agent that wants it. Admission, writes and the names in
 /// certificates all go by this.
 package enum NameHolder: Sendable {
     case nobody

@@ -36,7 +36,7 @@ extension CallerDirectory {
     /// - Parameter token: the token in the request; "" for none.
     public func author(_ caller: Caller, token: String) -> WriteAuthor {
         WriteAuthor(
-            .client, token: self.forwarded(token.isEmpty ? self.slots.current.standard : token), caller: caller)
+            .client, token: self.forwarded(token.isEmpty ? self.slots.current.standard.exposed : token), caller: caller)
     }
 
     /// The author of a write that a node has sent. An unknown token is no error yet.

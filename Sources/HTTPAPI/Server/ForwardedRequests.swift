@@ -172,7 +172,7 @@ extension HTTPAPI {
 
     /// The token of a request without one is that of this node.
     package func usedToken(of request: APIRequest) -> String {
-        request.token.isEmpty ? self.callers.slots.current.standard : request.token
+        request.token.isEmpty ? self.callers.slots.current.standard.exposed : request.token
     }
 
     /// Forwards a request that only the cluster can answer.

@@ -275,6 +275,6 @@ extension AccessTokenSlots {
         if !registration.own.isEmpty { return registration.own }
         let tokens = self.current
         return registration.isConfigured && !tokens.configuredServices.isEmpty
-            ? tokens.configuredServices : tokens.standard
+            ? tokens.configuredServices.exposed : tokens.standard.exposed
     }
 }

@@ -15,7 +15,7 @@ package struct AccessPage {
     }
 
     mutating func row(_ label: String, _ value: String) {
-        self.text += self.indent + "\(label):".padded(to: self.width) + value + "\n"
+        self.text += self.indent + "\(label):".padded(to: self.width) + value.printable + "\n"
     }
 
     mutating func rows(_ object: AccessObject, _ labels: [String]) {
@@ -34,7 +34,7 @@ package struct AccessPage {
 
     mutating func block(_ title: String, _ lines: [String]) {
         if lines.isEmpty { return }
-        self.text += self.indent + title + ":\n" + lines.map { "\(self.indent)   \($0)\n" }.joined()
+        self.text += self.indent + title + ":\n" + lines.map { "\(self.indent)   \($0.printable)\n" }.joined()
     }
 
     /// All that gives rights to a token or a role.

@@ -74,7 +74,24 @@ def test_nothing_moves_before_the_start_and_a_wrong_start_says_why(cluster, cons
     server.put("/v1/kv/own", "x")
     assert "keys: 1" in server.serai("migrate", "start", "-consul", consul.servers[0].url, check=False).stderr
     server.delete("/v1/kv/own")
+    foreign = {"Node": "foreign", "Address": "192.0.2.1", "Check": {"CheckID": "seraiHealth", "Name": "n"}}
+    consul.servers[0].put("/v1/catalog/register", foreign)
+    assert "Another cluster" in server.serai("migrate", "start", "-consul", consul.servers[0].url, check=False).stderr
+    consul.servers[0].put("/v1/catalog/deregister", {"Node": "foreign"})
     assert "There is no migration" in server.serai("migrate", "status").stdout
+
+
+def test_no_machine_moves_while_a_server_has_missed_the_start(cluster, consul):
+    leader = cluster.leader()
+    late = next(server for server in cluster.servers if server is not leader)
+    # The first migration raises the feature level, and that needs all servers, too.
+    late.send(signal.SIGSTOP)
+    try:
+        done = leader.serai("migrate", "start", "-consul", consul.servers[0].url, check=False)
+        assert late.name in done.stdout + done.stderr
+        assert consul.move(consul.agents[0], check=False).returncode == 1
+    finally:
+        late.send(signal.SIGCONT)
 
 
 def test_a_lock_and_a_blocking_query_go_on_while_their_machine_moves(cluster, consul):

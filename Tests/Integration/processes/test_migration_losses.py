@@ -1,4 +1,4 @@
-# takes: 70 s
+# takes: 90 s
 # needs: consul
 """The bad days of a migration. There is always one owner."""
 
@@ -34,6 +34,28 @@ def test_a_check_of_the_configuration_keeps_its_report_through_a_crash(consul):
     machine.program = [SERAI]
     machine.start()
     assert machine.get("/v1/agent/checks")["daily"]["Status"] == "passing"
+
+
+def test_a_start_of_consul_by_mistake_replaces_no_registration(consul):
+    machine = consul.agents[0]
+    machine.put("/v1/agent/service/register", {"Name": "late"})
+    for program, services in [(consul.program, {"db"}), (SERAI, {"db", "late"})]:
+        consul.kill(machine)
+        machine.program = [program]
+        machine.start()
+        assert set(machine.get("/v1/agent/services")) == services
+    assert machine.logged("Serai keeps its own services and checks")
+    machine.put("/v1/agent/service/deregister/late")
+    eventually(lambda: "seraiHealth" in consul.servers[0].ask(f"/v1/health/node/{machine}").text)
+
+
+def test_the_token_for_consul_outlives_the_key_of_the_cluster(cluster, consul):
+    cluster.any_server().serai("cluster", "rotate-key", timeout=120)
+    for server in cluster.servers:
+        server.kill()
+        server.start(wait=False)
+    eventually(lambda: consul.agents[0].put("/v1/kv/rotated", "x"))
+    assert consul.servers[0].ask("/v1/kv/rotated?raw").text == "x"
 
 
 def test_a_machine_does_not_go_back_to_a_consul_that_would_not_start(consul):
