@@ -19,19 +19,31 @@ extension ConsulFolder {
     /// - Parameter unreadable: gets the files that are left out, with the reason.
     package func registrations(unreadable: (String) -> Void) throws(TakeoverFailure) -> Registrations {
         var found: Registrations = Registrations()
-        func each(_ folder: String, _ take: (JSONFields) throws(JSONError) -> Void) throws(TakeoverFailure) {
+        func each(_ folder: String, _ take: (JSONFields, _ path: String) throws(JSONError) -> Void)
+            throws(TakeoverFailure)
+        {
             for file in try self.files(in: folder) {
                 let bytes: [UInt8] = try Self.read(file)
                 do throws(JSONError) {
-                    try take(try JSONFields(try JSONValue.parse(bytes), type: "an object"))
+                    try take(try JSONFields(try JSONValue.parse(bytes), type: "an object"), file)
                 } catch {
                     unreadable("\(file): \(error.text)")
                 }
             }
         }
-        try each("services") { file throws(JSONError) in found.services.append(try Self.service(file)) }
-        try each("checks") { file throws(JSONError) in found.checks.append(try Self.check(file)) }
-        try each("checks/state") { file throws(JSONError) in
+        try each("services") { file, _ throws(JSONError) in found.services.append(try Self.service(file)) }
+        try each("checks") { file, path throws(JSONError) in
+            let check: CheckDefinition = try Self.check(file)
+            found.checks.append(check)
+            // Until its first report, a TTL check has the status of its registration.
+            guard check.ttl > .zero, let status = file["Check"]?.fields["Status"]?.text,
+                ["passing", "warning"].contains(status)
+            else { return }
+            found.reports[check.id] = Registrations.Report(
+                status: status, output: "",
+                expiresAt: UInt64(clamping: Self.lastChange(of: path)) + min(check.ttl.rawValue, 1 << 62))
+        }
+        try each("checks/state") { file, _ throws(JSONError) in
             found.reports[try file.string("CheckID")] = Registrations.Report(
                 status: try file.string("Status"), output: try file.string("Output"),
                 expiresAt: min(try file.uint64("Expires"), 9_000_000_000) * 1_000_000_000)
@@ -66,6 +78,13 @@ extension ConsulFolder {
     }
 
     // MARK: - The way back
+
+    /// The first folder that `write` needs, and that this user can't change.
+    package var readOnlyFolder: String? {
+        ["", "/services", "/checks", "/checks/state"].map { self.path + $0 }.first {
+            faccessat(AT_FDCWD, $0, W_OK, AT_EACCESS) != 0 && errno != ENOENT
+        }
+    }
 
     /// Gives Consul what was registered and deregistered with Serai. The files of the others stay as they are.
     package func write(_ registrations: Registrations, node: String) throws(TakeoverFailure) {

@@ -75,13 +75,15 @@ package struct ConsulFolder: Sendable {
     private func lastChange() throws(TakeoverFailure) -> Int {
         var newest: Int = 0
         for folder in Self.folders + ["checks/state"] {
-            for file in try self.files(in: folder) {
-                var status: stat = stat()
-                guard stat(file, &status) == 0 else { continue }
-                newest = max(newest, min(status.st_mtim.tv_sec, 9_000_000_000) * 1_000_000_000 + status.st_mtim.tv_nsec)
-            }
+            for file in try self.files(in: folder) { newest = max(newest, Self.lastChange(of: file)) }
         }
         return newest
+    }
+
+    static func lastChange(of file: String) -> Int {
+        var status: stat = stat()
+        guard stat(file, &status) == 0 else { return 0 }
+        return min(max(status.st_mtim.tv_sec, 0), 9_000_000_000) * 1_000_000_000 + status.st_mtim.tv_nsec
     }
 
     /// True at Serai's first start here, and after `forgetTakeover`.

@@ -86,7 +86,9 @@ package final class ConsulClient: Sendable {
                     try NIOSSLPrivateKey(bytes: Array(access.key.exposed.utf8), format: .pem))
             }
         } catch {
-            throw ConsulFailure("an address or a TLS file for Consul can't be used: \(error)")
+            throw ConsulFailure(
+                "an address of Consul, or the file of -consul-ca-file, -consul-client-cert or -consul-client-key can't be used: \(error)"
+            )
         }
         guard (1...16).contains(self.urls.count), self.urls.allSatisfy({ $0.user == nil && $0.host != nil }) else {
             throw ConsulFailure("name 1 to 16 servers of Consul, as http://HOST:PORT or https://HOST:PORT")
@@ -231,8 +233,8 @@ package final class ConsulClient: Sendable {
         let policies: [JSONValue] = answer.status == 200 ? try answer.json[field: "Policies"].elements : []
         guard policies.contains(where: { $0.text("ID") == "00000000-0000-0000-0000-000000000001" }) else {
             throw ConsulFailure(
-                "the token for Consul is unknown there, or lacks the policy global-management. Name one that has it with "
-                    + "-consul-token-file", status: 403)
+                "the token for Consul is missing, unknown there, or lacks the policy global-management. Name one that has it with "
+                    + "-consul-token-file, or run serai migrate start again with it", status: 403)
         }
         return true
     }

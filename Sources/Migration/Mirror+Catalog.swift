@@ -21,8 +21,8 @@ extension Mirror {
                     for: "/v1/internal/ui/nodes", after: index, seconds: 5)
                 let began: Instant = SystemClock.now()
                 if answer.index != index || index == 0 { try await self.take(catalog: answer, after: index) }
-                // The last change of a large catalog may be followed by many more.
-                (index, rest) = (answer.index, SystemClock.now().since(began))
+                // The last change of a large catalog may be followed by many more. A longer time was a wait for Consul.
+                (index, rest) = (answer.index, min(SystemClock.now().since(began), .seconds(2)))
                 self.state.withLock { $0.catalogAt = began }
                 self.note("follow Consul's catalog", nil)
             } catch {
@@ -88,7 +88,7 @@ extension Mirror {
                 let returned: Set<ByteKey> = Set(
                     contestedSince.filter { isFresh && now.since($0.value) >= Self.returnTime }.keys)
                 let plan: CatalogPlan = try await self.plan(catalog, members, registry, returned: returned)
-                rest = SystemClock.now().since(now)
+                rest = min(SystemClock.now().since(now), .seconds(2))
                 contestedSince = Dictionary(
                     uniqueKeysWithValues: plan.contested.map { ($0, contestedSince[$0] ?? now) })
                 if !isFresh { contestedSince = [:] }

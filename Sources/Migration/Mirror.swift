@@ -116,6 +116,7 @@ final class Mirror: Sendable {
 
     private func copyRecords() async {
         var (earliest, latest): (Instant, Instant) = (.start, .start)
+        var lastSpent: UInt64 = 0
         while await pause(.milliseconds(20)) {
             guard let registry = self.cluster.currentView?.registry, let record = MigrationRecord(in: registry),
                 record.phase != .finished
@@ -126,8 +127,9 @@ final class Mirror: Sendable {
             do {
                 if record.finish != nil { try await self.finish() } else { try await self.copy() }
                 self.note("copy Consul's records", nil)
-                // A backup is work for Consul's leader. It gets four times as long to rest.
-                let spent: UInt64 = record.finish == nil ? SystemClock.now().since(began).rawValue : 0
+                // A backup is work for Consul's leader. It gets four times as long to rest. One slow copy is only a stall.
+                let now: UInt64 = record.finish == nil ? SystemClock.now().since(began).rawValue : 0
+                let spent: UInt64 = min(now, exchange(&lastSpent, with: now))
                 earliest = SystemClock.now() + max(Nanoseconds(4 * spent), .milliseconds(100))
                 latest = SystemClock.now() + max(Nanoseconds(20 * spent), Self.longestPause)
             } catch {
@@ -254,6 +256,9 @@ final class Mirror: Sendable {
         status.comparisons = state.comparisons + (state.plan?.comparisons(of: [.consul, .serai, .undecided]) ?? [])
         (status.report, status.activity) = (state.report, state.activity)
         status.troubles = state.troubles.map { "can't \($0.key): \($0.value)" }.sorted()
+        if status.troubles.isEmpty, let age = status.catalogAgeMilliseconds, age > 30_000 {
+            status.troubles = ["can't follow Consul's catalog: the copy is \(age / 1000) s old"]
+        }
         guard let plan = state.plan else { return }
         let lost: [String] = (state.members ?? [:]).values.filter { member in
             member.hasMoved && !member.isAlive

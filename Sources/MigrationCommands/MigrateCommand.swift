@@ -62,6 +62,7 @@ struct ConsulOptions: ParsableArguments {
             throw CommandFailure("Error! \(error.text)")
         }
         let addresses: [String] = self.addresses.flatMap { $0.split(separator: ",") }.map { $0.trimmed }
+            .map { $0.contains(":") ? $0 : "\($0):8500" }
         return StartRequest(addresses: try addresses.map { try Endpoint.base(of: $0, secure: false) }, access: access)
     }
 }
@@ -73,11 +74,21 @@ extension APIClient {
     func migrationStatus(isFresh: Bool = false) async throws -> MigrationStatus {
         let reply: AgentReply = try await self.respond(
             .GET, Self.migration, query: isFresh ? [("fresh", nil)] : [], body: nil, timeout: .seconds(20))
+        return try self.accepted(reply, failing: "Error asking for the migration").decoded(MigrationStatus.self)
+    }
+
+    func putMigration(_ path: String, _ body: some Encodable, failing: String) async throws -> AgentReply {
+        let reply: AgentReply = try await self.respond(
+            .PUT, Self.migration + path, query: [], body: try JSONText.body(body), timeout: .seconds(60))
+        return try self.accepted(reply, failing: failing)
+    }
+
+    private func accepted(_ reply: AgentReply, failing: String) throws -> AgentReply {
         guard reply.status != 404 else {
             throw CommandFailure(
                 "Error! \(self.base) knows no migration. Name a server of Serai, or a moved machine, with -http-addr.")
         }
-        try reply.demandSuccess(failing: "Error asking for the migration")
-        return try reply.decoded(MigrationStatus.self)
+        try reply.demandSuccess(failing: failing)
+        return reply
     }
 }

@@ -28,10 +28,11 @@ struct MigrateFinish: AsyncParsableCommand {
             id: .random(in: 1 ... .max), watchMilliseconds: try Self.milliseconds(self.watch, "-watch"),
             pauseMilliseconds: try Self.milliseconds(self.pause, "-max-pause"), leavesOut: self.leavesOut)
         let client: APIClient = try self.api.client()
-        let asked: FinishRequest = try await client.demand(
-            .PUT, APIClient.migration + "/finish", body: try JSONText.body(wish),
-            failing: "Error finishing the migration"
-        ).decoded(FinishRequest.self)
+        let asked: FinishRequest = try await client.putMigration(
+            "/finish", wish, failing: "Error finishing the migration"
+        )
+        .decoded(FinishRequest.self)
+        Output.error("Serai's leader is finishing the migration. It goes on if this command is interrupted.")
         let outcome: FinishOutcome = try await self.outcome(of: asked, client)
         if self.api.format == .json { Output.line(try JSONText.of(outcome)) }
         guard outcome.obstacles.isEmpty else {

@@ -38,7 +38,9 @@ struct MigrateNode: AsyncParsableCommand {
     var tokenFile: String?
     @Flag(
         name: .customLong("force"),
-        help: "Move although the HTTP port must close for a moment. Go back although Serai does not answer.")
+        help:
+            "Move although the HTTP port must close for a moment. Go back although Serai does not answer, or Consul's folder is read-only."
+    )
     var isForced: Bool = false
     @OptionGroup(title: "HTTP API") var api: APIOptions
 
@@ -68,12 +70,18 @@ struct MigrateNode: AsyncParsableCommand {
         // A closed terminal must not leave the machine without an agent.
         for number in [SIGHUP, SIGPIPE] { signal(number, SIG_IGN) }
         if let join { try await self.prepare(&machine, join) }
-        guard let move = try await machine.agent.asOwner({ try machine.folder.move() }),
-            try await !self.isFinished(machine)
-        else {
+        guard try await !self.isFinished(machine) else {
+            throw CommandFailure("Error! \(name) can't go back: the migration is finished or being finished.")
+        }
+        guard let move = try await machine.agent.asOwner({ try machine.folder.move() }) else {
             throw CommandFailure(
-                "Error! \(name) can't go back: the migration is finished or being finished, or this machine has not moved with migrate node."
-            )
+                "Error! \(name) can't go back: it has not moved with migrate node, or the migration is finished.")
+        }
+        if self.goesBack, !self.isForced,
+            let folder = try await machine.agent.asOwner({ machine.folder.readOnlyFolder })
+        {
+            throw Self.unchanged(
+                "\(folder) can't be written, so Consul would lack the new registrations. Mend that, or add -force")
         }
         guard try await machine.agent.canRun(move.program) else {
             throw CommandFailure("Error! Consul's program \(move.program) is missing: install it again.")
@@ -348,11 +356,15 @@ struct MigrateNode: AsyncParsableCommand {
         }
         var registrations: Registrations = try Registrations(rows)
         registrations.prolongReports()
-        try folder.write(registrations, node: machine.configuration.nodeName)
-        if machine.configuration.keepsTokens {
-            try folder.write(
-                tokens: try AccessTokenFile(in: folder.own).read(configured: machine.configuration.accessTokens))
+        let configured: AccessTokens = machine.configuration.accessTokens
+        let stored: AccessTokenSlots.Chosen? =
+            machine.configuration.keepsTokens ? try AccessTokenFile(in: folder.own).read(configured: configured) : nil
+        // Serai's agent needs no token for the maintenance of its node. Consul's could not end it without one.
+        for (place, check) in registrations.checks.enumerated() where check.serviceID.isEmpty && check.token.isEmpty {
+            registrations.checks[place].token = (stored?[.agent] ?? configured.agent).exposed
         }
+        try folder.write(registrations, node: machine.configuration.nodeName)
+        if let stored { try folder.write(tokens: stored) }
         folder.forgetTakeover()
     }
 }

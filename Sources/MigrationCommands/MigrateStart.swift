@@ -21,8 +21,7 @@ struct MigrateStart: AsyncParsableCommand {
             Output.error(findings.lines.joined(separator: "\n") + "\n")
         }
         guard findings.obstacles.isEmpty else { throw CommandFailure("Error! The migration has not begun.") }
-        _ = try await client.demand(
-            .PUT, APIClient.migration, body: try JSONText.body(request), failing: "Error starting the migration")
+        _ = try await client.putMigration("", request, failing: "Error starting the migration")
         let status: MigrationStatus = try await self.firstCopy(client, consulToken: request.access.token.exposed)
         Output.line(
             self.api.format == .json

@@ -145,9 +145,11 @@ extension AgentCore {
             }
             if self.sync.readsNewHistory, !isAnother, let found { self.removeRevived(in: found) }
             self.sync.readsNewHistory = false
-            if self.settings.hasLostRows, self.sync.fullSyncs == 0, !isAnother, let found {
-                self.removeForgotten(in: found)
-            }
+            // The catalog may have rows that Consul's agent no longer had. The second sync knows those of the configuration.
+            let mayLackRows: Bool =
+                self.sync.fullSyncs == 0
+                ? self.settings.hasLostRows : self.sync.fullSyncs == 1 && self.settings.inheritsStatuses
+            if mayLackRows, !isAnother, let found { self.removeForgotten(in: found) }
             if self.settings.inheritsStatuses, self.sync.fullSyncs == 0, !isAnother {
                 for row in found?.checks ?? [] where self.rows.checks[ByteKey(row.id)] == nil {
                     self.sync.inherited[ByteKey(row.id)] = row
@@ -259,6 +261,9 @@ extension AgentCore {
             let usual: Nanoseconds = Nanoseconds(self.settings.syncInterval.rawValue * self.sync.intervalFactor)
             let wait = succeeded ? self.sync.wasRefused ? self.waitAfterRefusal : usual : self.waitAfterFailure()
             self.sync.nextFullSync = now + wait + self.spread.below(wait)
+            if self.settings.inheritsStatuses, self.sync.fullSyncs == 1 {
+                self.sync.nextFullSync = min(self.sync.nextFullSync, now + .seconds(3))
+            }
             if succeeded, let end = self.sync.lateWritesEnd {
                 self.sync.nextFullSync = min(self.sync.nextFullSync, max(end, now))
             }

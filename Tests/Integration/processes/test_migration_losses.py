@@ -1,11 +1,11 @@
-# takes: 90 s
+# takes: 120 s
 # needs: consul
 """The bad days of a migration. There is always one owner."""
 
 import signal
 
 import pytest
-from harness import PRODUCTION, SERAI, eventually, run
+from harness import PRODUCTION, SERAI, eventually, run, stays
 from harness.consuls import ConsulCluster
 
 SETTING = PRODUCTION.sized(servers=3, agents=0)
@@ -49,8 +49,41 @@ def test_a_start_of_consul_by_mistake_replaces_no_registration(consul):
     eventually(lambda: "seraiHealth" in consul.servers[0].ask(f"/v1/health/node/{machine}").text)
 
 
+def test_a_quick_way_back_and_forth_leaves_nothing_behind_and_loses_nothing(consul):
+    machine, server = consul.agents[0], consul.servers[0]
+    machine.put("/v1/agent/service/register", {"Name": "gone"})
+    machine.serai("maint", "-enable")
+    eventually(lambda: "_node_maintenance" in server.ask(f"/v1/health/node/{machine}").text)
+    consul.move_back(machine)
+    machine.serai("maint", "-disable")
+    machine.put("/v1/agent/service/deregister/gone")
+    eventually(lambda: "_node_maintenance" not in server.ask(f"/v1/health/node/{machine}").text)
+    machine.put("/v1/agent/check/register", {"Name": "unreported", "TTL": "1h", "Status": "passing"})
+    consul.move(machine)
+    assert machine.get("/v1/agent/checks")["unreported"]["Status"] == "passing"
+    machine.put("/v1/agent/check/deregister/unreported")
+    wanted = {"serfHealth", "seraiHealth", "daily"}
+    eventually(lambda: {row["CheckID"] for row in server.get(f"/v1/health/node/{machine}")}, wanted.__eq__)
+    stays(lambda: machine.dig("db.service.consul"), seconds=4)
+    assert "gone" not in server.get("/v1/catalog/services")
+
+
+def test_the_copy_goes_on_at_once_after_a_stall_of_consul(cluster, consul):
+    machine, server = consul.agents[0], consul.servers[0]
+    server.send(signal.SIGSTOP)
+    try:
+        # The command asks for a copy, and gives up after 4 s.
+        for _ in range(3):
+            cluster.leader().serai("migrate", "status", check=False)
+    finally:
+        server.send(signal.SIGCONT)
+    for _ in range(2):
+        token = consul.token('agent_prefix "" { policy = "read" }')
+        eventually(lambda token=token: machine.get("/v1/agent/self", token=token), seconds=15)
+
+
 def test_the_token_for_consul_outlives_the_key_of_the_cluster(cluster, consul):
-    cluster.any_server().serai("cluster", "rotate-key", timeout=120)
+    cluster.any_server().serai("cluster", "rotate-key")
     for server in cluster.servers:
         server.kill()
         server.start(wait=False)
