@@ -101,7 +101,7 @@ let modules: [Module] = [
     Module(
         name: "APIClient", imports: ["Units", "WebClient"], products: [nioCore, nioPosix, nioSSL], optimized: false),
     Module(
-        name: "GRPC", imports: ["Units", "ServerNames"],
+        name: "GRPC", imports: ["Units", "Threads", "ServerNames"],
         products: [nioCore, nioPosix, nioHTTP2, hpack, nioSSL, nioTLS, logging]),
     Module(
         name: "HealthChecks", imports: ["Units", "Protocol", "Processes", "ServerNames", "WebClient", "GRPC"],
@@ -205,6 +205,9 @@ let modules: [Module] = [
         products: [protobuf, nioCore, nioPosix, nioSSL, logging],
         testImports: ["HCL"]),
     Module(
+        name: "Statsd", imports: ["Units", "ClusterAPI", "LocalAgent"], products: [nioCore, nioPosix, logging],
+        optimized: false),
+    Module(
         name: "AutoConfig",
         imports: [
             "Units", "Filter", "Protocol", "Registry", "AccessPolicy", "Certificates", "Transport", "IdentityProviders",
@@ -240,10 +243,10 @@ let modules: [Module] = [
         name: "HTTPAPI",
         imports: [
             "Units", "TextFiles", "JSON", "APIModel", "Filter", "Protocol", "Registry", "CatalogFilters", "MeshPolicy",
-            "PreparedQueries", "AccessPolicy", "Threads", "CZlib", "Certificates", "ClusterAPI", "Audit",
+            "PreparedQueries", "AccessPolicy", "Threads", "CZlib", "Certificates", "ServerNames", "ClusterAPI", "Audit",
             "Authentication", "LocalAgent",
         ],
-        products: [nioCore, nioPosix, nioHTTP1, nioSSL, nioTLS, logging],
+        products: [nioCore, nioPosix, nioHTTP1, nioHTTP2, hpack, nioSSL, nioTLS, logging],
         testImports: [
             "Backups", "Cryptography", "Journal", "MeshCA", "ACLRoutes", "AgentRoutes", "MeshRoutes", "OperatorRoutes",
             "AllRoutes", "Compatibility",
@@ -326,7 +329,7 @@ let modules: [Module] = [
         products: [nioCore, nioPosix, logging], testImports: ["APIModel", "Compatibility"]),
     // A program of its own, beside the agent.
     Module(
-        name: "SidecarProxy", imports: ["Units", "JSON", "APIModel", "MeshPolicy", "APIClient"],
+        name: "SidecarProxy", imports: ["Units", "JSON", "APIModel", "MeshPolicy", "Threads", "APIClient"],
         products: [nioCore, nioPosix, nioSSL, nioTLS, logging],
         testImports: ["Certificates"]),
     // whole
@@ -336,7 +339,7 @@ let modules: [Module] = [
             "Units", "TextFiles", "JSON", "APIModel", "Pattern", "HCL", "Registry", "MeshPolicy", "AccessPolicy",
             "Replica",
             "Storage", "Certificates", "WebClient", "HealthChecks", "ClusterAPI", "Audit", "LocalAgent", "HTTPAPI",
-            "DNSServer", "AWS", "Backups", "ServerDiscovery", "VaultCA", "AutoConfig", "ConsulTakeover",
+            "DNSServer", "AWS", "Backups", "ServerDiscovery", "VaultCA", "AutoConfig", "ConsulTakeover", "Statsd",
         ], products: [nioCore, nioSSL], tested: false, optimized: false),
     Module(
         name: "Agent",
@@ -348,7 +351,7 @@ let modules: [Module] = [
             "ServerDiscovery", "Diagnosis", "Doctor", "Backups", "Admission",
             "LocalAgent", "Xds", "SnapshotArchive", "HTTPAPI", "AgentRoutes", "MeshRoutes", "OperatorRoutes",
             "AllRoutes", "DNSServer", "AgentConfig", "VaultCA", "AutoConfig", "ConsulGossip",
-            "ConsulTakeover", "ConsulImport", "Migration",
+            "ConsulTakeover", "ConsulImport", "Migration", "Statsd",
         ],
         products: [nioCore, nioPosix, nioHTTP1, nioSSL, logging],
         testImports: ["APIModel", "Compatibility"], optimized: false),

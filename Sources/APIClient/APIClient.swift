@@ -32,7 +32,7 @@ public struct APIClient: AgentAPI {
     ///   - tls: is called for the first request, and only for https. Its errors reach the caller unchanged.
     public init(
         base: String, serverName: String? = nil,
-        tls: @escaping @Sendable () throws -> TLSConfiguration = { .makeClientConfiguration() }
+        tls: @escaping @Sendable () throws -> TLSConfiguration = { WebClient.Settings().tls }
     ) {
         self.base = base
         self.connections = Connections {

@@ -155,7 +155,7 @@ extension CheckDefinition {
         .duration("Timeout", "timeout", \.timeout, default: "10s; scripts 30s", "timeout of one probe"),
         .duration(
             "DeregisterCriticalServiceAfter", "deregister_critical_service_after", \.deregisterCriticalServiceAfter,
-            default: "never", "remove the service when the check was critical for so long; at least 1s"),
+            default: "never", "remove the service when the check was critical for so long; at least 1m"),
         .count(
             "SuccessBeforePassing", "success_before_passing", \.successBeforePassing, default: "0",
             "successes in a row before the check is passing"),

@@ -5,6 +5,7 @@ import Glibc
 import Logging
 import NIOCore
 import NIOPosix
+import Processes
 import Synchronization
 import Units
 
@@ -26,9 +27,9 @@ public func runAgent(
     raiseFileLimit()
     AgentLog.level = configuration.logLevel.level
     let isJSON = configuration.logJSON
-    let file = !configuration.logFile.path.isEmpty ? try LogFile(configuration.logFile) : nil
-    defer { file?.close() }
-    let logger = Logger(label: "agent") { AgentLog(label: $0, isJSON: isJSON, file: file) }
+    let outputs: LogOutputs = try LogOutputs(configuration)
+    defer { outputs.close() }
+    let logger = Logger(label: "agent") { AgentLog(label: $0, isJSON: isJSON, outputs: outputs) }
     ServiceManager.shared.begin(logger)
     let temporary = configuration.development && configuration.dataDirectory.isEmpty ? try TemporaryDirectory() : nil
     var configuration = configuration
@@ -40,6 +41,10 @@ public func runAgent(
     let requests = LifecycleRequests()
     let signals = Signals(configuration, to: requests)
     defer { signals.stop() }
+    let reaping: Task<Void, Never> = Task {
+        while getpid() == 1, (try? await Task.sleep(for: .milliseconds(250))) != nil { Orphans.collect() }
+    }
+    defer { reaping.cancel() }
     let pidFile = Mutex<PIDFile?>(nil)
     defer { pidFile.withLock({ $0 })?.remove() }
     func start(_ configuration: AgentConfiguration, after former: RunningAgent? = nil) async throws -> RunningAgent {
@@ -48,7 +53,7 @@ public func runAgent(
             fatal: { reason in
                 logger.critical("\(reason)")
                 pidFile.withLock({ $0 })?.remove()
-                file?.close()
+                outputs.close()
                 _exit(1)
             },
             reload: reload ?? { throw AgentFailure("this agent can't reload its configuration") },
@@ -66,7 +71,9 @@ public func runAgent(
     }
     while let ending = await requests.next() {
         switch ending {
-        case .reload: await agent.reload()
+        case .reload:
+            outputs.openAgain()
+            await agent.reload()
         case .restart:
             logger.info("stopping, to start again in this process")
             await agent.stop(leaving: false)

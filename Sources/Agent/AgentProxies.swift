@@ -12,6 +12,7 @@ import MeshPolicy
 import MeshRoutes
 import NIOPosix
 import Synchronization
+import Threads
 import Xds
 
 /// Serves this node's Envoy proxies their configuration. It serves nothing when `ports.grpc` and `ports.grpc_tls` are off.
@@ -77,7 +78,9 @@ final class AgentProxies: Sendable {
     private func listeners(_ node: @escaping @Sendable () -> NodeCredentials?) throws -> [(key: String, XdsListener)] {
         var listeners: [(key: String, XdsListener)] = []
         if let port = self.configuration.ports.grpc {
-            listeners += self.configuration.grpcAddresses.map { ("ports.grpc", XdsListener(address: $0, port: port)) }
+            listeners += ListeningHosts.of(self.configuration.grpcAddresses).map {
+                ("ports.grpc", XdsListener(address: $0, port: port))
+            }
         }
         if let port = self.configuration.ports.grpcTLS, let settings = self.configuration.xdsTLS {
             let tls: ServerTLS
@@ -87,7 +90,7 @@ final class AgentProxies: Sendable {
                 throw AgentFailure("ports.grpc_tls: xDS can't be served over TLS: \(error)")
             }
             self.tls.withLock { $0 = tls }
-            listeners += self.configuration.grpcTLSAddresses.map {
+            listeners += ListeningHosts.of(self.configuration.grpcTLSAddresses).map {
                 ("ports.grpc_tls", XdsListener(address: $0, port: port) { try tls.addHandlers(to: $0) })
             }
         }

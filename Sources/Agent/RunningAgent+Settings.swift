@@ -41,6 +41,7 @@ extension RunningAgent {
         settings.domains = configuration.domains
         settings.expect = configuration.bootstrapExpect
         settings.hasAccessControl = configuration.access.isEnabled
+        settings.minimumDeregisterAfter = configuration.local.minimumDeregisterAfter
         settings.hasCoordinates = configuration.hasCoordinates
         settings.join = configuration.joinsOnlyItself ? [] : self.addresses(configuration)
         settings.search = self.joinSearch(configuration)

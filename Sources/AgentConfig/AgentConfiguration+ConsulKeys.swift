@@ -6,7 +6,11 @@ extension ConfigurationKeys {
     private static let asTokens = "policies and roles are kept as long as the tokens that have them"
     static let exposedPorts = "checks go straight to the service, not through its proxy"
     static let noFederation = "datacenters are not federated"
-    static let noSyslog = "it logs to standard output and to `log_file`"
+    static let noRates: String =
+        "there are no rates; a full queue answers 429, and `limits.http_max_conns_per_client` bounds a client"
+    static let ownTimeouts: String =
+        "a client may pause for 30 s in a request, for 60 s in an answer, and for 10 min between them"
+    static let ownPings: String = "the agent always pings a silent Envoy"
     static let oneStore = "the log is always SQLite"
     static let notForUsers = "it is an internal setting, in Consul too"
     static let notYet = "not in this version"
@@ -74,7 +78,6 @@ extension ConfigurationKeys {
     ]
 
     private static let federation: [ConfigurationKey] = [
-        .ignored("advertise_addr_ipv4", notYet), .ignored("advertise_addr_ipv6", notYet),
         .ignored("advertise_addr_wan", noFederation), .ignored("advertise_addr_wan_ipv4", noFederation),
         .ignored("advertise_addr_wan_ipv6", noFederation),
         .refused("retry_join_wan", noFederation), .refused("start_join_wan", noFederation),
@@ -84,27 +87,12 @@ extension ConfigurationKeys {
     ]
 
     private static let ownPages = "the pages are part of the program"
-    private static let ownMetrics = "metrics are available at `/v1/agent/metrics`"
 
     private static let output: [ConfigurationKey] = [
         .ignored("ui_dir", ownPages), .ignored("ui_config.dir", ownPages),
         .ignored("ui_config.metrics_provider_files", ownPages),
         .ignored("ui_config.metrics_provider_options_json", ownPages),
-        .ignored(
-            "telemetry",
-            """
-            circonus_api_app circonus_api_token circonus_api_url circonus_broker_id circonus_broker_select_tag \
-            circonus_check_display_name circonus_check_force_metric_activation circonus_check_id \
-            circonus_check_instance_id circonus_check_search_tag circonus_check_tags circonus_submission_interval \
-            circonus_submission_url disable_hostname disable_per_tenancy_usage_metrics dogstatsd_addr dogstatsd_tags \
-            enable_host_metrics filter_default metrics_prefix prefix_filter prometheus_retention_time \
-            retry_failed_connection statsd_address statsite_address certificate_expiry
-            """, ownMetrics),
-        .ignored("statsd_addr", ownMetrics), .ignored("statsite_addr", ownMetrics),
-        .ignored("statsite_prefix", ownMetrics), .ignored("dogstatsd_addr", ownMetrics),
-        .ignored("dogstatsd_tags", ownMetrics),
-        .ignored("enable_syslog", noSyslog), .ignored("syslog_facility", noSyslog),
-        .ignored("enable_debug", notYet),
+        .ignored("enable_debug", "there is no `/debug/pprof`: use `serai debug`"),
     ]
 
     private static let node: [ConfigurationKey] = [
@@ -114,7 +102,9 @@ extension ConfigurationKeys {
         .ignored("disable_update_check", "Serai never contacts an update service"),
         .ignored("disable_anonymous_signature", "Serai never contacts an update service"),
         .ignored("disable_kv_key_validation", "keys can contain any bytes"),
-        .ignored("discovery_max_stale", notYet), .ignored("use_streaming_backend", "agents always use streaming"),
+        .ignored(
+            "discovery_max_stale", "each server answers reads; add `?stale` to those that should work without a leader"),
+        .ignored("use_streaming_backend", "agents always use streaming"),
         .ignored("rpc", "enable_streaming", "agents always use streaming"),
         .ignored("cache", "entry_fetch_max_burst entry_fetch_rate", "there is no cache to fill"),
         .ignored("experiments", notYet),
@@ -128,13 +118,13 @@ extension ConfigurationKeys {
         .ignored("autopilot.disable_upgrade_migration", enterprise),
         .ignored("autopilot.redundancy_zone_tag", enterprise),
         .ignored("autopilot.upgrade_version_tag", enterprise),
-        .ignored("server_rejoin_age_max", notYet),
+        .ignored("server_rejoin_age_max", "a server that was removed is refused at any age"),
         .ignored("raft_protocol", "there is only one protocol version"),
         .ignored("protocol", "there is only one protocol version"),
         .ignored("raft_snapshot_interval", "snapshots depend on the number of log entries"),
         .ignored("raft_logstore", "backend disable_log_cache verification boltdb wal", oneStore),
         .ignored("raft_boltdb", "NoFreelistSync", oneStore),
-        .ignored("ae_interval", notForUsers), .ignored("check_deregister_interval_min", notForUsers),
+        .ignored("ae_interval", notForUsers),
         .ignored("check_reap_interval", notForUsers), .ignored("consul", "coordinate raft server", notForUsers),
         .ignored("sync_coordinate_interval_min", notForUsers), .ignored("sync_coordinate_rate_target", notForUsers),
         .ignored("segment_limit", notForUsers), .ignored("segment_name_limit", notForUsers),

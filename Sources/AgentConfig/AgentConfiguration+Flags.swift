@@ -79,7 +79,6 @@ public enum AgentFlags {
         Flag("serf-wan-allowed-cidrs", .list, "serf_wan_allowed_cidrs", "accepted without effect"),
         Flag("serf-wan-bind", .text, "serf_wan", "accepted without effect"),
         Flag("serf-wan-port", .count, "ports.serf_wan", "accepted without effect"),
-        Flag("syslog", .flag, "enable_syslog", "accepted without effect"),
         Flag("ui-dir", .text, "ui_dir", "accepted without effect"),
     ]
 

@@ -8,7 +8,7 @@ import Units
 enum ConfigurationKeys {
     static let all: [ConfigurationKey] =
         identity + addresses + tls + joining + logging + raft + limits + dns + http + webUI + checks + policy + access
-        + audit + backups + autoConfig + registrations
+        + audit + telemetry + backups + autoConfig + registrations
         + consulOnly
 
     private static let identity: [ConfigurationKey] = [
@@ -34,6 +34,10 @@ enum ConfigurationKeys {
         .used(
             "tagged_addresses", .textMap(\.taggedAddresses),
             "further addresses of the node; `lan` and `wan` are the advertised address"),
+        .used(
+            "advertise_addr_ipv4", .taggedAddress("lan_ipv4"),
+            "the node's address in DNS for A, beside an advertised one of IPv6; can be a template"),
+        .used("advertise_addr_ipv6", .taggedAddress("lan_ipv6"), "the same for AAAA, beside one of IPv4"),
         .used(
             "datacenter", .text(\.datacenter, .label, as: { $0.lowercased() }), default: "`dc1`",
             "name of the datacenter", flags: ["datacenter": "name of the datacenter, dc1 by default"]),
@@ -142,7 +146,8 @@ enum ConfigurationKeys {
             "log_json", .flag(\.logJSON), default: "false", "write each log line as a JSON object",
             flags: ["log-json": "log as JSON"]),
         .used(
-            "log_file", .text(\.logFile.path), "also write the log to this file; a path that ends with `/` is a folder",
+            "log_file", .text(\.logFile.path),
+            "also write the log to this file, or to `consul.log` in this folder. SIGHUP opens it again",
             flags: ["log-file": "also write the log to this file"]),
         .used(
             "log_rotate_bytes", .count(\.logFile.rotateBytes), default: "0",
@@ -155,6 +160,16 @@ enum ConfigurationKeys {
             "log_rotate_max_files", .count(\.logFile.maximumFiles), default: "0",
             "how many renamed files are kept; 0: all, -1: none",
             flags: ["log-rotate-max-files": "renamed files that are kept; 0: all"]),
+        .used(
+            "enable_syslog", .flag(\.usesSyslog), default: "false",
+            "also send the log to this machine's syslog, under the name `consul`",
+            flags: ["syslog": "also send the log to syslog"]),
+        .used(
+            "syslog_facility",
+            .choice(
+                \.syslogFacility, "a facility such as LOCAL0 or DAEMON",
+                parse: { $0.isEmpty ? .local0 : .init(rawValue: $0.lowercased()) }),
+            default: "`LOCAL0`", "facility of these lines"),
         .used(
             "pid_file", .optionalText(\.pidFile), "file with the process id while the agent runs",
             flags: ["pid-file": "file for the process id"]),
@@ -216,7 +231,8 @@ enum ConfigurationKeys {
             "performance.leave_drain_time", .duration(\.performance.leaveDrainTime), default: "5s",
             "how long a stopping agent waits for running requests"),
         .ignored("performance.rpc_hold_timeout", "a request always waits up to 7 s for a leader"),
-        .ignored("performance.grpc_keepalive_interval", notYet), .ignored("performance.grpc_keepalive_timeout", notYet),
+        .ignored("performance.grpc_keepalive_interval", ownPings),
+        .ignored("performance.grpc_keepalive_timeout", ownPings),
         .ignored("performance.enable_xds_load_balancing", "each agent configures the proxies on its own machine"),
     ]
 
@@ -247,8 +263,8 @@ enum ConfigurationKeys {
                 + "Consul's default is 200"),
         .ignored("limits.rpc_max_conns_per_client", "a node has one connection to each server"),
         .ignored("limits.rpc_client_timeout", "each request has its own timeout"),
-        .ignored("limits.https_handshake_timeout", "the timeout is always 5 s"), .ignored("limits.rpc_rate", notYet),
-        .ignored("limits.rpc_max_burst", notYet), .ignored("limits.request_limits", notYet),
+        .ignored("limits.https_handshake_timeout", "the timeout is always 5 s"), .ignored("limits.rpc_rate", noRates),
+        .ignored("limits.rpc_max_burst", noRates), .ignored("limits.request_limits", noRates),
     ]
 
     private static let dns: [ConfigurationKey] = [
@@ -327,9 +343,12 @@ enum ConfigurationKeys {
             "http_config.allow_write_http_from", .texts(\.allowWriteFrom, .addressRanges), default: "all",
             "address ranges that may write, such as `10.0.0.0/8`; writes from other addresses are answered with 403",
             flags: ["allow-write-http-from": "address range that may write; repeatable"]),
-        .ignored("http_config.use_cache", notYet), .ignored("http_config.max_header_bytes", notYet),
-        .ignored("http_config.read_timeout", notYet), .ignored("http_config.read_header_timeout", notYet),
-        .ignored("http_config.write_timeout", notYet), .ignored("http_config.idle_timeout", notYet),
+        .ignored(
+            "http_config.use_cache",
+            "a request with `?cached` always gets an answer from the agent's copy; leave the parameter out"),
+        .ignored("http_config.max_header_bytes", "headers may always have 80 KiB"),
+        .ignored("http_config.read_timeout", ownTimeouts), .ignored("http_config.read_header_timeout", ownTimeouts),
+        .ignored("http_config.write_timeout", ownTimeouts), .ignored("http_config.idle_timeout", ownTimeouts),
     ]
 
     private static let checks: [ConfigurationKey] = [
@@ -344,6 +363,9 @@ enum ConfigurationKeys {
             "check_update_interval", .duration(\.local.checkUpdateInterval), default: "5m",
             "how often an output that changed alone is written to the log, if no server accepts it otherwise; 0s: always "
                 + "at once"),
+        .used(
+            "check_deregister_interval_min", .duration(\.local.minimumDeregisterAfter, .positive), default: "1m",
+            "a shorter `deregister_critical_service_after` is raised to this"),
         .used(
             "catalog_wait", .duration(\.local.catalogWait), default: "5s",
             "how long a registration or a new check status waits for the catalog while no server is reachable; 0s: never "

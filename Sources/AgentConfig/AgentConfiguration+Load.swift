@@ -116,7 +116,7 @@ extension AgentConfiguration {
         made.attempt { try $0.takeBackups(reader, machine) }
         made.problems += made.complaints
         made.takeDefinitions(reader)
-        made.warnings += made.remarks
+        made.warnings += made.remarks + made.telemetryRemarks
         made.settleProblems(reader)
         return made
     }
@@ -176,10 +176,13 @@ extension AgentConfiguration {
         if let folder = ConsulFolder(self.dataDirectory) { self.dataDirectory = folder.own }
         self.http.allowedHosts.insert(machine.hostName.asciiLowercased)
         if self.advertiseAddress.isEmpty {
+            let sixes: Bool = self.bindAddress.contains(":") || machine.addresses.allSatisfy { $0.contains(":") }
             self.advertiseAddress =
                 Self.isUnspecified(self.bindAddress)
-                ? try Self.choose(machine.addresses, sixes: self.bindAddress.contains(":")) : self.bindAddress
+                ? try Self.choose(machine.addresses, sixes: sixes) : self.bindAddress
         }
+        // Other nodes come to the advertised address.
+        if self.bindAddress == "0.0.0.0", self.advertiseAddress.contains(":") { self.bindAddress = "::" }
     }
 
     /// Chooses the address that other nodes use to reach this machine. Private addresses are preferred. If there are

@@ -13,7 +13,9 @@ extension AgentConfiguration {
         let certificate = text("cert_file")
         let key = text("key_file")
         guard self.ports.https != nil else {
-            if self.checkTLS == nil, certificate != nil || text("ca_file") != nil && self.introduction == nil {
+            if self.checkTLS == nil, self.ports.grpcTLS == nil,
+                certificate != nil || text("ca_file") != nil && self.introduction == nil
+            {
                 self.warnings.append(
                     "tls: certificates have no effect without ports.https: RPC is always mutual TLS under the "
                         + "cluster's own CA")
@@ -38,10 +40,10 @@ extension AgentConfiguration {
     mutating func takeXdsTLS(_ reader: ConfigurationReader) throws(AgentConfigurationError) {
         guard self.ports.grpcTLS != nil else { return }
         func text(_ key: String) -> String? {
-            ["tls.grpc.\(key)", "tls.defaults.\(key)"].lazy.compactMap { reader.text($0) }.first { !$0.isEmpty }
+            ["tls.grpc.\(key)", "tls.defaults.\(key)", key].lazy.compactMap { reader.text($0) }.first { !$0.isEmpty }
         }
         var settings = self.listener(of: "tls.grpc", certificate: text("cert_file"), key: text("key_file"))
-        settings.applicationProtocol = "h2"
+        settings.applicationProtocols = ["h2"]
         let verifies =
             reader.flag("tls.grpc.verify_incoming") ?? reader.flag("tls.defaults.verify_incoming") ?? false
         let authority = text("ca_file")
@@ -98,7 +100,7 @@ extension ConfigurationKeys {
             func words(_ text: String, isForXds: Bool = true) -> String {
                 switch place {
                 case "tls.https.": text
-                case "tls.defaults." where isForXds: "default for `tls.https` and `tls.grpc`"
+                case _ where isForXds: "default for `tls.https` and `tls.grpc`"
                 default: "default for `tls.https`"
                 }
             }
@@ -107,7 +109,9 @@ extension ConfigurationKeys {
                 .live("\(place)key_file", .text, words("PEM file with the private key")),
                 .live("\(place)ca_file", .text, words("PEM file with the CAs of client certificates")),
                 .live("\(place)ca_path", .text, words("folder with such files", isForXds: false)),
-                .live("\(place)verify_incoming", .flag, words("clients must present a certificate")),
+                .live(
+                    "\(place)verify_incoming", .flag,
+                    words("clients must present a certificate", isForXds: !place.isEmpty)),
                 .live(
                     "\(place)tls_min_version", .text,
                     words("`TLSv1_2` or `TLSv1_3`; older versions mean `TLSv1_2`", isForXds: false)),

@@ -12,6 +12,7 @@ import NIOCore
 import Registry
 import Replica
 import ServerDiscovery
+import Statsd
 import Units
 import VaultCA
 
@@ -70,6 +71,9 @@ public struct AgentConfiguration: Sendable {
     public var logLevel: LogLevel = .info
     public var logJSON = false
     public var logFile = LogFileSettings()
+    public var usesSyslog: Bool = false
+    public var syslogFacility: SyslogFacility = .local0
+    package var telemetry: StatsdSettings = StatsdSettings()
     public var pidFile: String?
     /// True to leave the cluster on SIGTERM, instead of only stopping. The default is true for client agents and false
     /// for servers.

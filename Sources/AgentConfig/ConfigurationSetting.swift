@@ -227,6 +227,24 @@ extension ConfigurationSetting {
         }
     }
 
+    /// One address or a template, for the node's `tagged_addresses`.
+    static func taggedAddress(_ tag: String) -> Self {
+        Self(
+            shape: .text,
+            store: { input, configuration throws(AgentConfigurationError) in
+                guard let text = input.reader.text(input.key), !text.isEmpty else { return }
+                // Earlier versions ignored the key, so a machine without such an address must still start.
+                let found: [String] = ((try? input.addresses()) ?? []).filter {
+                    IPAddress($0) != nil && $0.contains(":") == tag.hasSuffix("6")
+                }
+                if let address = found.first {
+                    configuration.taggedAddresses[tag] = address
+                } else {
+                    configuration.warnings.append("\(input.key) has no effect: it names no address of that family")
+                }
+            }, complaint: { _ in nil })
+    }
+
     /// Hosts or templates, also several in one text. They are appended to the property.
     static func servers(_ property: Property<[String]>, _ rule: ConfigurationRule<[String]>? = nil) -> Self {
         Self(

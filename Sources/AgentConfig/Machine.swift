@@ -114,13 +114,14 @@ extension AgentConfiguration.Machine {
         }
     }
 
-    /// Returns the interface of the default route 0.0.0.0/0, from `/proc/net/route` (see `proc(5)`). Nil when there is none.
+    /// Returns the interface of the default route of IPv4, or else of IPv6 (see `proc(5)`). Nil when there is none.
     private static func defaultInterface() -> String? {
-        guard let bytes = FileManager.default.contents(atPath: "/proc/net/route") else { return nil }
-        for line in String(decoding: bytes, as: UTF8.self).split(separator: "\n").dropFirst() {
-            let columns = line.split(whereSeparator: \.isWhitespace)
-            if columns.count > 7, columns[1] == "00000000", columns[7] == "00000000" { return String(columns[0]) }
+        func rows(_ path: String) -> [[Substring]] {
+            String(decoding: FileManager.default.contents(atPath: path) ?? Data(), as: UTF8.self).split(separator: "\n")
+                .map { $0.split(whereSeparator: \.isWhitespace) }.filter { $0.count > 9 }
         }
-        return nil
+        let four: Substring? = rows("/proc/net/route").first { $0[1] == "00000000" && $0[7] == "00000000" }?[0]
+        // The kernel's own route to `lo` refuses all packets.
+        return (four ?? rows("/proc/net/ipv6_route").first { $0[1] == "00" && $0[9] != "lo" }?[9]).map(String.init)
     }
 }

@@ -1,250 +1,195 @@
-import Pattern
-
 /// Evaluates addresses in the form `{{ … }}`. This is the template language of hashicorp/go-sockaddr, which Consul's
-/// configuration supports: a source of interfaces, followed by filters, as in `{{ GetPrivateInterfaces | include "name"
-/// "^eth" | attr "address" }}`.
+/// configuration supports: Go's templates with sources of interfaces and their filters, as in `{{ GetPrivateInterfaces |
+/// include "name" "^eth" | attr "address" }}`.
 package struct SocketTemplates {
     package struct Failure: Error {
         package var text: String
     }
 
-    var interfaces: [AgentConfiguration.Machine.Interface]
+    typealias Interface = AgentConfiguration.Machine.Interface
 
-    package init(interfaces: [AgentConfiguration.Machine.Interface]) { self.interfaces = interfaces }
+    enum Value: Equatable {
+        case interfaces([Interface])
+        case interface(Interface)
+        case text(String)
+        case number(Int)
+        case truth(Bool)
+    }
+
+    let interfaces: [Interface]
+    /// The innermost is the last. `.` is one of them.
+    private var variables: [(name: String, value: Value)]
+    private var steps: Int = 0
+
+    package init(interfaces: [AgentConfiguration.Machine.Interface]) {
+        self.interfaces = interfaces
+        self.variables = [("$", .interfaces(interfaces)), (".", .interfaces(interfaces))]
+    }
 
     package static func isTemplate(_ text: String) -> Bool { text.contains("{{") }
 
     /// Returns the text with every template replaced by its result.
     package func expanded(_ text: String) throws(Failure) -> String {
-        var result = ""
-        var rest = text[...]
-        while let open = rest.firstRange(of: "{{") {
-            result += rest[..<open.lowerBound]
-            guard let close = rest[open.upperBound...].firstRange(of: "}}") else {
-                throw Failure(text: "{{ without }} in \(text)")
-            }
-            // `{{- ` and ` -}}` remove the spaces around a template.
-            var pipeline = rest[open.upperBound..<close.lowerBound]
-            let trimsAfter = pipeline.hasSuffix(" -")
-            if trimsAfter { pipeline.removeLast() }
-            if pipeline.hasPrefix("- ") {
-                pipeline.removeFirst()
-                while result.last?.isWhitespace == true { result.removeLast() }
-            }
-            result += try self.evaluated(pipeline)
-            rest = rest[close.upperBound...].drop { trimsAfter && $0.isWhitespace }
-        }
-        return result + rest
+        var run: SocketTemplates = self
+        return try run.output(try GoTemplate.parse(text))
     }
 
-    private enum Value {
-        case interfaces([AgentConfiguration.Machine.Interface])
-        case text(String)
-    }
-
-    private func evaluated(_ pipeline: Substring) throws(Failure) -> String {
-        var calls = try Self.calls(pipeline)
-        if calls.isEmpty { throw Failure(text: "an empty template") }
-        let first = calls.removeFirst()
-        var value = try self.source(first.name, first.arguments)
-        for call in calls {
-            guard case .interfaces(let list) = value else {
-                throw Failure(text: "\(call.name) needs interfaces, not text, before the |")
-            }
-            value = try self.filtered(list, call.name, call.arguments)
-        }
-        guard case .text(let text) = value else {
-            throw Failure(text: "the result is interfaces, not an address; add | attr \"address\"")
-        }
-        return text
-    }
-
-    // MARK: reading
-
-    private static func calls(_ pipeline: Substring) throws(Failure) -> [(name: String, arguments: [String])] {
-        var calls: [(name: String, arguments: [String])] = []
-        var words: [String] = []
-        var rest = pipeline
-        func finish() throws(Failure) {
-            guard let name = words.first else { throw Failure(text: "nothing before or after a | in {{\(pipeline)}}") }
-            calls.append((name, Array(words.dropFirst())))
-            words = []
-        }
-        while let character = rest.first {
-            if character.isWhitespace {
-                rest.removeFirst()
-            } else if character == "|" {
-                rest.removeFirst()
-                try finish()
-            } else if character == "\"" || character == "`" {
-                rest.removeFirst()
-                guard let end = rest.firstIndex(of: character) else {
-                    throw Failure(text: "a quote without an end in {{\(pipeline)}}")
-                }
-                words.append(String(rest[..<end]))
-                rest = rest[rest.index(after: end)...]
-            } else {
-                let word = rest.prefix { !$0.isWhitespace && $0 != "|" && $0 != "\"" }
-                words.append(String(word))
-                rest = rest[word.endIndex...]
+    private mutating func output(_ nodes: [GoTemplate.Node]) throws(Failure) -> String {
+        var result: String = ""
+        for node in nodes {
+            self.steps += 1
+            if self.steps > 1_000_000 { throw Failure(text: "the template takes too many steps") }
+            switch node {
+            case .text(let text): result += text
+            case .output(let pipeline):
+                let value: Value = try self.value(pipeline)
+                if pipeline.variables.isEmpty { result += try value.text } else { try self.set(pipeline, to: [value]) }
+            case .block(let kind, let head, let body, let otherwise):
+                result += try self.block(kind, head, body, otherwise)
             }
         }
-        if words.isEmpty, calls.isEmpty { return [] }
-        try finish()
-        return calls
+        return result
     }
 
-    // MARK: sources
-
-    private func source(_ name: String, _ arguments: [String]) throws(Failure) -> Value {
-        let usable = self.interfaces.filter { $0.isUp && $0.isForwardable }
-        let inOrder = Self.sorted(usable, by: "default,type,size")
-        switch name {
-        case "GetAllInterfaces": return .interfaces(self.interfaces)
-        case "GetDefaultInterfaces": return .interfaces(inOrder.filter(\.isDefault))
-        case "GetPrivateInterfaces": return .interfaces(inOrder.filter(\.isPrivate))
-        case "GetPublicInterfaces": return .interfaces(inOrder.filter { !$0.isPrivate })
-        case "GetPrivateIP": return .text(inOrder.first(where: \.isPrivate)?.address ?? "")
-        case "GetPrivateIPs": return .text(Self.joined(inOrder.filter(\.isPrivate)))
-        case "GetPublicIP": return .text(inOrder.first { !$0.isPrivate }?.address ?? "")
-        case "GetPublicIPs": return .text(Self.joined(inOrder.filter { !$0.isPrivate }))
-        case "GetInterfaceIP", "GetInterfaceIPs":
-            guard let wanted = arguments.first else { throw Failure(text: "\(name) needs the name of an interface") }
-            // The name is a regular expression, unless an interface has exactly this name.
-            var named = self.interfaces.filter { $0.name == wanted }
-            if named.isEmpty, let matches = try? Self.test("name", wanted) { named = self.interfaces.filter(matches) }
-            let found = Self.sorted(named.filter(\.isForwardable), by: "type,size")
-            return .text(name == "GetInterfaceIP" ? found.first?.address ?? "" : Self.joined(found))
-        default:
-            throw Failure(text: "\(name) is not a known function for addresses")
-        }
-    }
-
-    private static func joined(_ interfaces: [AgentConfiguration.Machine.Interface]) -> String {
-        interfaces.map(\.address).joined(separator: " ")
-    }
-
-    // MARK: filters
-
-    private func filtered(
-        _ list: [AgentConfiguration.Machine.Interface], _ name: String, _ arguments: [String]
-    ) throws(Failure) -> Value {
-        func argument(_ place: Int) throws(Failure) -> String {
-            guard place < arguments.count else { throw Failure(text: "\(name) needs \(place + 1) arguments") }
-            return arguments[place]
-        }
-        func number() throws(Failure) -> Int {
-            guard let number = Int(try argument(0)) else { throw Failure(text: "\(name) needs a number") }
-            return number
-        }
-        switch name {
-        case "include", "exclude":
-            let matches = try Self.test(argument(0).lowercased(), argument(1))
-            return .interfaces(list.filter { matches($0) == (name == "include") })
-        case "sort":
-            return .interfaces(Self.sorted(list, by: try argument(0)))
-        case "limit":
-            return .interfaces(Array(list.prefix(max(0, try number()))))
-        case "offset":
-            let skipped = try number()
-            guard skipped.magnitude <= list.count else {
-                throw Failure(text: "offset \(skipped) is more than the \(list.count) interfaces in the list")
-            }
-            return .interfaces(skipped < 0 ? list.suffix(-skipped) : Array(list.dropFirst(skipped)))
-        case "unique":
-            let attribute = try argument(0)
-            var seen: Set<String> = []
-            var kept: [AgentConfiguration.Machine.Interface] = []
-            for interface in list where seen.insert(try Self.attribute(attribute, of: interface)).inserted {
-                kept.append(interface)
-            }
-            return .interfaces(kept)
-        case "attr":
-            guard let first = list.first else { return .text("") }
-            return .text(try Self.attribute(argument(0), of: first))
-        case "join":
-            let attribute = try argument(0)
-            var texts: [String] = []
-            for interface in list { texts.append(try Self.attribute(attribute, of: interface)) }
-            return .text(texts.joined(separator: try argument(1)))
-        default:
-            throw Failure(text: "\(name) is not a known filter")
-        }
-    }
-
-    private static func attribute(
-        _ name: String, of interface: AgentConfiguration.Machine.Interface
+    private mutating func block(
+        _ kind: String, _ head: GoTemplate.Pipeline, _ body: [GoTemplate.Node], _ otherwise: [GoTemplate.Node]
     ) throws(Failure) -> String {
-        switch name.lowercased() {
-        case "address": interface.address
-        case "name": interface.name
-        case "type": interface.isSix ? "IPv6" : "IPv4"
-        default: throw Failure(text: "\(name) is not a known attribute; use address, name or type")
+        let (value, outer): (Value, Int) = (try self.value(head), self.variables.count)
+        defer { self.variables.removeSubrange(outer...) }
+        if kind != "range" { try self.set(head, to: [value]) }
+        guard value.isTrue else { return try self.output(otherwise) }
+        if kind == "with" { self.variables.append((".", value)) }
+        if kind != "range" { return try self.output(body) }
+        var result: String = ""
+        for (place, interface) in try value.list(for: kind).enumerated() {
+            self.variables.removeSubrange(outer...)
+            self.variables.append((".", .interface(interface)))
+            try self.set(head, to: [.number(place), .interface(interface)])
+            result += try self.output(body)
+        }
+        return result
+    }
+
+    /// The last variable gets the last value.
+    private mutating func set(_ pipeline: GoTemplate.Pipeline, to values: [Value]) throws(Failure) {
+        for (name, value) in zip(pipeline.variables.reversed(), values.reversed()) {
+            if pipeline.declares {
+                self.variables.append((name, value))
+            } else {
+                self.variables[try self.place(of: name)].value = value
+            }
         }
     }
 
-    private static func test(
-        _ selector: String, _ wanted: String
-    ) throws(Failure) -> (AgentConfiguration.Machine.Interface) -> Bool {
-        switch selector {
-        case "name", "address":
-            let pattern: Pattern
-            do throws(PatternError) {
-                pattern = try Pattern(wanted)
-            } catch {
-                throw Failure(text: "\(wanted) is not a regular expression: \(error)")
+    private func place(of name: String) throws(Failure) -> Int {
+        guard let place = self.variables.lastIndex(where: { $0.name == name }) else {
+            throw Failure(text: "\(name) is not defined")
+        }
+        return place
+    }
+
+    private func value(_ pipeline: GoTemplate.Pipeline) throws(Failure) -> Value {
+        var piped: [Value] = []
+        for terms in pipeline.commands {
+            guard case .name(let name) = terms[0] else {
+                guard terms.count == 1, piped.isEmpty else { throw Failure(text: "only a function can have arguments") }
+                piped = [try self.value(terms[0])]
+                continue
             }
-            return { pattern.matches(in: selector == "name" ? $0.name : $0.address) }
-        case "type":
-            return { wanted.lowercased() == ($0.isSix ? "ipv6" : "ipv4") || wanted.lowercased() == "ip" }
-        case "flag", "flags":
-            let flags = wanted.lowercased().split(separator: "|")
-            return { interface in
-                flags.allSatisfy {
-                    $0 == "forwardable" ? interface.isForwardable : interface.flags.contains(String($0))
-                }
+            var arguments: [Value] = []
+            for term in terms.dropFirst() {
+                // `or` and `and` stop at the value that decides.
+                if name == "or" || name == "and", arguments.last?.isTrue == (name == "or") { break }
+                arguments.append(try self.value(term))
             }
-        case "network":
-            guard let network = AddressRange(wanted) else {
-                throw Failure(text: "\(wanted) is not a network such as 10.0.0.0/8")
+            let (all, isPiped): ([Value], Bool) = (arguments + piped, !piped.isEmpty)
+            var result: Value? = try Self.builtIn(name, all)
+            if result == nil { result = try self.source(name, all) }
+            if result == nil { result = try Self.filtered(name, all) }
+            guard let result else {
+                throw Failure(text: "\(name) is not a known \(isPiped ? "filter" : "function for addresses")")
             }
-            return { network.contains($0.address) }
-        case "rfc":
-            guard let networks = AddressRange.ofRFC[wanted] else {
-                throw Failure(text: "RFC \(wanted) is not supported")
-            }
-            return { interface in networks.contains { $0.contains(interface.address) } }
-        default:
-            throw Failure(
-                text: "\(selector) is not a known property; use name, address, type, flags, network or rfc")
+            piped = [result]
+        }
+        return piped[0]
+    }
+
+    private func value(_ term: GoTemplate.Term) throws(Failure) -> Value {
+        switch term {
+        case .text(let text): .text(text)
+        case .number(let number): .number(number)
+        case .name: try self.value(GoTemplate.Pipeline(commands: [[term]]))
+        case .variable(let name, let fields): try self.variables[try self.place(of: name)].value.at(fields)
+        case .group(let pipeline, let fields): try self.value(pipeline).at(fields)
         }
     }
 
-    /// Sorts by several attributes; the first has the highest priority. A `-` before an attribute reverses its order.
-    private static func sorted(
-        _ list: [AgentConfiguration.Machine.Interface], by attributes: String
-    ) -> [AgentConfiguration.Machine.Interface] {
-        let keys = attributes.split(separator: ",").reversed()
-        return keys.reduce(list) { list, key in
-            let isDown = key.hasPrefix("-")
-            let name = key.drop { $0 == "+" || $0 == "-" || $0 == " " }
-            let order: (AgentConfiguration.Machine.Interface) -> (Int, String) = { interface in
-                switch name {
-                case "default": (interface.isDefault ? 0 : 1, "")
-                case "private": (interface.isPrivate ? 0 : 1, "")
-                case "type": (interface.isSix ? 1 : 0, "")
-                // The larger network comes first, as in go-sockaddr.
-                case "size": (interface.prefix, "")
-                case "address": (0, interface.address)
-                default: (0, interface.name)
-                }
+    /// The functions of every template of Go. Nil for another name.
+    private static func builtIn(_ name: String, _ arguments: [Value]) throws(Failure) -> Value? {
+        let texts = { () throws(Failure) -> [String] in try arguments.map { value throws(Failure) in try value.text } }
+        switch (name, arguments.first, arguments.last) {
+        case ("true", _, _), ("false", _, _): return .truth(name == "true")
+        case ("or", _, let last?), ("and", _, let last?): return arguments.first { $0.isTrue == (name == "or") } ?? last
+        case ("not", let only?, _): return .truth(!only.isTrue)
+        case ("eq", let first?, _), ("ne", let first?, _):
+            return .truth(arguments.dropFirst().contains(first) == (name == "eq"))
+        case ("lt", .number(let left)?, .number(let right)?): return .truth(left < right)
+        case ("le", .number(let left)?, .number(let right)?): return .truth(left <= right)
+        case ("gt", .number(let left)?, .number(let right)?): return .truth(left > right)
+        case ("ge", .number(let left)?, .number(let right)?): return .truth(left >= right)
+        case ("len", .text(let text)?, _): return .number(text.utf8.count)
+        case ("len", .interfaces(let list)?, _): return .number(list.count)
+        case ("index", .interfaces(let list)?, .number(let place)?):
+            guard list.indices.contains(place) else {
+                throw Failure(text: "index \(place): the list has \(list.count) interfaces")
             }
-            // Elements that are equal keep the order of the list.
-            return list.enumerated().sorted { left, right in
-                let (a, b) = (order(left.element), order(right.element))
-                if a == b { return left.offset < right.offset }
-                return isDown ? a > b : a < b
-            }.map(\.element)
+            return .interface(list[place])
+        case ("print", _, _): return .text(try texts().joined())
+        case ("println", _, _): return .text(try texts().joined(separator: " ") + "\n")
+        case ("printf", .text(let format)?, _):
+            var values: ArraySlice<String> = try texts().dropFirst()
+            let parts: [Substring] = format.split(separator: "%", omittingEmptySubsequences: false)
+            guard parts.count == values.count + 1, parts.dropFirst().allSatisfy({ ["s", "v", "d"].contains($0.first) })
+            else {
+                throw Failure(text: "printf needs one %s, %v or %d for each value")
+            }
+            return .text(parts[0] + parts.dropFirst().map { values.removeFirst() + $0.dropFirst() }.joined())
+        default: return nil
         }
+    }
+}
+
+extension SocketTemplates.Value {
+    var isTrue: Bool { ![.interfaces([]), .text(""), .number(0), .truth(false)].contains(self) }
+
+    var text: String {
+        get throws(SocketTemplates.Failure) {
+            switch self {
+            case .text(let text): return text
+            case .number(let number): return "\(number)"
+            case .truth(let truth): return "\(truth)"
+            case .interfaces, .interface:
+                throw SocketTemplates.Failure(text: "the result is interfaces, not an address; add | attr \"address\"")
+            }
+        }
+    }
+
+    func list(for function: String) throws(SocketTemplates.Failure) -> [SocketTemplates.Interface] {
+        switch self {
+        case .interfaces(let list): return list
+        case .interface(let one): return [one]
+        case .text, .number, .truth:
+            throw SocketTemplates.Failure(text: "\(function) needs interfaces, not text, before the |")
+        }
+    }
+
+    fileprivate func at(_ fields: [String]) throws(SocketTemplates.Failure) -> Self {
+        if fields.isEmpty { return self }
+        let attributes: [String: String] = ["Name": "name", "Flags": "flags", "SockAddr": "string", "Type": "type"]
+        let path: String = fields.filter { $0 != "Interface" }.joined(separator: ".")
+        guard case .interface(let interface) = self, let attribute = attributes[path] else {
+            throw SocketTemplates.Failure(text: ".\(path) is not a known field; use attr")
+        }
+        return .text(try interface.attribute(attribute))
     }
 }

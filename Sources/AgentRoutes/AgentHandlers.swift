@@ -114,7 +114,7 @@ struct AgentHandlers {
                 writer.number(number)
             }
             writer.key("DNSAddrs")
-            let address = "\(identity.advertiseAddress):\(identity.dnsPort)"
+            let address = "\(host):\(identity.dnsPort)"
             writer.strings(identity.dnsPort > 0 ? ["tcp://\(address)", "udp://\(address)"] : [])
             writer.field("Version", description.version)
         }

@@ -48,15 +48,7 @@ struct MetricsHandlers {
     }
 
     private func collect(_ api: HTTPAPI) async -> [Metric] {
-        var metrics = await self.agent.metrics()
-        for (part, count) in api.counters.snapshot() {
-            metrics.append(Metric(kind: .counter, name: "serai.http.\(part.name).reads", value: Double(count.reads)))
-            metrics.append(Metric(kind: .counter, name: "serai.http.\(part.name).writes", value: Double(count.writes)))
-            metrics.append(
-                Metric(kind: .counter, name: "serai.http.\(part.name).refused", value: Double(count.refused)))
-        }
-        metrics.append(Metric(kind: .gauge, name: "serai.http.waiting", value: Double(api.waitingCount)))
-        return metrics + api.requestTimes.metrics
+        await self.agent.metrics() + api.metrics
     }
 
     /// The seconds since the start. The minimum is 1, so that rates are defined from the beginning.

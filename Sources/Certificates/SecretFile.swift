@@ -1,3 +1,4 @@
+import Synchronization
 import TextFiles
 
 #if canImport(Glibc)
@@ -48,7 +49,8 @@ package enum SecretFile {
         }
     }
 
-    /// Reads a file. Group and others must not have access to `secret` files.
+    /// Reads a file. Others must not have access to `secret` files. The group loses its access, which Kubernetes gives it
+    /// each time it mounts a volume (`fsGroup`).
     ///
     /// The file and its name are durable when this returns, because the caller will request certificates or seal data
     /// with the key in it. A read alone does not guarantee this: the kernel may return data from a write that was
@@ -65,14 +67,25 @@ package enum SecretFile {
         var status = stat()
         guard fstat(file, &status) == 0 else { throw Self.failure(path, "inspect") }
         guard status.st_mode & S_IFMT == S_IFREG else { throw .file(path: path, reason: "not a regular file") }
-        if secret, status.st_mode & 0o077 != 0 {
+        if secret, status.st_mode & 0o007 != 0 {
             throw .filePermissions(path: path, mode: "0" + String(status.st_mode & 0o777, radix: 8))
         }
+        if secret, status.st_mode & 0o070 != 0, fchmod(file, status.st_mode & 0o700) != 0 { Self.warn(ofGroupAt: path) }
         guard status.st_size <= bytesMax else { throw .fileDamaged(path: path, reason: "too large") }
         let bytes = try Self.readAll(file, path: path, bytesMax: bytesMax)
         guard Self.sync(file) else { throw Self.failure(path, "sync") }
         try Self.syncDirectory(of: path)
         return bytes
+    }
+
+    private static let warned: Mutex<Set<String>> = Mutex([])
+
+    /// A mounted secret is read-only, and belongs to another user.
+    private static func warn(ofGroupAt path: String) {
+        guard self.warned.withLock({ $0.insert(path).inserted }) else { return }
+        let line: String =
+            "Warning: \(path) holds a secret that its group can read. Keep other users out of that group\n"
+        _ = SystemCalls.write(STDERR_FILENO, line, line.utf8.count)
     }
 
     /// Also returns true when there is nothing to write: the file system is read-only or does not support sync.

@@ -6,6 +6,7 @@ import NIOCore
 import NIOPosix
 import Registry
 import Synchronization
+import Threads
 import Transport
 import Units
 
@@ -176,6 +177,7 @@ public final class DNSServer: Sendable {
         return try await ServerBootstrap(group: self.group)
             .serverChannelOption(.backlog, value: 256)
             .serverChannelOption(.socketOption(.so_reuseaddr), value: 1)
+            .serverChannelInitializer { [logger] in FileReserve.clients.protect($0) { logger.warning("DNS is \($0)") } }
             .childChannelOption(.socketOption(.tcp_nodelay), value: 1)
             .childChannelOption(.maxMessagesPerRead, value: 1)
             .childChannelOption(.allowRemoteHalfClosure, value: true)

@@ -3,6 +3,7 @@ import NIOCore
 import NIOHTTP2
 import NIOPosix
 import Synchronization
+import Threads
 
 /// Answers gRPC calls over HTTP/2 on any number of addresses.
 ///
@@ -60,6 +61,7 @@ public final class GRPCServer: Sendable {
         let bootstrap = ServerBootstrap(group: group)
             .serverChannelOption(.backlog, value: 1024)
             .serverChannelOption(.socketOption(.so_reuseaddr), value: 1)
+            .serverChannelInitializer { FileReserve.clients.protect($0) { self.logger.warning("gRPC is \($0)") } }
             .childChannelInitializer { channel in
                 channel.eventLoop.makeCompletedFuture { try self.open(channel, secure) }
             }

@@ -1,6 +1,9 @@
 import Logging
 import NIOCore
 import NIOHTTP2
+import NIOSSL
+import ServerNames
+import Threads
 
 /// The server's end of one connection. It detects clients that have disappeared, and closes the connection properly
 /// when the server stops. It comes after `NIOHTTP2Handler`, which passes on the frames that belong to no stream.
@@ -20,6 +23,7 @@ final class ServerConnection: ChannelInboundHandler {
     private var lastRead = NIODeadline.now()
     private var timer: Scheduled<Void>?
 
+    private static let handshakeWarnings: Rarely = Rarely()
     private static let life = HTTP2PingData(withInteger: 0x5365_7261_694C_6966)
     private static let farewell = HTTP2PingData(withInteger: 0x5365_7261_6942_7965)
 
@@ -39,6 +43,8 @@ final class ServerConnection: ChannelInboundHandler {
 
     func channelActive(context: ChannelHandlerContext) {
         self.client = context.remoteAddress?.ipAddress ?? ""
+        // A socket for both families shows IPv4 addresses in this form.
+        if self.client.contains(".") { self.client.trimPrefix("::ffff:") }
         self.lastRead = .now()
         self.listen(for: self.settings.silenceMax, then: self.ask)
         context.fireChannelActive()
@@ -118,6 +124,14 @@ final class ServerConnection: ChannelInboundHandler {
         // The error concerns a single call. It may have started before the client knew that this server stops; the
         // client then repeats it elsewhere.
         if error is NIOHTTP2Errors.StreamError { return }
+        // A check of the port closes its connection without a handshake.
+        if case NIOSSLError.handshakeFailed = error, let reason = TLSFailure.reason(error), reason != TLSFailure.ended,
+            Self.handshakeWarnings.isDue()
+        {
+            self.logger.warning(
+                "the TLS handshake of a gRPC client failed: compare its CA and its certificate with tls.grpc",
+                metadata: ["address": "\(self.client)", "reason": "\(reason)"])
+        }
         self.logger.debug("a connection failed", metadata: ["address": "\(self.address)", "error": "\(error)"])
         context.close(promise: nil)
     }

@@ -2,6 +2,7 @@ import AccessPolicy
 import Audit
 import Authentication
 import ClusterAPI
+import LocalAgent
 import Logging
 import NIOCore
 import NIOHTTP1
@@ -15,7 +16,7 @@ import Units
 public final class HTTPAPI: Sendable {
     package let cluster: any ClusterAccess
     /// Answers the routes of the cluster.
-    private let answerer: ClusterAnswerer
+    let answerer: ClusterAnswerer
     /// The newest outputs of checks. They replace the outputs in the rows that are shown. Nil if this process keeps none.
     let outputs: OutputStore?
     public let settings: HTTPAPISettings
@@ -35,6 +36,7 @@ public final class HTTPAPI: Sendable {
     package let requestTimes: RequestTimes
     let answerCache: AnswerCache
     let receivedBodies: ReceivedBodies
+    let heldAnswers: HeldAnswers = HeldAnswers()
     let clients: ClientConnections
     let exposedTokens = Mutex(ExposedTokens())
     /// The number of requests that wait for a change.
@@ -62,7 +64,8 @@ public final class HTTPAPI: Sendable {
         self.requestTimes = RequestTimes(routes)
         self.answerCache = AnswerCache(limit: settings.answerCacheSize)
         self.receivedBodies = ReceivedBodies(limit: ByteCount(settings.answerCacheSize.rawValue / 4))
-        self.clients = ClientConnections(limit: settings.maximumConnectionsPerClient)
+        self.clients = ClientConnections(
+            limit: settings.maximumConnections, limitOfAddress: settings.maximumConnectionsPerClient)
         cluster.observeHistory { [weak cache = self.answerCache] in cache?.removeAll() }
     }
 
@@ -106,6 +109,17 @@ public final class HTTPAPI: Sendable {
             guard case .here(let server) = self.answerer else { throw APIError(ClusterError.notAServer) }
             return server
         }
+    }
+
+    /// The metrics of the API itself.
+    package var metrics: [Metric] {
+        let counts: [Metric] = self.counters.snapshot().flatMap { part, count in
+            [("reads", count.reads), ("writes", count.writes), ("refused", count.refused)].map {
+                Metric(kind: .counter, name: "serai.http.\(part.name).\($0)", value: Double($1))
+            }
+        }
+        return counts + [Metric(kind: .gauge, name: "serai.http.waiting", value: Double(self.waitingCount))]
+            + self.requestTimes.metrics
     }
 
     /// The number of requests that currently wait for a change.

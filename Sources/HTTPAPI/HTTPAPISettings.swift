@@ -15,7 +15,8 @@ public struct HTTPAPISettings: Sendable {
     public var txnMaximumOperations = 128
     /// The maximum size of all other bodies in bytes, except snapshots.
     public var maximumBody = ByteCount.mebibytes(2)
-    /// The maximum size of a body or answer that an agent forwards. It must be below the transport's frame limit of 16 MiB.
+    /// The maximum size of a body that an agent forwards. A larger answer comes in parts. It must be below the transport's
+    /// frame limit of 16 MiB.
     public var maximumForwardedBody = ByteCount.mebibytes(15)
     public var sessionTTLMinimum = Nanoseconds.seconds(10)
     public var sessionTTLMaximum = Nanoseconds.seconds(86_400)
@@ -24,7 +25,7 @@ public struct HTTPAPISettings: Sendable {
     public var writeTimeout = Nanoseconds.seconds(15)
     /// The maximum wait for a state that satisfies the read's consistency.
     public var readTimeout = Nanoseconds.seconds(10)
-    /// The maximum number of open connections. Further ones wait in the listener's queue.
+    /// The maximum number of open connections and streams of HTTP/2. Further ones get 429.
     public var maximumConnections = 16_384
     /// The maximum number of connections from one address, over all listeners. Further ones get 429. 0 for no limit.
     public var maximumConnectionsPerClient = 0

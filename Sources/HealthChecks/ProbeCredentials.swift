@@ -1,4 +1,5 @@
 import NIOSSL
+import ServerNames
 
 /// The trusted CAs and the client certificate for probes with TLS. They are loaded and checked once for all probes.
 public struct ProbeCredentials: Sendable, Equatable {
@@ -30,7 +31,7 @@ public struct ProbeCredentials: Sendable, Equatable {
 
 extension ProbeTLS {
     var configuration: TLSConfiguration {
-        var configuration = TLSConfiguration.makeClientConfiguration()
+        var configuration = TLSConfiguration.ofMachine
         self.credentials?.apply(to: &configuration)
         if self.skipVerify { configuration.certificateVerification = .none }
         return configuration

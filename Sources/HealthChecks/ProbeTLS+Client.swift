@@ -32,6 +32,9 @@ extension ProbeTLS {
         // HTTP/2 requires TLS 1.2 or later (RFC 9113 §9.2).
         if protocols.contains("h2") { configuration.minimumTLSVersion = .tlsv12 }
         let name = self.serverName ?? host
+        if configuration.certificateVerification == .fullVerification, ServerName.needsOwnCheck(name) {
+            configuration.certificateVerification = .noHostnameVerification
+        }
         let isAddress = (try? SocketAddress(ipAddress: name, port: 0)) != nil
         return Client(context: try NIOSSLContext(configuration: configuration), serverName: isAddress ? nil : name)
     }
@@ -50,7 +53,7 @@ private final class HandshakeWaiter: ChannelInboundHandler {
     }
 
     func errorCaught(context: ChannelHandlerContext, error: any Error) {
-        self.promise.fail(error)
+        self.promise.fail(CertificateOutOfDate(after: error, on: context.channel) ?? error)
         context.fireErrorCaught(error)
         context.close(promise: nil)
     }

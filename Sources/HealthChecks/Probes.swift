@@ -1,4 +1,6 @@
+import Glibc
 import NIOCore
+import ServerNames
 import Units
 
 /// What a check of one type asks, and whom. Each probe stands in the file of its prober.
@@ -68,8 +70,18 @@ public struct HostPort: Sendable, Equatable {
             return nil
         }
         if host.isEmpty { host = "localhost" }
-        guard let port = UInt16(target[target.index(after: colon)...]), port > 0 else { return nil }
-        self.init(host: host, port: Int(port))
+        let written: String = String(target[target.index(after: colon)...])
+        guard let port = UInt16(written) ?? Self.port(named: written.asciiLowercased), port > 0 else { return nil }
+        self.init(host: InternationalName.ascii(host), port: Int(port))
+    }
+
+    /// From `/etc/services`, which containers often lack.
+    private static func port(named name: String) -> UInt16? {
+        if let port = ["http": 80, "https": 443, "ssh": 22, "smtp": 25, "domain": 53][name] as UInt16? { return port }
+        var (entry, found): (servent, UnsafeMutablePointer<servent>?) = (servent(), nil)
+        var room: [CChar] = [CChar](repeating: 0, count: 1024)
+        guard getservbyname_r(name, nil, &entry, &room, room.count, &found) == 0, found != nil else { return nil }
+        return UInt16(bigEndian: UInt16(truncatingIfNeeded: entry.s_port))
     }
 
     /// `host:port`, with brackets around an IPv6 address.

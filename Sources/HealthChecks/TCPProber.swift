@@ -1,5 +1,6 @@
 import NIOCore
 import NIOPosix
+import ServerNames
 import Units
 
 #if canImport(Glibc)

@@ -59,7 +59,7 @@ public struct LocalAgentSettings: Sendable {
     /// The time between searches for services that have been critical for too long.
     public var reapInterval = Nanoseconds.seconds(1)
     /// Lower `DeregisterCriticalServiceAfter` values are raised to this.
-    public var minimumDeregisterAfter = Nanoseconds.seconds(1)
+    public var minimumDeregisterAfter = Nanoseconds.seconds(60)
     /// Lower check intervals are raised to this.
     public var minimumCheckInterval = Nanoseconds.seconds(1)
     /// How many bytes of a check's output are kept.

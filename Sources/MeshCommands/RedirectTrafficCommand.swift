@@ -56,6 +56,10 @@ struct ConnectRedirectTraffic: AsyncParsableCommand {
         name: .customLong("netns"),
         help: .init("Set the rules in this network namespace, such as /run/netns/web.", valueName: "file"))
     var namespace: String?
+    @Flag(
+        name: .customLong("ipv6"),
+        help: "Also redirect outgoing IPv6 connections. The node's address must be one of IPv6.")
+    var redirectsIPv6: Bool = false
     @Flag(name: .customLong("show"), help: "Show the rules instead of setting them.") var show = false
     @Flag(name: .customLong("remove"), help: "Remove the rules.") var remove = false
 
@@ -97,6 +101,7 @@ struct ConnectRedirectTraffic: AsyncParsableCommand {
             outboundPort: try Redirection.port(
                 self.outboundPort ?? proxy?.outboundPort ?? 15_001, "-proxy-outbound-port"),
             inboundPort: try Redirection.port(inbound, "-proxy-inbound-port"))
+        rules.redirectsIPv6 = self.redirectsIPv6
         rules.users += try self.openUsers.map { try Redirection.user($0, "-exclude-uid") }
         rules.openOutboundPorts = try self.openOutboundPorts.map { try Redirection.port($0, "-exclude-outbound-port") }
         rules.openInboundPorts = try self.openInboundPorts.map { try Redirection.port($0, "-exclude-inbound-port") }

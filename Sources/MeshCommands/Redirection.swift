@@ -35,9 +35,10 @@ enum Redirection {
 
     static func network(_ text: String, _ name: String) throws -> String {
         let parts = text.split(separator: "/", maxSplits: 1, omittingEmptySubsequences: false)
-        let length = parts.count == 2 ? Int(parts[1]) ?? -1 : 32
-        guard case .v4? = IPAddress(String(parts[0])), (0...32).contains(length) else {
-            throw RedirectionFailure("\(name) must be an IPv4 network such as 10.0.0.0/8, not \"\(text)\"")
+        let bits: Int = (IPAddress(String(parts[0]))?.bytes.count ?? 0) * 8
+        let length = parts.count == 2 ? Int(parts[1]) ?? -1 : bits
+        guard bits > 0, (0...bits).contains(length) else {
+            throw RedirectionFailure("\(name) must be a network such as 10.0.0.0/8, not \"\(text)\"")
         }
         return "\(parts[0])/\(length)"
     }

@@ -18,6 +18,9 @@ package struct RedirectionRules: Sendable, Equatable {
     /// the address of `names` go to its port, and those of `users` too, because it is their name server as well.
     package var redirectsOnlyNameServer = false
 
+    /// Only a proxy on a node with an IPv6 address has a listener for such connections.
+    package var redirectsIPv6: Bool = false
+
     package init(users: [UInt32], outboundPort: Int, inboundPort: Int) {
         self.users = users
         self.outboundPort = outboundPort
@@ -36,9 +39,13 @@ package struct RedirectionRules: Sendable, Equatable {
         outbound += self.redirectsOnlyNameServer ? self.nameRules + exempt : exempt + self.nameRules
         outbound.append("ip daddr 127.0.0.0/8 return")
         if !self.openOutboundPorts.isEmpty { outbound.append("tcp dport \(Self.set(self.openOutboundPorts)) return") }
-        for network in self.openNetworks { outbound.append("ip daddr \(network) return") }
-        // The proxy has no listener for IPv6. Instances refuse connections that bypass it.
-        outbound.append("meta nfproto ipv4 meta l4proto tcp redirect to :\(self.outboundPort)")
+        for network in self.openNetworks {
+            outbound.append("\(network.contains(":") ? "ip6" : "ip") daddr \(network) return")
+        }
+        if self.redirectsIPv6 { outbound.append("ip6 daddr ::1 return") }
+        // Instances refuse connections that bypass the proxy.
+        outbound.append(
+            (self.redirectsIPv6 ? "" : "meta nfproto ipv4 ") + "meta l4proto tcp redirect to :\(self.outboundPort)")
         var inbound = ["type nat hook prerouting priority -100; policy accept;", "iifname \"lo\" return"]
         if !self.openInboundPorts.isEmpty { inbound.append("tcp dport \(Self.set(self.openInboundPorts)) return") }
         inbound.append("meta l4proto tcp redirect to :\(self.inboundPort)")

@@ -47,6 +47,8 @@ package struct EntryField: Sendable {
     var isShownAsText = false
     var rules: [FieldRule] = []
     var ignoredBy: IgnoringGateways?
+    /// Its rules, for the reference.
+    package var ruleWords: [String] { self.rules.map(\.words).filter { !$0.isEmpty } }
 
     init(_ name: String, _ shape: EntryShape, isAlwaysShown: Bool = false) {
         self.name = name

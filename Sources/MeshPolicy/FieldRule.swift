@@ -5,9 +5,11 @@ import Pattern
 struct FieldRule: Sendable {
     /// What is wrong with the field of this name in an object. Nil if nothing is. The field may be missing.
     let problem: @Sendable (_ name: String, _ object: EntryFields) -> String?
+    /// For the reference of the fields. "" if only the error tells.
+    var words: String = ""
 
     static func that(_ problem: String, _ isRight: @escaping @Sendable (String, EntryFields) -> Bool) -> FieldRule {
-        FieldRule { name, object in isRight(name, object) ? nil : problem }
+        FieldRule(problem: { name, object in isRight(name, object) ? nil : problem }, words: problem)
     }
 
     static func required(_ problem: String) -> FieldRule {
@@ -52,9 +54,11 @@ extension FieldRule {
 
     /// An empty text passes.
     static func oneOf(_ choices: [String]) -> FieldRule {
-        .text {
+        var rule: FieldRule = .text {
             $0.isEmpty || choices.contains($0) ? nil : "\(quote($0)) is none of \(choices.joined(separator: ", "))"
         }
+        rule.words = choices.map { "`\($0)`" }.joined(separator: ", ")
+        return rule
     }
 
     static let absolutePath = FieldRule.text { $0.hasPrefix("/") ? nil : "must begin with '/'" }

@@ -56,6 +56,7 @@ public final class ChildProcess: Sendable {
             if let ending { return ending }
             var status: CInt = 0
             while waitpid(self.id, &status, 0) == -1, errno == EINTR {}
+            Orphans.forget(self.id)
             // The lower 7 bits are the signal that ended the process. The next 8 bits are the exit code (wait(2)).
             let signal = status & 0x7F
             let found = signal == 0 ? Ending.code((status >> 8) & 0xFF) : .signal(signal)

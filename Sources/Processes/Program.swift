@@ -61,9 +61,11 @@ public struct Program: Sendable {
         var isStarted = false
         defer { for case let file? in [ends?.reading, errors?.reading] where !isStarted { close(file) } }
         if self.output == .readApart { errors = try Self.makePipe() }
-        let (code, id) = self.spawn(
-            name, input: input.map { fileno($0) }, output: ends?.writing,
-            errors: self.output == .read ? ends?.writing : errors?.writing)
+        let (code, id) = Orphans.exempt {
+            self.spawn(
+                name, input: input.map { fileno($0) }, output: ends?.writing,
+                errors: self.output == .read ? ends?.writing : errors?.writing)
+        }
         isStarted = code == 0
         if isStarted { return ChildProcess(id: id, output: ends?.reading, errors: errors?.reading) }
         if code == ENOENT, !name.contains("/") {

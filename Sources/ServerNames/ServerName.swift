@@ -22,6 +22,10 @@ public struct ServerName: Sendable {
         return isWildcard ? self.labels.first?.isEmpty == false : certified.first == self.labels.first
     }
 
+    /// SwiftNIO SSL refuses to verify a name with `_`, which Docker Compose and DNS allow. The context for such a name must
+    /// have `noHostnameVerification`, and `NIOSSLClientHandler.asking` checks it.
+    package static func needsOwnCheck(_ name: String) -> Bool { name.utf8.contains(UInt8(ascii: "_")) }
+
     /// Returns the labels in lower case. A dot at the end is ignored.
     private static func labels(_ name: String) -> [ArraySlice<UInt8>] {
         let dot = UInt8(ascii: ".")
@@ -33,7 +37,7 @@ public struct ServerName: Sendable {
     package func check(_ certificate: NIOSSLCertificate) throws(ServerNameMissing) {
         let names = certificate._subjectAlternativeNames()
         // Without alternative names there is no address either. SwiftNIO SSL has then compared the common name.
-        if names.isEmpty { return }
+        if names.isEmpty, !Self.needsOwnCheck(self.text) { return }
         let isNamed = names.contains { name in
             name.nameType == .dnsName
                 && self.isMatched(by: name.contents.withUnsafeBufferPointer { String(decoding: $0, as: UTF8.self) })
@@ -57,7 +61,11 @@ extension NIOSSLClientHandler {
     /// - Parameter serverName: the requested name, which is verified if `context` verifies names. If it is nil, the
     ///   certificate must be valid for the address of the connection.
     public static func asking(for serverName: String?, _ context: NIOSSLContext) throws -> NIOSSLClientHandler {
-        guard let serverName, context.configuration.certificateVerification == .fullVerification else {
+        let verification: CertificateVerification = context.configuration.certificateVerification
+        guard let serverName,
+            verification == .fullVerification
+                || verification == .noHostnameVerification && ServerName.needsOwnCheck(serverName)
+        else {
             return try NIOSSLClientHandler(context: context, serverHostname: serverName)
         }
         let wanted = ServerName(serverName)

@@ -1,5 +1,6 @@
 import NIOCore
 import NIOPosix
+import Threads
 
 // The socket options of a proxy. They allow half-closed connections and limit the amount of data that waits to be written.
 
@@ -16,7 +17,7 @@ extension ServerBootstrap {
 
     func bind(to address: ProxyDefinition.Address) async throws -> any Channel {
         switch address {
-        case .port(let host, let port): try await self.bind(host: host, port: port).get()
+        case .port(let host, let port): try await self.bind(host: ListeningHosts.of(host), port: port).get()
         case .socket(let path):
             try await self.bind(unixDomainSocketPath: path, cleanupExistingSocketFile: true).get()
         }

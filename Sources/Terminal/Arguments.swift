@@ -22,7 +22,7 @@ package enum Arguments {
     /// Boolean flags of one command. Other commands have a flag with the same name that takes a value, as in
     /// `services register -meta key=value`.
     package static let switchesOfCommands: [String: Set<String>] = [
-        "acl": ["meta"], "cluster": ["all", "once", "undo"], "connect": ["remove"], "intention": ["file"],
+        "acl": ["meta"], "cluster": ["all", "once", "undo"], "connect": ["ipv6", "remove"], "intention": ["file"],
     ]
 
     /// Flags that are true unless written as `-flag=false`. The parser calls that `--no-flag`.

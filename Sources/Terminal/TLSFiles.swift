@@ -1,5 +1,6 @@
 import NIOSSL
 import Units
+import WebClient
 
 /// The TLS settings for an https connection to an agent: the CA to trust and the client's certificate.
 package struct TLSFiles: Sendable {
@@ -12,7 +13,7 @@ package struct TLSFiles: Sendable {
     package var verify: Bool
 
     package func configuration() throws -> TLSConfiguration {
-        var tls = TLSConfiguration.makeClientConfiguration()
+        var tls = WebClient.Settings().tls
         if let roots = try self.roots() {
             tls.trustRoots = .certificates(roots)
         } else {

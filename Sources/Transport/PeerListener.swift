@@ -4,6 +4,7 @@ import NIOConcurrencyHelpers
 import NIOCore
 import NIOPosix
 import NIOSSL
+import Threads
 import Units
 
 /// Accepts connections from servers and agents. All of them use TLS 1.3 with the cluster's certificates; there is no
@@ -33,6 +34,7 @@ public final class PeerListener: Sendable {
         let bootstrap = ServerBootstrap(group: group)
             .serverChannelOption(.backlog, value: 1024)
             .serverChannelOption(.socketOption(.so_reuseaddr), value: 1)
+            .serverChannelInitializer { FileReserve.nodes.protect($0) { logger.warning("RPC is \($0)") } }
             .childChannelInitializer { Self.prepare($0, surroundings) }
             .childChannelOption(.tcpOption(.tcp_nodelay), value: 1)
             .childChannelOption(.socketOption(.so_keepalive), value: 1)

@@ -2,6 +2,7 @@ import NIOCore
 import NIOPosix
 import NIOSSL
 import NIOTLS
+import ServerNames
 import Units
 
 /// One request over its own connection. It ends when the response has been read or nobody needs it any more.
@@ -260,6 +261,7 @@ final class Exchange: ChannelInboundHandler, NIOAsyncSequenceProducerDelegate, @
     func errorCaught(context: ChannelHandlerContext, error: any Error) {
         // A missing TLS close message is a normal end. The reader of the response knows whether data is missing.
         if case NIOSSLError.uncleanShutdown = error { return }
+        if self.distrust == nil { self.distrust = CertificateOutOfDate(after: error, on: context.channel) }
         self.end(self.distrust.map { WebError.insecure($0) } ?? WebError(connection: error))
     }
 

@@ -1,6 +1,7 @@
 import NIOCore
 import NIOPosix
 import NIOSSL
+import ServerNames
 import Units
 
 /// Sends HTTP/1.1 requests. Each request uses a new connection, which is closed after the response. The client keeps
@@ -10,7 +11,7 @@ public struct WebClient: Sendable {
     public typealias Trust = @Sendable ([[UInt8]]) throws -> Void
 
     public struct Settings: Sendable {
-        public var tls = TLSConfiguration.makeClientConfiguration()
+        public var tls = TLSConfiguration.ofMachine
         /// Decides instead of `tls.trustRoots`. The server's name is checked all the same.
         public var trust: Trust?
         /// None by default. As in Go, an https proxy is checked with the same CAs as the server.
@@ -32,7 +33,7 @@ public struct WebClient: Sendable {
     private let settings: Settings
     private let security: Security
     /// For a server that has only an IP address and is behind a proxy. SwiftNIO SSL would look for the proxy's address.
-    /// Nil if the settings check no names.
+    /// Also for the names of `ServerName.needsOwnCheck`. Nil if the settings check no names.
     private let tunnelled: Security?
 
     public init(group: any EventLoopGroup = MultiThreadedEventLoopGroup.singleton, settings: Settings = Settings()) {
@@ -103,6 +104,9 @@ public struct WebClient: Sendable {
         let address = name.map { String($0.prefix { $0 != "%" }) }.flatMap { IPAddress($0) == nil ? nil : $0 }
         if let address, isBehindProxy, let tunnelled = self.tunnelled {
             return Handshake(context: try tunnelled.context(), address: address, trust: self.settings.trust)
+        }
+        if let name, ServerName.needsOwnCheck(name), let tunnelled = self.tunnelled {
+            return Handshake(context: try tunnelled.context(), name: name, trust: self.settings.trust)
         }
         // SNI does not allow an IP address (RFC 6066 §3).
         return Handshake(

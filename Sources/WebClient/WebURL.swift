@@ -1,3 +1,4 @@
+import ServerNames
 import Units
 
 /// The address of a page: where to connect and what to request.
@@ -115,7 +116,7 @@ public struct WebURL: Sendable, Equatable {
             }
             number = value
         }
-        return .host(name.isEmpty ? "localhost" : name, port: number)
+        return .host(name.isEmpty ? "localhost" : InternationalName.ascii(name), port: number)
     }
 
     /// Percent-encodes all characters that a URL must not contain. Existing escapes stay unchanged.

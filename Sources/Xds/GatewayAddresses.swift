@@ -16,7 +16,7 @@ struct GatewayAddresses {
         var wanted: [(setting: String, address: String, port: Int)] = []
         if snapshot.config("envoy_gateway_no_default_bind") != .bool(true) {
             // Callers connect to the registered address, which may be a host name.
-            wanted.append(("Address", listeningAddress(registration.address) ?? "0.0.0.0", 0))
+            wanted.append(("Address", snapshot.registeredAddress, 0))
         }
         if snapshot.config("envoy_gateway_bind_tagged_addresses") == .bool(true) {
             for (tag, place) in registration.taggedAddresses.sorted(by: { $0.key < $1.key }) {

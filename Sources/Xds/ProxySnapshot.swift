@@ -18,6 +18,10 @@ public struct ProxySnapshot: Sendable, Equatable {
     public var issuers: [TokenIssuer] = []
     /// The clusters of services that the proxy's token may not read. They have no endpoints.
     var hiddenClusters: Set<String> = []
+    /// The marks of its `ConnectionGate`s, by service.
+    package var gateMarks: [String: String] = [:]
+    /// True if the address of the proxy's node is one of IPv6.
+    package var isOnIPv6: Bool = false
     /// What the proxy was told to do and does not do.
     public var problems: [Problem] = []
 

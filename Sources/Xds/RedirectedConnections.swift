@@ -7,7 +7,7 @@ import Units
 public struct RedirectedConnections: Sendable, Equatable {
     /// Where a service is registered. Its callers may connect to these addresses instead of its virtual address.
     public struct Places: Sendable, Equatable {
-        /// IPv4 only.
+        /// Their addresses are written as Envoy writes them.
         public var instances: Set<MeshInstance.Place> = []
         /// The instances whose address is a host name, in lower case.
         public var hosts: Set<MeshInstance.Place> = []
@@ -74,7 +74,7 @@ extension ProxySnapshot {
         for (place, claimed) in claims.all {
             let isShared = claimed.count > 1 || facts.sharedPlaces.contains(place)
             let destination = isShared ? .ambiguous : claimed.values.first
-            if isIPv4(place.address) {
+            if IPAddress(place.address) != nil {
                 redirected.places[place] = destination
             } else {
                 redirected.hosts[place] = destination

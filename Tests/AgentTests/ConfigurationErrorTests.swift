@@ -286,7 +286,7 @@ struct ConfigurationErrorTests {
     @Test func consulKeysThatMeanNothingHereBecomeWarnings() throws {
         let text = """
             {"ports": {"serf_lan": 8301},
-             "encrypt": "aaaa", "telemetry": {"statsd_address": "x"}}
+             "encrypt": "aaaa", "telemetry": {"statsite_address": "x"}}
             """
         let made = try withFiles(["a.json": text]) {
             try load("-server", "-bootstrap", "-data-dir", "/d", "-config-dir", $0)
@@ -294,7 +294,7 @@ struct ConfigurationErrorTests {
         #expect(made.warnings.count == 3)
         #expect(
             made.warnings.contains { $0.contains("/a.json:1:12: ports.serf_lan has no effect: there is no gossip") })
-        #expect(made.warnings.contains { $0.contains("/a.json:2:21: telemetry has no effect: ") })
+        #expect(made.warnings.contains { $0.contains("/a.json:2:35: telemetry.statsite_address has no effect: ") })
         #expect(!made.warnings.contains { $0.contains("aaaa") }, "a secret must not be repeated")
         #expect(
             try complaint(inFile: #"{"telemetry": {"statsd_adress": "x"}}"#)

@@ -34,8 +34,8 @@ struct ForeignConfigurationTests {
         let made = try withFiles(["a.hcl": text]) { try load("-config-dir", $0) }
         #expect(!made.server && made.ports.https == 8501 && made.ports.grpcTLS == 8503)
         #expect(!made.warnings.contains { $0.contains("grpc") })
-        #expect(made.warnings.contains { $0.contains("enable_syslog has no effect: it logs to standard output") })
-        #expect(try load("-syslog", "-node-id", "x", "-data-dir", "/d", "-join", "10.0.0.1").warnings.count == 2)
+        #expect(made.usesSyslog)
+        #expect(try load("-syslog", "-node-id", "x", "-data-dir", "/d", "-join", "10.0.0.1").warnings.count == 1)
     }
 
     @Test func looseFormsThatConsulTakesAreTaken() throws {

@@ -27,7 +27,7 @@ import Foundation
         #expect(try ClusterSecret.load(from: path) == second)
     }
 
-    @Test(arguments: [0o640, 0o604, 0o620, 0o644, 0o666, 0o601])
+    @Test(arguments: [0o604, 0o644, 0o666, 0o601])
     func aFileThatOthersCanReachIsRefused(mode: Int) throws {
         let scratch = try Scratch()
         let path = "\(scratch.path)/cluster.key"
@@ -35,6 +35,15 @@ import Foundation
         try FileManager.default.setAttributes([.posixPermissions: mode], ofItemAtPath: path)
         let octal = "0" + String(mode, radix: 8)
         #expect(failure { _ = try ClusterSecret.load(from: path) } == .filePermissions(path: path, mode: octal))
+    }
+
+    @Test(arguments: [0o640, 0o620, 0o660]) func theRightsOfTheGroupAreRemoved(mode: Int) throws {
+        let scratch = try Scratch()
+        let path = "\(scratch.path)/cluster.key"
+        try ClusterSecret.generate(now: start).save(to: path)
+        try FileManager.default.setAttributes([.posixPermissions: mode], ofItemAtPath: path)
+        _ = try ClusterSecret.load(from: path)
+        #expect(try FileManager.default.attributesOfItem(atPath: path)[.posixPermissions] as? Int == 0o600)
     }
 
     @Test func aNarrowerModeIsAccepted() throws {

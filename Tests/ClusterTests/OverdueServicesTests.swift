@@ -30,7 +30,7 @@ struct OverdueServicesTests {
     }
 
     @Test func aServiceIsOverdueOnceItsCheckHasBeenCriticalForItsLimit() throws {
-        var services = OverdueServices()
+        var services = OverdueServices(minimum: .seconds(10))
         let (critical, passing) = (try self.registry(status: "critical"), try self.registry(status: "passing"))
         #expect(self.look(&services, critical, seconds: 100...129).isEmpty)
         #expect(self.look(&services, critical, seconds: 130...130).map(\.id) == ["c"])
@@ -40,9 +40,16 @@ struct OverdueServicesTests {
         #expect(self.look(&services, critical, seconds: 162...162).count == 1)
     }
 
+    @Test func aShortLimitIsRaisedToTheMinimum() throws {
+        var services = OverdueServices(minimum: .seconds(60))
+        let critical = try self.registry(status: "critical", limit: "5s")
+        #expect(self.look(&services, critical, seconds: 100...159).isEmpty)
+        #expect(self.look(&services, critical, seconds: 160...160).count == 1)
+    }
+
     @Test func whatALeaderSleptThroughCountsForNothing() throws {
         // While the leader was paused, it could not learn that the check was passing.
-        var services = OverdueServices()
+        var services = OverdueServices(minimum: .seconds(10))
         let critical = try self.registry(status: "critical")
         #expect(self.look(&services, critical, seconds: 100...110).isEmpty)
         #expect(self.look(&services, critical, seconds: 500...529).isEmpty)
@@ -51,7 +58,7 @@ struct OverdueServicesTests {
 
     @Test(arguments: ["", "0s", "soon", "-5s"])
     func withoutALimitNothingIsOverdue(limit: String) throws {
-        var services = OverdueServices()
+        var services = OverdueServices(minimum: .seconds(10))
         let critical = try self.registry(status: "critical", limit: limit)
         #expect(self.look(&services, critical, seconds: 0...1_000).isEmpty)
     }

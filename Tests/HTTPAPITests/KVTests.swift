@@ -91,7 +91,7 @@ import Testing
         var settings = HTTPAPISettings()
         settings.refusesUnprintablePaths = false
         let fixture = APIFixture(settings: settings)
-        #expect(await fixture.put("/v1/kv/\(key)", "v").body == "true")
+        #expect(await fixture.put("/v1/kv/\(key)?exact", "v").body == "true")
         #expect(await fixture.get("/v1/kv/\(key)?raw").body == "v")
         #expect(await fixture.get("/v1/kv/?keys").body.split(separator: ",").count == 1)
         guard case .kvPut(let put)? = fixture.cluster.proposals.first?.kind else {
@@ -103,6 +103,12 @@ import Testing
             "%00%01": [0, 1],
         ]
         #expect([UInt8](put.key) == plain[key] ?? Array(key.utf8))
+    }
+
+    @Test(arguments: [("/a", "a"), ("a//b", "a/b"), ("a/./c/../b", "a/b"), ("u/http://x", "u/http://x"), ("..", "..")])
+    func aWriteCleansTheNameOfANewKey(_ written: String, _ stored: String) async {
+        #expect(await self.fixture.put("/v1/kv/\(written)", "v").body == "true")
+        #expect(await self.fixture.get("/v1/kv/?keys").body == "[\"\(stored)\"]")
     }
 
     @Test func composedAndDecomposedAccentsAreTwoKeys() async {

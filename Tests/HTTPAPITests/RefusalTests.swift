@@ -140,7 +140,7 @@ import Testing
     @Test(
         arguments: [
             ("/v1/catalog/nodes?dc=x", true), ("/v1/health/service/a?dc=x", true), ("/v1/session/list?dc=x", true),
-            ("/v1/session/info/x", true), ("/v1/kv/a?dc=x", false), ("/v1/operator/raft/configuration?dc=x", false),
+            ("/v1/kv/a?dc=x", false), ("/v1/operator/raft/configuration?dc=x", false),
         ])
     func aRefusedReadSaysThatItKnowsNoLeader(_ target: String, _ isMarked: Bool) async {
         let reply = await self.fixture.get(target)

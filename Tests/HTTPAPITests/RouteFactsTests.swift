@@ -22,7 +22,8 @@ struct RouteFactsTests {
                 "POST /v1/internal/acl/explain", "POST /v1/snapshot/preview",
                 "PUT /v1/internal/acl/outdated", "PUT /v1/internal/acl/uses",
                 "PUT /v1/internal/connect/certificate", "PUT /v1/internal/connect/sign", "PUT /v1/internal/doctor",
-                "PUT /v1/internal/migration/copy", "PUT /v1/internal/migration/status",
+                "PUT /v1/internal/migration/active", "PUT /v1/internal/migration/copy",
+                "PUT /v1/internal/migration/status",
                 "PUT /v1/internal/migration/writes", "PUT /v1/internal/traffic",
             ])
     }

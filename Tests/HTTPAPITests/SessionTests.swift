@@ -134,7 +134,7 @@ import Testing
             ("PUT", "/v1/session/destroy/", "400 Missing session"),
             ("PUT", "/v1/session/renew/", "400 Missing session"),
             ("GET", "/v1/session/info/", "400 Missing session"),
-            ("GET", "/v1/session/info/x", "500 failed session lookup: index error: UUID must be 36 characters"),
+            ("GET", "/v1/session/info/x", "200 []"),
             ("PUT", "/v1/session/renew/x", "500 failed session lookup: index error: UUID must be 36 characters"),
             ("GET", "/v1/session/info/00000000-0000-0000-0000-000000000000", "200 []"),
             ("GET", "/v1/session/create", "405 method GET not allowed"),

@@ -206,11 +206,11 @@ import Units
         #expect(answer.hasPrefix("HTTP/1.1 413 ") && answer.contains("kv_max_value_size"), "\(answer)")
     }
 
-    @Test(arguments: [true, false]) func anAnswerThatIsTooLargeForAnAgentIsRefused(_ isFast: Bool) async throws {
+    @Test(arguments: [true, false]) func anAnswerThatIsTooLargeForOneMessageArrives(_ isFast: Bool) async throws {
         let twin = await TwinFixture(isFast: isFast) { $0.maximumForwardedBody = ByteCount(4096) }
         await twin.put("kv/a", String(repeating: "v", count: 4000))
         _ = try await self.ask(twin, self.request("GET /v1/kv/b"))
         let answer = try await self.ask(twin, self.request("GET /v1/kv/a"))
-        #expect(answer.hasPrefix(Role.current == .agent ? "HTTP/1.1 413 " : "HTTP/1.1 200 "))
+        #expect(answer.hasPrefix("HTTP/1.1 200 ") && answer.contains(String(repeating: "dnZ2", count: 1333)))
     }
 }

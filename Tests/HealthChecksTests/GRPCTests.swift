@@ -81,7 +81,8 @@ import Units
             let strict = await reports(self.plan(port, tls: ProbeTLS(), timeout: .seconds(5)))
             #expect(
                 strict[0].output == "rpc error: code = Unavailable desc = connection error: "
-                    + "desc = \"transport: authentication handshake failed: tls: failed to verify certificate\"")
+                    + "desc = \"transport: authentication handshake failed: tls: failed to verify certificate: "
+                    + "x509: certificate signed by unknown authority, or its chain is not valid\"")
             let plain = await reports(self.plan(port, timeout: .seconds(2)))
             #expect(plain[0].status == .critical)
         }

@@ -24,7 +24,9 @@ import Units
         let url = "https://127.0.0.1:\(server.port)/ok"
         let strict = await self.report(.probe(HTTPProbe(url: url)))
         #expect(strict?.status == .critical)
-        #expect(strict?.output == "Get \"\(url)\": tls: failed to verify certificate")
+        #expect(
+            strict?.output == "Get \"\(url)\": tls: failed to verify certificate: "
+                + "x509: certificate signed by unknown authority, or its chain is not valid")
         let lenient = await self.report(.probe(HTTPProbe(url: url, tls: ProbeTLS(skipVerify: true))))
         #expect(lenient?.status == .passing)
         #expect(lenient?.output == "HTTP GET \(url): 200 OK Output: fine")

@@ -77,10 +77,10 @@ import Testing
 
     @Test(
         arguments: [
-            (#"{"Path":"/a","ListenerPort":1,"Protocol":"http2"},{"Path":"/b","ListenerPort":2}"#, []),
+            (#"{"Path":"/a","ListenerPort":1,"Protocol":"http2"},{"Path":"/a","ListenerPort":2}"#, []),
             (
                 #"{"Path":"/a","ListenerPort":1},{"Path":"/a","ListenerPort":1}"#,
-                ["expose.paths: duplicate paths exposed", "expose.paths: duplicate listener ports exposed"]
+                ["expose.paths: duplicate listener ports exposed"]
             ),
             ("{}", ["expose.paths: empty path exposed", "expose.paths: invalid listener port: 0"]),
             (

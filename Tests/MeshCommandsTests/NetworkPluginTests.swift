@@ -54,7 +54,7 @@ struct NetworkPluginTests {
         (#""ProxyUserID":"101","ProxyInboundPort":"80""#, "ProxyInboundPort must be a whole number"),
         (needed + #","ExcludeInboundPorts":["http"]"#, "ExcludeInboundPorts must be a port"),
         (needed + #","ExcludeOutboundPorts":[80]"#, "ExcludeOutboundPorts must be a list of strings"),
-        (needed + #","ExcludeOutboundCIDRs":["10.0.0.0/33"]"#, "ExcludeOutboundCIDRs must be an IPv4 network"),
+        (needed + #","ExcludeOutboundCIDRs":["10.0.0.0/33"]"#, "ExcludeOutboundCIDRs must be a network such as"),
         (needed + #","ExcludeUIDs":["no such user"]"#, "ExcludeUIDs: there is no user"),
         (needed + #","ConsulDNSIP":"agent""#, "ConsulDNSIP must be an IPv4 address"),
     ])

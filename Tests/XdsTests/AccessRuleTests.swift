@@ -16,9 +16,8 @@ struct AccessRuleTests {
     }
 
     private func connectionRules(_ rules: DestinationRules) throws -> EnvoyRBAC {
-        let filter = try #require(try sidecar(.tcp, rules).resources().filters("public_listener:0.0.0.0:21000").first)
-        #expect(filter.name == "envoy.filters.network.rbac")
-        let content = try EnvoyNetworkRBAC(serializedBytes: filter.typedConfig.value)
+        let set = try sidecar(.tcp, rules).resources()
+        let content = try set.connectionRules(try #require(try set.filters("public_listener:0.0.0.0:21000").first))
         #expect(content.hasRules && content.statPrefix == "connect_authz")
         return content.rules
     }

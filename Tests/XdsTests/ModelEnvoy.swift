@@ -136,7 +136,7 @@ struct ModelEnvoy {
             if type == .cluster { self.warming.remove(name) }
             self.drop(type, name)
         case .endpoint: self.stopWaiting(for: name)
-        case .route, .secret: break
+        case .route, .secret, .filter: break
         }
     }
 

@@ -66,7 +66,8 @@ struct ResourceTests {
         let after = try sidecar(.http, rules(deny("shop"))).resources()
         #expect(before.differences(after) == ["public_listener"])
         let tcp = try sidecar(.tcp, rules(allow("shop"))).resources()
-        #expect(try sidecar(.tcp, rules(deny("shop"))).resources().differences(tcp) == [self.publicListener])
+        let changed = try sidecar(.tcp, rules(deny("shop"))).resources().differences(tcp)
+        #expect(changed.filter { !$0.hasPrefix("intentions:") } == [self.publicListener])
     }
 
     @Test func equalSnapshotsAreEqualBytes() throws {

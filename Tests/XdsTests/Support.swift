@@ -96,3 +96,12 @@ extension LogCommand {
         self.documentPut.body = .init(entry.body)
     }
 }
+
+extension ResourceSet {
+    /// The rules that a filter gets as a resource of their own.
+    func connectionRules(_ filter: EnvoyFilter) throws -> EnvoyNetworkRBAC {
+        let settings = try self.read(.filter, filter.name, as: EnvoyTypedExtensionConfig.self).typedConfig
+        #expect(filter.configDiscovery.typeUrls == [settings.typeURL])
+        return try EnvoyNetworkRBAC(serializedBytes: settings.value)
+    }
+}

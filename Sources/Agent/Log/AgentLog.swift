@@ -5,7 +5,7 @@ import Logging
 import Synchronization
 import WebClient
 
-/// Writes log lines to standard output, and to a file if one is set. The format is the same as Consul's:
+/// Writes log lines to the `LogOutputs`. The format is the same as Consul's:
 /// `2026-11-24T07:16:52.123Z [INFO]  agent: leads: term=3`, or one JSON object per line.
 struct AgentLog: LogHandler {
     /// The level of all loggers without a level of their own. A reload may change it.
@@ -28,12 +28,12 @@ struct AgentLog: LogHandler {
     var metadata: Logger.Metadata = [:]
     private let label: String
     private let isJSON: Bool
-    private let file: LogFile?
+    private let outputs: LogOutputs
 
-    init(label: String, isJSON: Bool, file: LogFile?) {
+    init(label: String, isJSON: Bool, outputs: LogOutputs) {
         self.label = label
         self.isJSON = isJSON
-        self.file = file
+        self.outputs = outputs
     }
 
     subscript(metadataKey key: String) -> Logger.MetadataValue? {
@@ -50,17 +50,13 @@ struct AgentLog: LogHandler {
         let line: (Bool) -> String = { asJSON in
             asJSON ? self.json(event.level, message, fields) : self.text(event.level, message, fields)
         }
-        if event.level >= self.writtenLevel { self.write(line(self.isJSON)) }
+        if event.level >= self.writtenLevel { self.write(line(self.isJSON), event.level) }
         if LogFollowers.shared.level != nil { LogFollowers.shared.tell(event.level, line) }
     }
 
-    private func write(_ line: String) {
-        var bytes = Array(line.utf8)
-        bytes.append(UInt8(ascii: "\n"))
-        // If standard output can't be written, there is no other place to report that.
-        _ = Self.write(bytes, to: 1)
-        self.file?.write(bytes) { count in
-            let (text, fields) = ("lines are missing in the log file", [("count", "\(count)")])
+    private func write(_ line: String, _ level: Logger.Level) {
+        self.outputs.write(line, level: level) { count in
+            let (text, fields) = ("lines are missing in this log", [("count", "\(count)")])
             return self.isJSON ? self.json(.warning, text, fields) : self.text(.warning, text, fields)
         }
     }

@@ -2,42 +2,27 @@ import AgentConfig
 import ClusterAPI
 import FoundationEssentials
 import Glibc
-import Synchronization
-import Threads
 import Units
 
-/// Writes the log to a file on its own thread, so that a slow disk never delays the threads that log.
+/// Writes the log to a file on its own thread.
 package final class LogFile: Sendable {
-    private let lines: Inbox<[UInt8]>
-    private let thread: WorkerThread
-    private let missed = Atomic(0)
+    private let lines: LogQueue
 
     /// Opens the file. This call blocks.
     package init(_ settings: LogFileSettings) throws(AgentFailure) {
-        let opened = try RotatedFile(settings)
-        let lines = Inbox<[UInt8]>(limit: 16_384)
-        self.lines = lines
-        self.thread = WorkerThread(name: "serai-log") {
-            var file = opened
-            while let batch = lines.take(timeout: .seconds(3600)) {
-                for line in batch { file.write(line) }
-            }
+        self.lines = LogQueue(name: "serai-log", try RotatedFile(settings)) { file, line in
+            if line.isEmpty { file.openAgain() } else { file.write(line) }
         }
     }
 
-    /// - Parameter note: creates the line that reports the number of missing lines. Lines are dropped when too many are
-    ///   waiting.
-    package func write(_ line: [UInt8], note: (Int) -> String) {
-        let missed = self.missed.exchange(0, ordering: .relaxed)
-        let bytes = missed == 0 ? line : Array("\(note(missed))\n".utf8) + line
-        if !self.lines.post(bytes) { self.missed.wrappingAdd(missed + 1, ordering: .relaxed) }
-    }
+    /// - Parameter note: makes the line that says how many are missing.
+    package func write(_ line: [UInt8], note: (Int) -> String) { self.lines.write(line, note: note) }
+
+    /// Later lines go to the file that has the name then.
+    func openAgain() { self.lines.signal() }
 
     /// Returns when all waiting lines are written, or after 2 s.
-    package func close() {
-        self.lines.close()
-        self.thread.join(timeout: .seconds(2))
-    }
+    package func close() { self.lines.close() }
 }
 
 /// Uses Consul's file names: `consul.log` is the current file, and `consul-NANOSECONDS.log` are older ones. Calls
@@ -51,6 +36,10 @@ private struct RotatedFile: Sendable {
     private var openedAt = SystemClock.now()
 
     init(_ settings: LogFileSettings) throws(AgentFailure) {
+        var (settings, status): (LogFileSettings, stat) = (settings, stat())
+        if stat(settings.path, &status) == 0, status.st_mode & S_IFMT == S_IFDIR, !settings.path.hasSuffix("/") {
+            settings.path += "/"
+        }
         let start = settings.path.lastIndex(of: "/").map { settings.path.index(after: $0) }
         let name = settings.path[(start ?? settings.path.startIndex)...]
         self.settings = settings
@@ -83,14 +72,17 @@ private struct RotatedFile: Sendable {
     }
 
     /// If a new file can't be opened, the old one is used further.
+    mutating func openAgain() {
+        let next: Int32 = Self.open(self.folder + self.name)
+        if next < 0 { return }
+        close(self.file)
+        (self.file, self.size) = (next, Self.size(of: next))
+    }
+
     private mutating func rotate() {
         let (stem, ending) = self.parts
         rename(self.folder + self.name, "\(self.folder)\(stem)-\(SystemClock.wallTime())\(ending)")
-        let next = Self.open(self.folder + self.name)
-        if next >= 0 {
-            close(self.file)
-            self.file = next
-        }
+        self.openAgain()
         self.size = 0
         self.openedAt = SystemClock.now()
         self.removeOldest()

@@ -12,6 +12,7 @@ final class Signals: Sendable {
     }
 
     private let sources: Sources
+    private static let realTime: [Int32] = Array(__libc_current_sigrtmin()...__libc_current_sigrtmax())
     private let impatient = Atomic(false)
 
     init(_ configuration: AgentConfiguration, to requests: LifecycleRequests) {
@@ -27,6 +28,10 @@ final class Signals: Sendable {
         // Without this, the kernel would end the process when a file reaches the size limit. Instead the write fails,
         // as on a full disk, and the server keeps running.
         signal(SIGXFSZ, SIG_IGN)
+        // Go programs go on after these. A profiler may have put a handler there.
+        for number in [SIGUSR1, SIGUSR2, SIGALRM, SIGVTALRM, SIGPROF, SIGXCPU, SIGIO, SIGPWR] + Self.realTime {
+            if let handler = signal(number, SIG_IGN) { signal(number, handler) }
+        }
         self.sources = sources
         for (source, ending) in zip(sources.all, [terminate, interrupt, .reload]) {
             source.setEventHandler { [weak self] in

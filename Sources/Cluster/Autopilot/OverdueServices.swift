@@ -13,7 +13,10 @@ package struct OverdueServices {
     /// This is called once a second. After a longer pause, the process was suspended and may have missed that a check passed.
     private static let longestPause = Nanoseconds.seconds(5)
 
-    package init() {}
+    private let minimum: Nanoseconds
+
+    /// - Parameter minimum: a shorter limit is raised to this.
+    package init(minimum: Nanoseconds) { self.minimum = minimum }
 
     /// - Returns: the checks whose time limit is over.
     package mutating func look(_ registry: Registry, at now: Instant) -> [HealthCheck] {
@@ -25,7 +28,7 @@ package struct OverdueServices {
             let key = "\(check.node)\u{0}\(check.id)"
             let since = self.since[key] ?? now
             seen[key] = since
-            if now.since(since) >= limit { overdue.append(check) }
+            if now.since(since) >= max(limit, self.minimum) { overdue.append(check) }
         }
         self.since = seen
         return overdue
@@ -37,7 +40,7 @@ package struct OverdueServices {
 extension Server {
     /// Removes services that have been critical for too long and that no agent manages. Runs until cancelled.
     func removeOverdueServices() async {
-        var watch = OverdueServices()
+        var watch = OverdueServices(minimum: self.settings.minimumDeregisterAfter)
         while !Task.isCancelled {
             do { try await EverySecond.shared.next() } catch { return }
             guard self.isLeader else {

@@ -42,6 +42,8 @@ public struct ServerSettings: Sendable {
     public var hasCoordinates = true
     /// How long the journal of changes goes back.
     public var journalRetention = Nanoseconds.seconds(24 * 3600)
+    /// The least `DeregisterCriticalServiceAfter` of a check that no agent manages.
+    public var minimumDeregisterAfter: Nanoseconds = .seconds(60)
     public var replica = ReplicaSettings()
     /// Applies from the founding on, until other settings are stored.
     public var autopilot = AutopilotSettings()

@@ -17,4 +17,7 @@ public enum ForwardedHeader {
     /// In a request: the tag of the body that the agent has for this target. In an answer: the tag of its body, which is left
     /// out if the agent has it. An answer has it only if the request has this header, which may be empty.
     public static let body: String = "X-Serai-Body"
+    /// In an answer with the status 413: the real status and the id of a body that the agent can fetch in parts. The other
+    /// headers are those of the real answer. An agent of an older version passes the refusal on.
+    public static let parts: String = "X-Serai-Parts"
 }

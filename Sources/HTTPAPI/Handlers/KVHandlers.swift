@@ -12,27 +12,46 @@ import Foundation
 #endif
 
 /// `/v1/kv/:key` (see Consul's API documentation, "KV"). A key is a sequence of bytes: the path after `/v1/kv/`,
-/// percent-decoded exactly once.
+/// percent-decoded exactly once. Programs join paths carelessly, and Consul removes `//`, `.` and `..`. So such a name stands for the
+/// clean one, unless a key has exactly this name.
 enum KVHandlers {
     static func get(_ api: HTTPAPI, _ request: APIRequest) async throws(APIError) -> APIResponse {
-        let key = ByteKey(Array(request.rest))
+        let (key, clean): (ByteKey, ByteKey?) = self.names(api, request)
         if api.settings.listsKeysByRight, request.query.has("keys") || request.query.has("recurse") {
             try request.require(.init(.list, .key, .named(key)))
         }
         if request.query.has("keys") || request.query.has("recurse") { request.note(.init(.read, .key, .beneath(key))) }
-        if request.query.has("keys") { return try await self.keys(api, request, key) }
+        if request.query.has("keys") { return try await self.keys(api, request, key, or: clean) }
         if request.query.has("recurse") {
-            return try await api.read(request, { $0.kvEntries(prefix: key) }) { entries, mark in
+            return try await api.read(request, { $0.kvEntries(prefix: key).or(clean.map($0.kvEntries), if: \.isEmpty) })
+            { entries, mark in
                 self.reply(request, entries, mark)
             }
         }
         let asked = try self.admitRead(of: key, api, request).index
+        if let clean {
+            let query: (Registry) -> Answer<KVEntry?> = { $0.kvEntry(key).or($0.kvEntry(clean)) { $0 == nil } }
+            return try await api.read(request, query) { self.reply(request, $0, $1) }
+        }
         let quick: QuickAnswer = { view in
             let answer = view.reading { $0.kvEntry(key) }
             if answer.index <= asked { return nil }
             return self.reply(request, answer.value, ReadHeaders(view, index: answer.index))
         }
         return try await api.read(request, quick: quick, { $0.kvEntry(key) }) { self.reply(request, $0, $1) }
+    }
+
+    /// The name that is read first, and the clean one if it differs. A name that the caller may not read is left out.
+    private static func names(_ api: HTTPAPI, _ request: APIRequest) -> (ByteKey, ByteKey?) {
+        let key: ByteKey = ByteKey(Array(request.rest))
+        guard let clean = request.cleanKey else { return (key, nil) }
+        let isList: Bool = request.query.has("keys") || request.query.has("recurse")
+        // The rows of a list are filtered.
+        if isList, !api.settings.listsKeysByRight { return (key, clean) }
+        let permitted: [ByteKey] = [key, clean].filter {
+            request.caller.permits(.init(isList ? .list : .read, .key, .named($0)))
+        }
+        return (permitted.first ?? key, permitted.dropFirst().first)
     }
 
     /// Returns one key without waiting for a change.
@@ -85,17 +104,20 @@ enum KVHandlers {
     }
 
     private static func keys(
-        _ api: HTTPAPI, _ request: APIRequest, _ prefix: ByteKey
+        _ api: HTTPAPI, _ request: APIRequest, _ prefix: ByteKey, or clean: ByteKey?
     ) async throws(APIError) -> APIResponse {
         let separator = ByteKey(request.query.first("separator") ?? request.query["seperator"])
         let caller = request.caller
         let query: (Registry) throws(APIError) -> Answer<Prefiltered<[ByteKey]>> = { registry in
             var isReduced = false
-            let answer = registry.kvKeys(prefix: prefix, separator: separator) { key in
-                if caller.isUnlimited || key.isVisible(to: caller) { return true }
-                isReduced = true
-                return false
+            func keys(_ prefix: ByteKey) -> Answer<[ByteKey]> {
+                registry.kvKeys(prefix: prefix, separator: separator) { key in
+                    if caller.isUnlimited || key.isVisible(to: caller) { return true }
+                    isReduced = true
+                    return false
+                }
             }
+            let answer: Answer<[ByteKey]> = keys(prefix).or(clean.map(keys), if: \.isEmpty)
             return answer.map { Prefiltered($0, isReduced: isReduced) }
         }
         return try await api.read(request, query) { found, mark in
@@ -108,34 +130,44 @@ enum KVHandlers {
     }
 
     static func put(_ api: HTTPAPI, _ request: APIRequest) async throws(APIError) -> APIResponse {
-        self.put(try api.server, request, try await api.propose(try self.put(api, request), request))
+        var put: LogKVPut = try self.put(api, request)
+        let target: WrittenKey = try await WrittenKey(api, request)
+        put.key = .init(target.name.bytes)
+        if put.mode == .putAcquire, let clean = target.afterRemoval {
+            if let isHeld = try await target.acquire(put, api, request) { return .bool(request, isHeld) }
+            put.key = .init(clean.bytes)
+        }
+        let result: LogResult = try await api.propose(.with { $0.kvPut = put }, request)
+        return self.put(try api.server, request, ByteKey(Array(put.key)), result)
     }
 
     static func put(
         _ api: HTTPAPI, _ request: APIRequest, _ loop: any EventLoop, _ reply: @escaping Route.LoopReply
     ) throws(APIError) {
         let server = try api.server
-        try api.propose(try self.put(api, request), request, loop) { [request = request.withoutBody] result in
-            reply(result.response { self.put(server, request, $0) })
+        var command = LogCommand()
+        command.kind = .kvPut(try self.put(api, request))
+        try api.propose(command, request, loop) { [request = request.withoutBody] result in
+            reply(result.response { self.put(server, request, ByteKey(Array(request.rest)), $0) })
         }
     }
 
-    private static func put(_ api: HTTPAPI, _ request: APIRequest) throws(APIError) -> LogCommand {
+    private static func put(_ api: HTTPAPI, _ request: APIRequest) throws(APIError) -> LogKVPut {
         try ReadOptions.check(request.query, api.settings)
         if request.rest.isEmpty { throw .missingKey }
         var put = LogKVPut()
         put.key = request.rest.withUnsafeBytes { Data(copying: $0) }
         put.value = request.body.withUnsafeReadableBytes { Data(copying: $0) }
         if !request.query.isEmpty { try self.readMode(request.query, into: &put) }
-        var command = LogCommand()
-        command.kind = .kvPut(put)
-        return command
+        return put
     }
 
-    private static func put(_ server: any ServerAccess, _ request: APIRequest, _ result: LogResult) -> APIResponse {
+    private static func put(_ server: any ServerAccess, _ request: APIRequest, _ key: ByteKey, _ result: LogResult)
+        -> APIResponse
+    {
         guard case .ok(true)? = result.kind else { return .bool(request, false) }
         let response = APIResponse.bool(request, true)
-        guard let index = self.modifyIndex(server, request, result) else { return response }
+        guard let index = self.modifyIndex(server, key, result) else { return response }
         return response.with("X-Consul-ModifyIndex", String(index))
     }
 
@@ -164,14 +196,15 @@ enum KVHandlers {
 
     /// The index that this write gave to the key. Nil if it changed nothing, or if another write followed.
     private static func modifyIndex(
-        _ server: any ServerAccess, _ request: APIRequest, _ result: LogResult
+        _ server: any ServerAccess, _ key: ByteKey, _ result: LogResult
     ) -> UInt64? {
-        let key = ByteKey(Array(request.rest))
-        return server.currentView?.reading { $0.modifyIndex(ofKey: key) } == result.index ? result.index : nil
+        server.currentView?.reading { $0.modifyIndex(ofKey: key) } == result.index ? result.index : nil
     }
 
     static func delete(_ api: HTTPAPI, _ request: APIRequest) async throws(APIError) -> APIResponse {
-        self.delete(request, try await api.propose(try self.delete(api, request), request))
+        var command: LogCommand = try self.delete(api, request)
+        command.kvDelete.key = .init(try await WrittenKey(api, request).name.bytes)
+        return self.delete(request, try await api.propose(command, request))
     }
 
     static func delete(
@@ -204,5 +237,15 @@ enum KVHandlers {
     private static func delete(_ request: APIRequest, _ result: LogResult) -> APIResponse {
         guard case .ok(let done)? = result.kind else { return .bool(request, false) }
         return .bool(request, done)
+    }
+}
+
+extension Answer {
+    /// Takes the other value in place of a missing one. A blocking query waits for both.
+    fileprivate func or(_ other: Answer?, if isMissing: (Value) -> Bool) -> Answer {
+        guard let other else { return self }
+        return Answer(
+            value: isMissing(self.value) ? other.value : self.value, index: max(self.index, other.index),
+            watch: self.watch + other.watch)
     }
 }

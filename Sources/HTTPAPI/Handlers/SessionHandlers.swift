@@ -153,12 +153,8 @@ enum SessionHandlers {
     }
 
     static func info(_ api: HTTPAPI, _ request: APIRequest) async throws(APIError) -> APIResponse {
-        let id: String
-        do throws(APIError) {
-            id = try self.id(request)
-        } catch {
-            throw error.status == 500 ? error.marked : error
-        }
+        let id: String = request.restText
+        if id.isEmpty { throw APIError(400, "Missing session") }
         return try await api.read(request, { $0.session(id) }) { session, mark in
             .json(request, mark: mark) { writer in
                 writer.array { writer in

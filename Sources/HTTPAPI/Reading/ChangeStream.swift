@@ -55,7 +55,7 @@ final class ChangeStream: @unchecked Sendable {
     /// Returns the headers with the stream, or the list's error.
     func response() async throws(APIError) -> APIResponse {
         let wanted = self.request.lastEventID.isEmpty ? self.request.query["index"] : self.request.lastEventID
-        let answer = await self.api.respond(to: try self.question(after: nil))
+        let answer = await self.api.respond(to: try self.question(after: nil)).collected()
         guard let rows = self.rows(of: answer) else { return answer }
         if rows.count > self.api.settings.maximumStreamRows {
             let bound = "the limit is \(self.api.settings.maximumStreamRows): request a part of the list"
@@ -96,7 +96,7 @@ final class ChangeStream: @unchecked Sendable {
         guard await self.request.pause(Self.interval), !self.isOver,
             let question = try? self.question(after: self.index)
         else { return nil }
-        let answer = await self.api.respond(to: question)
+        let answer = await self.api.respond(to: question).collected()
         if self.isOver { return nil }
         guard let rows = self.rows(of: answer) else {
             // The caller has lost the right to see the list.

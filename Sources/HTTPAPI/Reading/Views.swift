@@ -29,7 +29,7 @@ extension ViewTopic {
     /// Only for lists. Single keys are always read from a server. Otherwise consecutive reads of several keys could go
     /// back in time.
     static func keys(_ request: APIRequest) -> ViewTopic? {
-        guard request.query.has("recurse") || request.query.has("keys") else { return nil }
+        guard request.query.has("recurse") || request.query.has("keys"), request.cleanKey == nil else { return nil }
         return .keys(ByteKey(Array(request.rest)))
     }
 }

@@ -63,36 +63,3 @@ final class AcceptedConnections: Sendable {
         return promise.futureResult
     }
 }
-
-/// Stops accepting connections when the maximum number is open. Further ones wait in the kernel's queue.
-final class AcceptanceLimit: ChannelInboundHandler, ChannelOutboundHandler {
-    typealias InboundIn = any Channel
-    typealias InboundOut = any Channel
-    typealias OutboundIn = Never
-
-    private let limit: Int
-    private var open = 0
-    private var readIsHeld = false
-
-    init(_ limit: Int) { self.limit = limit }
-
-    func channelRead(context: ChannelHandlerContext, data: NIOAny) {
-        self.open += 1
-        let bound = NIOLoopBound((self, context), eventLoop: context.eventLoop)
-        self.unwrapInboundIn(data).closeFuture.hop(to: context.eventLoop).whenComplete { _ in
-            bound.value.0.release(bound.value.1)
-        }
-        context.fireChannelRead(data)
-    }
-
-    func read(context: ChannelHandlerContext) {
-        if self.open < self.limit { context.read() } else { self.readIsHeld = true }
-    }
-
-    private func release(_ context: ChannelHandlerContext) {
-        self.open -= 1
-        guard self.readIsHeld, self.open < self.limit else { return }
-        self.readIsHeld = false
-        context.read()
-    }
-}

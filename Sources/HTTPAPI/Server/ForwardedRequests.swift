@@ -13,10 +13,15 @@ extension HTTPAPI {
     /// - Parameter origin: the agent's node name from its certificate. Routes that concern only this process are then
     ///   refused. Nil for requests from within this process, whose header contains the node's name.
     public func respond(to peer: PeerHTTPRequest, origin: String? = nil) async -> PeerHTTPResponse {
+        if let origin, peer.method == HeldAnswers.method || peer.method == HeldAnswers.dropping {
+            if peer.method == HeldAnswers.dropping { self.heldAnswers.drop(peer.target, for: origin) }
+            let part: ByteBuffer? = await self.heldAnswers.nextPart(of: peer.target, for: origin)
+            return self.encode(fitting: APIResponse(status: part == nil ? 404 : 200, body: part ?? ByteBuffer()))
+        }
         switch self.request(peer, origin: origin) {
-        case .failure(let error): return self.encode(error.response)
+        case .failure(let error): return self.encode(fitting: error.response)
         case .success(let request):
-            if let refusal = self.refuseTooLarge(request) { return self.encode(refusal) }
+            if let refusal = self.refuseTooLarge(request) { return self.encode(fitting: refusal) }
             var response = await self.respond(to: request)
             if !request.isFromAgent { response.isNotPlaced = false }
             response = self.describeRefusal(request, response)
@@ -26,7 +31,8 @@ extension HTTPAPI {
                 response.headers.append((ForwardedHeader.body, cached.tag))
                 if known == cached.tag { response.body = ByteBuffer() }
             }
-            return await self.encode(collecting: response)
+            guard let origin else { return self.encode(fitting: await response.collected()) }
+            return await self.encode(collecting: response, for: origin)
         }
     }
 
@@ -39,7 +45,9 @@ extension HTTPAPI {
             // The server adds the header with an agent's proven id only on the general path. An agent's own must not count.
             request.originID.isEmpty, self.refuseTooLarge(request) == nil
         else { return false }
-        return self.respondOnLoop(to: request, loop) { reply(self.encode(self.describeRefusal(request, $0))) }
+        return self.respondOnLoop(to: request, loop) {
+            reply(self.encode(self.describeRefusal(request, $0), for: origin))
+        }
     }
 
     private func request(_ peer: PeerHTTPRequest, origin: String?) -> Result<APIRequest, APIError> {
@@ -77,30 +85,40 @@ extension HTTPAPI {
         return .text(413, self.tooLarge(size, for: kind))
     }
 
-    private static var answerTooLarge: APIResponse {
-        .text(413, "the answer is too large for a client agent: send the request to a server")
-    }
-
-    private func encode(collecting response: APIResponse) async -> PeerHTTPResponse {
-        guard let stream = response.stream else { return self.encode(response) }
+    private func encode(collecting response: APIResponse, for agent: String) async -> PeerHTTPResponse {
         var response = response
-        response.stream = nil
         do {
-            while var piece = try await stream.next() {
-                if response.body.readableBytes + piece.readableBytes > self.settings.maximumForwardedBody.rawValue {
-                    return self.encode(Self.answerTooLarge)
+            while let stream = response.stream,
+                response.body.readableBytes <= self.settings.maximumForwardedBody.rawValue
+            {
+                if var piece = try await stream.next() {
+                    response.body.writeBuffer(&piece)
+                } else {
+                    response.stream = nil
                 }
-                response.body.writeBuffer(&piece)
             }
         } catch {
-            return self.encode(.text(500, "reading the answer failed: \(error)"))
+            return self.encode(fitting: .text(500, "reading the answer failed: \(error)"))
         }
-        return self.encode(response)
+        return self.encode(response, for: agent)
     }
 
-    private func encode(_ response: APIResponse) -> PeerHTTPResponse {
-        let fits = response.body.readableBytes <= self.settings.maximumForwardedBody.rawValue
-        return fits ? self.encode(fitting: response) : self.encode(fitting: Self.answerTooLarge)
+    private func encode(_ response: APIResponse, for agent: String) -> PeerHTTPResponse {
+        if response.body.readableBytes <= self.settings.maximumForwardedBody.rawValue {
+            return self.encode(fitting: response)
+        }
+        let id: String = randomUUID(self.surroundings)
+        guard self.heldAnswers.hold(response, as: id, for: agent) else {
+            return self.encode(
+                fitting: APIError(429, "the server is sending too many large answers: try again", retryAfter: 1)
+                    .response)
+        }
+        var notice: APIResponse = response
+        (notice.status, notice.stream) = (413, nil)
+        notice.body = ByteBuffer(
+            string: "the answer is too large for a client agent of this version: send the request to a server")
+        notice.headers.removeAll { $0.name == ForwardedHeader.body }
+        return self.encode(fitting: notice.with(ForwardedHeader.parts, "\(response.status) \(id)"))
     }
 
     private func encode(fitting response: APIResponse) -> PeerHTTPResponse {
@@ -254,6 +272,14 @@ extension HTTPAPI {
             // These two are added to every answer anyway.
             case "X-Consul-Default-Acl-Policy", "Vary": break
             case ForwardedHeader.body: break
+            case ForwardedHeader.parts:
+                guard case .elsewhere(let forwarder) = self.answerer, let status = Int(header.value.prefix(3)) else {
+                    break
+                }
+                (response.status, response.body) = (status, ByteBuffer())
+                let parts: HeldParts = HeldParts(
+                    of: String(header.value.dropFirst(4)), at: forwarder, timeout: self.forwardMargin)
+                response.stream = BodyStream { try await parts.next() }
             case ForwardedHeader.notPlaced: response.isNotPlaced = true
             case ForwardedHeader.audit: response.audited = AuditedChange(text: header.value)
             case "Content-Type": response.content = .forwarded(header.value)

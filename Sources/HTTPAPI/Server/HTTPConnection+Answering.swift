@@ -86,6 +86,7 @@ extension HTTPConnection {
         // The connection may already be closed.
         guard self.isAnswering else { return }
         if let read = response.parked { return self.park(read, form, context) }
+        if response.stream != nil, form.hasBody { return self.start(form, context) { response } }
         let endsBody = response.stream != nil && !form.mayBeChunked
         let isLast = form.closes || response.closes || endsBody || self.signal.ending == .draining
         self.write(response, form, closes: isLast, context)

@@ -4,23 +4,28 @@ import NIOHTTP1
 extension HTTPConnection {
     func handlerAdded(context: ChannelHandlerContext) {
         self.sweep.add(self, context)
+        if context.channel.isActive { self.refuseIfTooMany(context) }
         if !self.api.settings.takesFastPaths { return }
         self.heads.takePlain = { self.receive($0, context: context) }
     }
 
     func channelActive(context: ChannelHandlerContext) {
         context.fireChannelActive()
-        guard self.isOneTooMany else { return }
+        self.refuseIfTooMany(context)
+    }
+
+    private func refuseIfTooMany(_ context: ChannelHandlerContext) {
+        if self.refusal == nil { return }
         self.state = .discarding
-        // TLS begins its handshake when this function returns. If the connection were closed before, TLS would send nothing.
+        // The handlers in front of this one may still be busy with the event that has opened the connection.
         let bound = NIOLoopBound((self, context), eventLoop: context.eventLoop)
         context.eventLoop.execute { bound.value.0.refuse(bound.value.1) }
     }
 
     private func refuse(_ context: ChannelHandlerContext) {
         self.isDraining = true
-        if self.isClosing { return }
-        context.writeAndFlush(self.wrapOutboundOut(ByteBuffer(string: ClientConnections.refusal)), promise: nil)
+        guard let refusal, !self.isClosing else { return }
+        context.writeAndFlush(self.wrapOutboundOut(ByteBuffer(string: refusal.response)), promise: nil)
         self.lingerThenClose(context: context)
     }
 
@@ -156,7 +161,8 @@ extension HTTPConnection {
 
     /// A client that reads a large answer slowly counts as active, however long that takes.
     private func noteWhatWasTaken(context: ChannelHandlerContext) {
-        let untaken = (try? context.channel.syncOptions?.getOption(.bufferedWritableBytes)) ?? 0
+        let untaken =
+            self.exchange?.untaken ?? (try? context.channel.syncOptions?.getOption(.bufferedWritableBytes)) ?? 0
         if untaken < self.untaken { self.lastActivity = .now() }
         self.untaken = untaken
     }

@@ -62,8 +62,10 @@ final class HTTPConnection: ChannelInboundHandler, ChannelOutboundHandler {
     let limits: ConnectionLimits
     let sweep: IdleSweep
     var state = State.idle
-    /// True when the client has reached its limit of connections. This one gets an error and is closed.
-    var isOneTooMany = false
+    /// Not nil if there are too many connections. This one gets an error and is closed.
+    var refusal: ClientConnections.Refusal?
+    /// Nil unless this is one stream of HTTP/2.
+    var exchange: HTTP2Exchange?
     var client = ClientInfo()
     /// The number of requests that were received and not answered yet.
     var unanswered = 0

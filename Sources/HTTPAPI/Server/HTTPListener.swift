@@ -1,8 +1,9 @@
 import Glibc
+import Logging
 import NIOCore
-import NIOHTTP1
 import NIOPosix
 import Synchronization
+import Threads
 
 /// The limits of a connection.
 package struct ConnectionLimits: Sendable {
@@ -18,6 +19,8 @@ package struct ConnectionLimits: Sendable {
     /// in this time still gets an answer, which says that the connection will close.
     package var parting: TimeAmount = .seconds(1)
     package var headers = 80 * 1024
+    /// The most requests at a time on one connection with HTTP/2.
+    package var streams: Int = 4096
 }
 
 /// Serves the HTTP API at one address. `run()` returns when the listener was shut down and every connection has ended.
@@ -103,15 +106,11 @@ public final class HTTPListener: Sendable {
     }
 
     private func bind() async throws -> any Channel {
-        let limit = self.pipeline.api.settings.maximumConnections
+        let logger: Logger = self.pipeline.api.logger
         let bootstrap = ServerBootstrap(group: self.group)
             .serverChannelOption(.backlog, value: 1024)
             .serverChannelOption(.socketOption(.so_reuseaddr), value: 1)
-            .serverChannelInitializer { channel in
-                channel.eventLoop.makeCompletedFuture {
-                    try channel.pipeline.syncOperations.addHandler(AcceptanceLimit(limit))
-                }
-            }
+            .serverChannelInitializer { FileReserve.clients.protect($0) { logger.warning("HTTP is \($0)") } }
             .childChannelOption(.allowRemoteHalfClosure, value: true)
             .childChannelInitializer { channel in
                 channel.eventLoop.makeCompletedFuture {
@@ -150,41 +149,5 @@ private final class SocketFile: Sendable {
     func remove() {
         guard let own = self.own.withLock({ $0 }), own == self.present else { return }
         unlink(self.path)
-    }
-}
-
-/// Installs the handlers of a connection. They decode HTTP/1.1 requests and encode the answers in order.
-package struct HTTPPipeline: Sendable {
-    let api: HTTPAPI
-    private let tls: ServerTLS?
-    private let sweeps: IdleSweeps
-
-    package init(api: HTTPAPI, tls: ServerTLS?) {
-        self.api = api
-        self.tls = tls
-        self.sweeps = IdleSweeps(every: api.settings.connectionLimits.idleCheckInterval)
-    }
-
-    /// Call this on the channel's event loop. The result is fulfilled when the connection has ended and its last
-    /// request is finished.
-    package func open(_ channel: any Channel) throws -> EventLoopFuture<Void> {
-        let headers = self.api.settings.connectionLimits.headers
-        var decoderLimits = NIOHTTPDecoderLimitConfiguration()
-        decoderLimits.maxHeaderFieldSize = headers
-        decoderLimits.maxHeaderListSize = headers
-        decoderLimits.maxHeaderFieldCount = 1000
-        let decoder = HTTPRequestDecoder(leftOverBytesStrategy: .dropBytes, limitConfiguration: decoderLimits)
-        let connection = HTTPConnection(api: self.api, sweep: self.sweeps.sweep(of: channel.eventLoop))
-        connection.isOneTooMany = !self.api.clients.admit(channel)
-        connection.client = self.api.clientInfo(of: channel, isEncrypted: self.tls != nil)
-        try self.tls?.addHandlers(to: channel)
-        // This limits the data after a request for an upgrade, which the decoder would buffer without a limit. All
-        // other data is consumed immediately.
-        let reader = ByteToMessageHandler(decoder, maximumBufferSize: 2 * headers)
-        try channel.pipeline.syncOperations.addHandler(connection.heads)
-        try channel.pipeline.syncOperations.addHandler(reader)
-        try channel.pipeline.syncOperations.addHandler(connection)
-        let bound = NIOLoopBound(connection, eventLoop: channel.eventLoop)
-        return channel.closeFuture.flatMap { bound.value.workEnds(on: channel.eventLoop) }
     }
 }

@@ -5,7 +5,7 @@ import Units
 
 /// Corrects requests that SwiftNIO's parser refuses but Consul accepts: non-ASCII bytes in the request line, as curl
 /// sends them in a query; lines that end with a bare LF (RFC 9112 §2.2); and a repeated identical `Content-Length` (RFC
-/// 9112 §6.3).
+/// 9112 §6.3). It also removes `Upgrade`: a server may ignore that offer (RFC 9110 §7.8), but the parser reads nothing after it.
 ///
 /// Only headers may be corrected, so this handler must know where each request begins. It never gives the parser bytes of
 /// two requests at once, and the parser tells it what follows. Plain requests go past the parser, until it is needed for
@@ -127,6 +127,7 @@ final class RequestHeads: ChannelInboundHandler {
         )
         .dropLast() {
             if line.last == UInt8(ascii: "\r") { line.removeLast() }
+            if !isFirst, HeadScan.isUpgrade(line) { continue }
             if let value = HeadScan.contentLength(line) {
                 if value == length { continue }
                 length = value
@@ -172,6 +173,7 @@ private struct HeadScan {
                 continue
             }
             if self.lines == 0, line.contains(where: { $0 >= 0x80 }) { self.isClean = false }
+            if Self.isUpgrade(line) { self.isClean = false }
             self.lines += 1
             if Self.contentLength(line) != nil {
                 self.lengths += 1
@@ -179,6 +181,10 @@ private struct HeadScan {
             }
         }
         return nil
+    }
+
+    static func isUpgrade(_ line: some Collection<UInt8>) -> Bool {
+        line.first.map(lowered) == UInt8(ascii: "u") && line.lazy.map(lowered).starts(with: "upgrade:".utf8)
     }
 
     /// The value of a `Content-Length` line, or nil for any other line.

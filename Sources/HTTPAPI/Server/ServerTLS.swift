@@ -3,6 +3,7 @@ import Glibc
 import NIOCore
 import NIOSSL
 import NIOTLS
+import ServerNames
 import Synchronization
 import TextFiles
 import Units
@@ -25,8 +26,8 @@ public struct TLSListenerSettings: Sendable, Equatable {
     /// True to accept only clients with a certificate from these CAs.
     public var verifiesClients = false
     public var minimumVersion = Version.tls12
-    /// The protocol that the listener offers by ALPN.
-    public var applicationProtocol = "http/1.1"
+    /// The protocols that the listener offers by ALPN, the preferred one first.
+    public var applicationProtocols: [String] = ["h2", "http/1.1"]
     /// The maximum time for a handshake.
     public var handshakeTimeout = TimeAmount.seconds(5)
 
@@ -125,6 +126,7 @@ public final class ServerTLS: Sendable {
         // differ in whom they verify.
         var configuration = TLSConfiguration.makeClientConfiguration()
         configuration.certificateVerification = .none
+        configuration.acceptKeysOfGo()
         if let identity = settings.identity {
             configuration.certificateChain = try self.certificates(in: identity.certificateFile).map {
                 .certificate($0)
@@ -132,7 +134,7 @@ public final class ServerTLS: Sendable {
             configuration.privateKey = .privateKey(try self.key(in: identity.keyFile))
         }
         configuration.minimumTLSVersion = settings.minimumVersion == .tls13 ? .tlsv13 : .tlsv12
-        configuration.applicationProtocols = [settings.applicationProtocol]
+        configuration.applicationProtocols = settings.applicationProtocols
         if settings.verifiesClients {
             let authorities = try self.authorities(file: settings.authorityFile, folder: settings.authorityFolder)
             if authorities.isEmpty { throw .noAuthorities }

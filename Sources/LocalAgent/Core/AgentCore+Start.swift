@@ -46,7 +46,8 @@ extension AgentCore {
     ) {
         for row in AgentCore.sorted(rows, .check) {
             guard let stored: StoredCheck = self.read(row) else { continue }
-            let definition = stored.definition.definition
+            // Earlier versions had lower minimums.
+            let definition = stored.definition.definition.inRange(self.settings)
             if !definition.serviceID.isEmpty, self.rows.services[ByteKey(definition.serviceID)] == nil {
                 self.writes.orphans.append(.remove(kind: .check, id: row.id))
                 continue

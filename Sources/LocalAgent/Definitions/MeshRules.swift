@@ -71,11 +71,10 @@ public struct MeshRules {
     /// Errors that would prevent an Envoy from listening.
     private var exposedPathFaults: [String] {
         var faults: [String] = []
-        var (seen, ports): (Set<String>, Set<Int>) = ([], [])
+        var ports: Set<Int> = []
         for path in self.proxy.expose.paths {
             let (name, port) = (path.path, path.listenerPort)
             if name.isEmpty { faults.append("expose.paths: empty path exposed") }
-            if !seen.insert(name).inserted { faults.append("expose.paths: duplicate paths exposed") }
             if !ports.insert(port).inserted { faults.append("expose.paths: duplicate listener ports exposed") }
             if !(1...65_535).contains(port) { faults.append("expose.paths: invalid listener port: \(port)") }
             let spoken = path.protocol.asciiLowercased

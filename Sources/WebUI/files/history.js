@@ -17,7 +17,7 @@ export const likeness = row => JSON.stringify([row.Kind, row.Action, row.Service
 /** One line for like changes. @param {any[]} rows of the journal @param {string} [here] the node or service whose page this is */
 export function folded(rows, here) {
   const [row] = rows, checks = row.Kind === 'check' ? new Set(rows.map(one => one.Name)).size : 1
-  return checks > 1 ? told({ ...row, Name: many(checks, 'check') }, here, true) : [told(row, here), rows.length > 1 && `, ${rows.length} times`]
+  return checks > 1 ? told({ ...row, Name: many(checks, 'check') }, here, true) : [told(row, here, row.Kind === 'service' && rows.length > 1), rows.length > 1 && `, ${rows.length} times`]
 }
 
 function told(row, here, areMany = false) {
@@ -30,7 +30,7 @@ function told(row, here, areMany = false) {
     return [row.Name.replace(/^_nomad-check-(\w{8})\w+$/, "Nomad's check $1"), owner, ` ${states[row.After]?.[+areMany] ?? (row.Action === 'changed' ? row.After : row.Action)}`]
   }
   if (row.Kind === 'node') return [link(toNode(row.Node), row.Node) ?? 'The node', ` ${row.Action === 'found' && !row.Before ? 'answers' : registered[row.Action] ?? row.Action}`, tail]
-  if (row.Kind === 'service') return [link(toService(row.Service || row.Name), row.Service || row.Name) ?? 'The service', ` ${registered[row.Action] ?? row.Action}`, row.Before && row.After && `, version ${row.Before} → ${row.After}`, tail]
+  if (row.Kind === 'service') return [link(toService(row.Service || row.Name), row.Service || row.Name) ?? (areMany || !row.Name ? 'The service' : `The instance ${row.Name}`), ` ${registered[row.Action] ?? row.Action}`, row.Before && row.After && `, version ${row.Before} → ${row.After}`, tail]
   if (row.Kind === 'key') return [h('a', { href: toKey(row.Name) }, row.Name), ` ${row.Action}`, tail]
   if (row.Kind === 'intention') return [`${row.Name} → ${row.Service}: `, row.After || row.Action, row.Before && row.After && ` (was ${row.Before})`, tail]
   if (row.Kind === 'admission') return [admission(row, row.Node && (link(toNode(row.Node), row.Node) ?? 'The node')), tail]

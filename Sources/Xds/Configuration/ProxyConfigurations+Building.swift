@@ -38,9 +38,14 @@ extension ProxyConfigurations {
         var registration = proxy.registration
         // No resource contains the id.
         registration.id = ""
-        let snapshot = proxy.visibility.snapshot(facts) {
+        var snapshot = proxy.visibility.snapshot(facts) {
             ProxySnapshot(registration, reader, $0, after: proxy.snapshot)
         }
+        let gates: [String: ConnectionGate] = snapshot.gates(
+            after: self.gates[id] ?? [:], origin: String(self.gateOrigin))
+        if self.gates[id]?.keys.contains(where: { gates[$0] == nil }) == true { self.gateOrigin &+= 1 }
+        if gates != self.gates[id] ?? [:] { (self.gates[id], self.isUnsaved) = (gates, true) }
+        snapshot.gateMarks = gates.mapValues(\.mark)
         if snapshot == proxy.snapshot { return self.clear(.encoding(id)) }
         for problem in snapshot.problems where self.reported.insert(problem).inserted { self.log(problem) }
         do {
@@ -91,6 +96,7 @@ extension ProxyConfigurations {
         var facts = MeshFacts(
             trustDomain: trustDomain, datacenter: self.cluster.identity.datacenter, fallback: self.fallback)
         facts.tokenKeys = self.tokenKeys
+        facts.isOnIPv6 = self.cluster.identity.advertiseAddress.contains(":")
         for cluster in proxy.clusters.keys {
             guard let reach = self.reach(of: cluster, for: proxy) else { continue }
             facts.serverNames[cluster] = reach.serverName

@@ -30,6 +30,7 @@ extension ProxyConfigurations {
     func start() async {
         do {
             if let bytes = try await self.store.load() { self.cachedViews = try CachedViews(bytes: bytes) }
+            self.gates = self.cachedViews.gates ?? [:]
             self.tokenKeys = self.cachedViews.tokenKeys
         } catch {
             self.logger.warning(

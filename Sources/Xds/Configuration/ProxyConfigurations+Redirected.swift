@@ -1,6 +1,7 @@
 import APIModel
 import Logging
 import MeshPolicy
+import NIOCore
 import Registry
 import Units
 
@@ -84,7 +85,8 @@ extension RedirectedConnections.Places {
             if IPAddress(address) == nil, isHostName(address) {
                 self.hosts.insert(MeshInstance.Place(address: address.asciiLowercased, port: Int(service.port)))
             }
-            guard isIPv4(address) else { continue }
+            guard IPAddress(address) != nil, let address = (try? SocketAddress(ipAddress: address, port: 0))?.ipAddress
+            else { continue }
             self.instances.insert(MeshInstance.Place(address: address, port: Int(service.port)))
             for port in service.ports where !port.isDefault {
                 self.ports[MeshInstance.Place(address: address, port: Int(port.port))] = port.name.asciiLowercased

@@ -102,6 +102,7 @@ extension ProxyConfigurations {
             }
         }
         views.tokenKeys = self.tokenKeys
+        views.gates = self.gates.filter { self.isSettling || self.registered?[$0.key] != nil }
         views.overview = self.overview ?? (self.isSettling ? self.cachedViews.overview : nil)
         for topic in views.omitted ?? [] where self.cachedViews.omitted?.contains(topic) != true {
             self.logger.warning(

@@ -54,6 +54,10 @@ actor ProxyConfigurations {
     /// The last encoded resources, by service. Instances share what is equal.
     var encoded: [String: EncodedParts] = [:]
     var proxies: [String: Proxy] = [:]
+    /// By proxy and service. They outlive a proxy's streams and this process, as its connections do.
+    var gates: [String: [String: ConnectionGate]] = [:]
+    /// Changes whenever a gate is forgotten.
+    var gateOrigin: UInt64 = .random(in: 0...UInt64.max)
     /// The ids of those whose tokens may not see the whole catalog.
     var limited: Set<String> = []
     /// By cluster.
@@ -281,6 +285,7 @@ actor ProxyConfigurations {
         }
         self.local = state
         for (id, row) in changes { self.registered?[id] = row }
+        for (id, row) in changes where row == nil && self.gates.removeValue(forKey: id) != nil { self.gateOrigin &+= 1 }
         self.deregistered += changes.filter { $0.row == nil }.map(\.id)
         self.deregistered.removeFirst(max(0, self.deregistered.count - Self.mostDeregistered))
         for (id, row) in changes where self.proxies[id] != nil {

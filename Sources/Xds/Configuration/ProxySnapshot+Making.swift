@@ -10,6 +10,8 @@ public struct MeshFacts: Sendable, Equatable {
     public var datacenter: String
     /// Applies if no intention matches the source.
     public var fallback: Intention.Action
+    /// True if the address of this node is one of IPv6.
+    public var isOnIPv6: Bool = false
     /// The services that `*` means in a gateway's config entry.
     public var services: [String] = []
     /// The services that a terminating gateway may represent, in lower case. Nil for all.
@@ -79,6 +81,7 @@ extension ProxySnapshot {
                 identity: identity, registration: registration, settings: settings,
                 role: .terminating(services ?? []), upstreams: [])
         }
+        self.isOnIPv6 = facts.isOnIPv6
         self.route(reader, facts, after: last)
         self.completeSettings(reader, facts)
         self.issuers = registry.tokenProviders(self.tokenProviders).map { provider in

@@ -228,9 +228,30 @@ extension EnvoyRouteConfiguration {
 extension EnvoyFilter {
     /// Admits connections that fit the rules.
     static func admit(_ rules: EnvoyRBAC) throws -> EnvoyFilter {
-        var filter = EnvoyNetworkRBAC()
-        filter.rules = rules
-        filter.statPrefix = "connect_authz"
-        return try EnvoyFilter("envoy.filters.network.rbac", filter)
+        try EnvoyFilter("envoy.filters.network.rbac", EnvoyNetworkRBAC(rules))
+    }
+}
+
+extension EnvoyNetworkRBAC {
+    fileprivate init(_ rules: EnvoyRBAC) {
+        self.init()
+        (self.rules, self.statPrefix) = (rules, "connect_authz")
+    }
+}
+
+extension ProxySnapshot {
+    /// Adds the rules for connections to a service as a resource, and returns the filter that names it: see `ConnectionGate`.
+    /// Envoy opens no filter chain without its resource, and closes new connections if that is removed.
+    func gate(of service: String, _ rules: DestinationRules, _ set: inout ResourceSet) throws -> EnvoyFilter {
+        var settings: EnvoyTypedExtensionConfig = EnvoyTypedExtensionConfig()
+        settings.name = "intentions:\(service):\(self.gateMarks[service] ?? ConnectionGate(rules, after: nil).mark)"
+        settings.typedConfig = try Google_Protobuf_Any(
+            encoding: EnvoyNetworkRBAC(rules.accessRules(trustDomain: self.identity.trustDomain, readsRequests: false)))
+        set.insert(.filter, try EncodedResource(settings.name, settings))
+        var filter: EnvoyFilter = EnvoyFilter()
+        filter.name = settings.name
+        filter.configDiscovery.configSource = .stream
+        filter.configDiscovery.typeUrls = [settings.typedConfig.typeURL]
+        return filter
     }
 }

@@ -11,6 +11,8 @@ import Foundation
 /// The resources of an ADS stream, in the order in which they are sent.
 public enum ResourceType: Int, Sendable, CaseIterable, Comparable {
     case secret, cluster, endpoint, listener, route
+    /// The settings of one filter (ECDS).
+    case filter
 
     public static func < (left: ResourceType, right: ResourceType) -> Bool { left.rawValue < right.rawValue }
 
@@ -24,6 +26,7 @@ public enum ResourceType: Int, Sendable, CaseIterable, Comparable {
         case .endpoint: Self.prefix + EnvoyClusterLoadAssignment.protoMessageName
         case .listener: Self.prefix + EnvoyListener.protoMessageName
         case .route: Self.prefix + EnvoyRouteConfiguration.protoMessageName
+        case .filter: Self.prefix + EnvoyTypedExtensionConfig.protoMessageName
         }
     }
 
@@ -45,6 +48,7 @@ public enum ResourceType: Int, Sendable, CaseIterable, Comparable {
         case .endpoint: "endpoints"
         case .listener: "listeners"
         case .route: "routes"
+        case .filter: "filters"
         }
     }
 }

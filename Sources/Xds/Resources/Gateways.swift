@@ -8,7 +8,7 @@ extension ProxySnapshot {
     func edge(_ protocol: ServiceProtocol, at address: String, _ port: Int) throws -> EnvoyListener {
         var listener = EnvoyListener()
         listener.name = MeshName.listener(`protocol`.rawValue, address, port)
-        listener.address = EnvoyAddress(address, port)
+        listener.address = self.listening(address, port)
         listener.trafficDirection = .outbound
         listener.keepAlive()
         listener.perConnectionBufferLimitBytes = Google_Protobuf_UInt32Value(ProxyDefaults.buffer)

@@ -8,8 +8,7 @@ extension ProxySnapshot {
     // MARK: - From the mesh to the service
 
     /// The listener for other proxies of the mesh. Rules for requests are in its route configuration. Envoy reads that
-    /// for each request, even on open connections. Rules for connections are in the listener. If they change, Envoy
-    /// closes the open connections after its drain time.
+    /// for each request, even on open connections. Rules for connections are behind a `ConnectionGate`.
     func addInbound(_ rules: DestinationRules, to set: inout ResourceSet) throws {
         let spoken = self.spokenProtocol
         set.insert(
@@ -17,11 +16,10 @@ extension ProxySnapshot {
             try EncodedResource(
                 MeshName.localApp,
                 try self.localCluster(MeshName.localApp, port: self.registration.localPort, protocol: spoken)))
-        let access = rules.accessRules(trustDomain: self.identity.trustDomain, readsRequests: spoken.isHTTP)
         let (address, port) = self.publicAddress
         var listener = EnvoyListener()
         listener.name = MeshName.listener(MeshName.publicListener, address, port)
-        listener.address = EnvoyAddress(address, port)
+        listener.address = self.listening(address, port)
         listener.trafficDirection = .inbound
         listener.keepAlive()
         if self.balancesInbound { listener.connectionBalanceConfig.exactBalance = .init() }
@@ -42,10 +40,11 @@ extension ProxySnapshot {
                         self.tokenFilters(rules) + [.closed()] + self.rateFilters
                     ) { $0.inbound(self) }
                 ]
+            let access: EnvoyRBAC = rules.accessRules(trustDomain: self.identity.trustDomain, readsRequests: true)
             set.insert(.route, try self.inboundRoute(access))
         } else {
             chain.filters =
-                [try .admit(access)]
+                [try self.gate(of: self.identity.service, rules, &set)]
                 + (try self.connectionLimit)
                 + [try self.connections(MeshName.publicListener, to: MeshName.localApp)]
         }
@@ -75,7 +74,21 @@ extension ProxySnapshot {
         let port = self.config("bind_port")?.count.flatMap { $0 > 0 ? $0 : nil } ?? self.registration.port
         let own = self.config("bind_address")?.text.flatMap(listeningAddress)
         // Other proxies connect to the registered address, which may be a host name.
-        return (own ?? listeningAddress(self.registration.address) ?? "0.0.0.0", port)
+        return (own ?? self.registeredAddress, port)
+    }
+
+    /// Without an IP address of its own, a proxy is reached at the address of its node.
+    var registeredAddress: String {
+        let written: String = self.registration.address
+        return (written.isEmpty ? nil : listeningAddress(written)) ?? (self.isOnIPv6 ? "::" : "0.0.0.0")
+    }
+
+    /// On a node with IPv6, `::` stands for both families, because checks come to 127.0.0.1. A gateway may have listeners for IPv4.
+    func listening(_ address: String, _ port: Int) -> EnvoyAddress {
+        var result: EnvoyAddress = EnvoyAddress(address, port)
+        result.socketAddress.ipv4Compat =
+            self.isOnIPv6 && address == "::" && self.gatewayAddresses?.places.contains { isIPv4($0.address) } != true
+        return result
     }
 
     private var balancesInbound: Bool {
@@ -156,7 +169,7 @@ extension ProxySnapshot {
             let address = self.publicAddress.0
             var listener = EnvoyListener()
             listener.name = MeshName.listener(name, address, path.listenerPort)
-            listener.address = EnvoyAddress(address, path.listenerPort)
+            listener.address = self.listening(address, path.listenerPort)
             listener.trafficDirection = .inbound
             var chain = EnvoyFilterChain()
             chain.filters = [
@@ -204,6 +217,12 @@ extension ProxySnapshot {
         var upgrade = EnvoyHttpConnectionManager.UpgradeConfig()
         upgrade.upgradeType = "websocket"
         manager.upgradeConfigs = [upgrade]
+        // nginx passes requests on with HTTP/1.0. Apache's HttpClient offers TLS with each plain GET, and Envoy would answer 403.
+        manager.httpProtocolOptions.acceptHTTP10 = true
+        manager.httpProtocolOptions.defaultHostForHTTP10 = "localhost"
+        var offer: EnvoyStringMatcher = EnvoyStringMatcher()
+        (offer.prefix, offer.ignoreCase) = ("TLS/", true)
+        manager.httpProtocolOptions.ignoreHTTP11Upgrade = [offer]
         manager.accessLog = try self.accessLog
         if let tracing = try self.listenerTracing { manager.tracing = tracing }
         configure(&manager)

@@ -13,7 +13,7 @@ extension ProxySnapshot {
     ) throws -> [String] {
         if self.registration.localPorts.isEmpty { return [] }
         listener.listenerFilters.append(try .serverNames())
-        let access = rules.accessRules(trustDomain: self.identity.trustDomain, readsRequests: false)
+        let gate: EnvoyFilter = try self.gate(of: self.identity.service, rules, &set)
         var clusters: [String] = []
         for port in self.registration.localPorts {
             let cluster = MeshName.localApp(port: port.name)
@@ -27,7 +27,7 @@ extension ProxySnapshot {
                 EnvoyDownstreamTlsContext(fromMesh: self.settings.mesh.incomingTLS, protocol: .tcp))
             chain.transportSocketConnectTimeout = normal.transportSocketConnectTimeout
             chain.filters =
-                [try .admit(access)] + (try self.connectionLimit)
+                [gate] + (try self.connectionLimit)
                 + [try self.connections(MeshName.publicListener, to: cluster)]
             listener.filterChains.append(chain)
         }

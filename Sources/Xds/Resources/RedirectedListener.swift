@@ -7,12 +7,19 @@ import Units
 // when instances come and go, only the map changes, and Envoy leaves open connections alone.
 
 extension ProxySnapshot {
-    private static let localhost = "127.0.0.1"
-
+    /// The kernel redirects a connection to the local address of its family.
     func addOutbound(_ redirected: RedirectedConnections, to set: inout ResourceSet) throws {
+        for localhost in ["127.0.0.1"] + (self.isOnIPv6 ? ["::1"] : []) {
+            try self.addOutbound(redirected, at: localhost, to: &set)
+        }
+    }
+
+    private func addOutbound(_ redirected: RedirectedConnections, at localhost: String, to set: inout ResourceSet)
+        throws
+    {
         var listener = EnvoyListener()
-        listener.name = MeshName.listener("outbound_listener", Self.localhost, redirected.port)
-        listener.address = EnvoyAddress(Self.localhost, redirected.port)
+        listener.name = MeshName.listener("outbound_listener", localhost, redirected.port)
+        listener.address = EnvoyAddress(localhost, redirected.port)
         listener.trafficDirection = .outbound
         listener.listenerFilters = [try .originalDestination()]
         try self.addAccessLog(to: &listener)
@@ -54,7 +61,7 @@ extension ProxySnapshot {
             return known.contains(name) ? name : MeshName.closed
         }
         let byName = try self.addHostNames(redirected, others: others, to: &listener, &set, &clusters)
-        let own = MeshInstance.Place(address: Self.localhost, port: redirected.port)
+        let own = MeshInstance.Place(address: localhost, port: redirected.port)
         listener.filterChainMatcher = try redirected.matcher(others: others, byName: byName, own: own, name: name)
         set.insert(.listener, try EncodedResource(listener.name, listener, clusters: clusters))
     }

@@ -13,7 +13,7 @@ extension ProxySnapshot {
     {
         var listener = EnvoyListener()
         listener.name = MeshName.listener("default", place.address, place.port)
-        listener.address = EnvoyAddress(place.address, place.port)
+        listener.address = self.listening(place.address, place.port)
         listener.trafficDirection = .outbound
         listener.keepAlive()
         listener.perConnectionBufferLimitBytes = Google_Protobuf_UInt32Value(ProxyDefaults.buffer)
@@ -31,7 +31,6 @@ extension ProxySnapshot {
     private func chain(to service: OutsideService, _ set: inout ResourceSet) throws -> EnvoyFilterChain {
         let (name, cluster) = (service.cluster.serverName, service.cluster.name)
         let spoken = service.cluster.protocol
-        let access = service.rules.accessRules(trustDomain: self.identity.trustDomain, readsRequests: spoken.isHTTP)
         var chain = EnvoyFilterChain()
         chain.name = name
         chain.filterChainMatch.serverNames = [name]
@@ -42,7 +41,10 @@ extension ProxySnapshot {
         chain.transportSocketConnectTimeout = Google_Protobuf_Duration(ProxyDefaults.handshakeTimeout)
         let statistics = MeshName.upstreamStatistics(service.identity)
         guard spoken.isHTTP else {
-            chain.filters = [try .admit(access), try self.connections(statistics, to: cluster)]
+            chain.filters = [
+                try self.gate(of: service.identity.service, service.rules, &set),
+                try self.connections(statistics, to: cluster),
+            ]
             return chain
         }
         chain.filters = [
@@ -57,7 +59,7 @@ extension ProxySnapshot {
         ]
         var route = try EnvoyRouteConfiguration(
             name, to: cluster, timeout: spoken.requestTimeout(service.requestTimeout), idle: service.idleTimeout)
-        try route.admit(access)
+        try route.admit(service.rules.accessRules(trustDomain: self.identity.trustDomain, readsRequests: true))
         if service.rewritesHost, service.hosts.contains(where: \.hasName) { route.rewriteHosts() }
         set.insert(.route, try EncodedResource(name, route, clusters: [cluster]))
         return chain

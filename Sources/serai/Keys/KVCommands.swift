@@ -39,6 +39,9 @@ enum KVPath {
         "/v1/kv/" + PercentEncoding.of(key.hasPrefix("/") ? key.dropFirst() : key[...], keeping: "/")
     }
 
+    /// The parameter that keeps the name `//a` from leading to the key `a`.
+    static func exactness(of key: String) -> [(String, String?)] { key.hasPrefix("//") ? [("exact", nil)] : [] }
+
     static func one(_ arguments: [String], what: String, emptyAllowed: Bool) throws -> String {
         if arguments.count > 1 {
             throw CommandFailure("Too many arguments (expected 1, got \(arguments.count))")
@@ -165,7 +168,7 @@ struct KVPut: AsyncParsableCommand {
         }
         if self.acquire, self.release { throw CommandFailure("Error! Cannot specify both -acquire and -release") }
         if self.cas, self.modifyIndex == nil { throw CommandFailure("Must specify -modify-index with -cas!") }
-        var query: [(String, String?)] = []
+        var query: [(String, String?)] = KVPath.exactness(of: key)
         if self.flags != 0 { query.append(("flags", "\(self.flags)")) }
         if self.cas, let index = self.modifyIndex { query.append(("cas", "\(index)")) }
         if self.acquire { query.append(("acquire", self.session)) }
@@ -212,7 +215,7 @@ struct KVDelete: AsyncParsableCommand {
         if key.isEmpty, !self.recurse { throw CommandFailure("Error! Missing KEY argument") }
         if self.cas, self.recurse { throw CommandFailure("Cannot specify both -cas and -recurse!") }
         if self.cas, self.modifyIndex == nil { throw CommandFailure("Must specify -modify-index with -cas!") }
-        var query: [(String, String?)] = []
+        var query: [(String, String?)] = KVPath.exactness(of: key)
         if self.recurse { query.append(("recurse", nil)) }
         if self.cas, let index = self.modifyIndex { query.append(("cas", "\(index)")) }
         let answer = try await self.api.client().demand(
@@ -295,7 +298,7 @@ struct KVImport: AsyncParsableCommand {
                 throw CommandFailure("Error base 64 decoding value for key \(key)")
             }
             _ = try await client.demand(
-                .PUT, KVPath.of(key), query: [("flags", "\(item.flags ?? 0)")], body: value,
+                .PUT, KVPath.of(key), query: [("flags", "\(item.flags ?? 0)"), ("exact", nil)], body: value,
                 failing: "Error! Failed writing data for key \(key)")
             Output.line("Imported: \(key)")
         }

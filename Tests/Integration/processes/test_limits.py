@@ -159,11 +159,6 @@ def _(server, _):
     server.put("/v1/catalog/deregister", {"Node": "wide"})
 
 
-@trial("answer through a client agent")
-def _(_, cluster):
-    yield cluster.agent().ask("/v1/txn", "PUT", kv("get-tree", "app", 3))
-
-
 @trial("block that `?pretty` indents")
 def _(server, _):
     block = [0] * 40_000

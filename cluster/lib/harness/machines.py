@@ -14,6 +14,7 @@ import contextlib
 import ctypes
 import os
 import pathlib
+import re
 import ssl
 from collections.abc import Iterator, Mapping, Sequence
 from typing import Any, Self
@@ -27,7 +28,7 @@ from .waiting import Failed
 from .web import Answer, request
 from .workloads import Responder, Workload
 
-NETWORK = "10.7.0"
+NETWORK, NETWORK6 = "10.7.0", "fd07::"
 #: The router of all machines. It is not in the mesh.
 OUTSIDE = f"{NETWORK}.254"
 SERVICE, AGENT, PROXY = 0, 2001, 2002
@@ -65,8 +66,9 @@ def ip(*commands: str) -> None:
 class Machine(Node):
     """HTTP, DNS and xDS listen only on the loopback address of the machine."""
 
-    def __init__(self, folder: pathlib.Path, config: dict[str, Any], operator: Token) -> None:
+    def __init__(self, folder: pathlib.Path, config: dict[str, Any], operator: Token, hosts: Sequence[str]) -> None:
         super().__init__(folder, config, operator)
+        self.hosts = hosts
         self.program = [*as_user(AGENT), SERAI]
         with returning():
             system_call("unshare", CLONE_NEWNET)
@@ -74,8 +76,16 @@ class Machine(Node):
         peer = f"peer name eth0 netns /proc/{os.getpid()}/fd/{self.namespace}"
         ip(f"link add {self} type veth {peer}", f"link set {self} up master switch")
         with self.inside():
-            ip("link set lo up", "link set eth0 up", f"address add {self.host}/24 dev eth0")
-            ip(f"route add default via {OUTSIDE}")
+            ip("link set lo up", "link set eth0 up")
+            for host in hosts:
+                if ":" in host:
+                    ip(f"address add {host}/64 dev eth0 nodad")
+                else:
+                    ip(f"address add {host}/24 dev eth0", f"route add default via {OUTSIDE}")
+
+    @property
+    def host(self) -> str:
+        return self.hosts[0]
 
     @property
     def client_host(self) -> str:
@@ -93,20 +103,29 @@ class Machine(Node):
 
 
 class Machines(Cluster):
-    def __init__(self, folder: pathlib.Path, *arguments: Any, **options: Any) -> None:
+    def __init__(self, folder: pathlib.Path, *arguments: Any, families: Sequence[int] = (4,), **options: Any) -> None:
+        """`families` are the versions of IP that the machines have. Nodes use the first one."""
+        self.families = families
         if os.geteuid() or b"isolated" not in pathlib.Path("/proc/1/cmdline").read_bytes():
             raise Failed(
                 "machines change the network and /etc/resolv.conf: use Tests/Integration/processes/run and `# root:`"
             )
         ip("link add switch type bridge", "link set switch up", f"address add {OUTSIDE}/24 dev switch")
+        if 6 in families:
+            ip(f"address add {NETWORK6}254/64 dev switch nodad")
         super().__init__(folder, *arguments, **options)
 
     def add(self, role: str) -> Node:
         plain = super().add(role)
-        config = plain.config | {"bind_addr": plain.host.replace("127.0.0", NETWORK), "client_addr": "127.0.0.1"}
-        config["retry_join"] = [address.replace("127.0.0", NETWORK) for address in config["retry_join"]]
+        number = plain.host.rpartition(".")[2]
+        hosts = [f"{NETWORK}.{number}" if family == 4 else NETWORK6 + number for family in self.families]
+        # With only IPv6, a node must find its address with the default.
+        has_four = self.families[0] == 4
+        config = plain.config | {"bind_addr": hosts[0] if has_four else "0.0.0.0", "client_addr": "127.0.0.1"}
+        server = rf"{NETWORK}.\1" if has_four else rf"[{NETWORK6}\1]"
+        config["retry_join"] = [re.sub(r"127\.0\.0\.(\d+)", server, address) for address in config["retry_join"]]
         group = self.servers if role == "server" else self.agents
-        group[-1] = Machine(plain.folder, config, self.operator)
+        group[-1] = Machine(plain.folder, config, self.operator, hosts)
         return group[-1]
 
     def __enter__(self) -> Self:

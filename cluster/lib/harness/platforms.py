@@ -97,6 +97,9 @@ class Platform(Machines):
             node.folder.mkdir()
 
     def set_up(self) -> None:
+        steps = [SOURCE / name for name in ("vault", "serai", "nomad")]
+        if strays := [file for file in SOURCE.rglob("*.tf") if file.parent not in steps]:
+            raise Failed(f"no step applies {strays[0]}; move it into the folder vault, serai or nomad")
         with step("Vault starts on server-1"):
             self.start_vault()
         with step("OpenTofu gives Vault the mesh's root, and the secrets engine for Serai's tokens"):

@@ -39,6 +39,9 @@ resource "vault_policy" "serai" {
   name   = "serai"
   policy = <<-HCL
     path "${vault_mount.root.path}/root/sign-intermediate" { capabilities = ["update"] }
+    # With these, the old root signs a new one.
+    path "${vault_mount.root.path}/root/sign-self-issued" { capabilities = ["update", "sudo"] }
+    path "${vault_mount.root.path}/issuer/+/sign-self-issued" { capabilities = ["update"] }
   HCL
 }
 

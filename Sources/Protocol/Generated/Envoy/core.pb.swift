@@ -160,6 +160,8 @@ public nonisolated struct EnvoySocketAddress: Sendable {
 
   public var address: String = String()
 
+  public var ipv4Compat: Bool = false
+
   public var portSpecifier: EnvoySocketAddress.OneOf_PortSpecifier? = nil
 
   public var portValue: UInt32 {
@@ -702,9 +704,61 @@ public nonisolated struct EnvoyHttp1ProtocolOptions: Sendable {
   // `Message` and `Message+*Additions` files in the SwiftProtobuf library for
   // methods supported on all messages.
 
+  public var acceptHTTP10: Bool = false
+
+  public var defaultHostForHTTP10: String = String()
+
+  public var ignoreHTTP11Upgrade: [EnvoyStringMatcher] = []
+
   public var unknownFields = SwiftProtobuf.UnknownStorage()
 
   public init() {}
+}
+
+public nonisolated struct EnvoyTypedExtensionConfig: Sendable {
+  // SwiftProtobuf.Message conformance is added in an extension below. See the
+  // `Message` and `Message+*Additions` files in the SwiftProtobuf library for
+  // methods supported on all messages.
+
+  public var name: String = String()
+
+  public var typedConfig: SwiftProtobuf.Google_Protobuf_Any {
+    get {_typedConfig ?? SwiftProtobuf.Google_Protobuf_Any()}
+    set {_typedConfig = newValue}
+  }
+  /// Returns true if `typedConfig` has been explicitly set.
+  public var hasTypedConfig: Bool {self._typedConfig != nil}
+  /// Clears the value of `typedConfig`. Subsequent reads from it will return its default value.
+  public mutating func clearTypedConfig() {self._typedConfig = nil}
+
+  public var unknownFields = SwiftProtobuf.UnknownStorage()
+
+  public init() {}
+
+  fileprivate var _typedConfig: SwiftProtobuf.Google_Protobuf_Any? = nil
+}
+
+public nonisolated struct EnvoyExtensionConfigSource: Sendable {
+  // SwiftProtobuf.Message conformance is added in an extension below. See the
+  // `Message` and `Message+*Additions` files in the SwiftProtobuf library for
+  // methods supported on all messages.
+
+  public var configSource: EnvoyConfigSource {
+    get {_configSource ?? EnvoyConfigSource()}
+    set {_configSource = newValue}
+  }
+  /// Returns true if `configSource` has been explicitly set.
+  public var hasConfigSource: Bool {self._configSource != nil}
+  /// Clears the value of `configSource`. Subsequent reads from it will return its default value.
+  public mutating func clearConfigSource() {self._configSource = nil}
+
+  public var typeUrls: [String] = []
+
+  public var unknownFields = SwiftProtobuf.UnknownStorage()
+
+  public init() {}
+
+  fileprivate var _configSource: EnvoyConfigSource? = nil
 }
 
 public nonisolated struct EnvoyHttp2ProtocolOptions: Sendable {
@@ -879,7 +933,7 @@ nonisolated extension EnvoyTrafficDirection: SwiftProtobuf._ProtoNameProviding {
 
 nonisolated extension EnvoySocketAddress: SwiftProtobuf.Message, SwiftProtobuf._MessageImplementationBase, SwiftProtobuf._ProtoNameProviding {
   public static let protoMessageName: String = _protobuf_package + ".SocketAddress"
-  public static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{1}protocol\0\u{1}address\0\u{3}port_value\0")
+  public static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{1}protocol\0\u{1}address\0\u{3}port_value\0\u{4}\u{3}ipv4_compat\0")
 
   public mutating func decodeMessage<D: SwiftProtobuf.Decoder>(decoder: inout D) throws {
     while let fieldNumber = try decoder.nextFieldNumber() {
@@ -897,6 +951,7 @@ nonisolated extension EnvoySocketAddress: SwiftProtobuf.Message, SwiftProtobuf._
           self.portSpecifier = .portValue(v)
         }
       }()
+      case 6: try { try decoder.decodeSingularBoolField(value: &self.ipv4Compat) }()
       default: break
       }
     }
@@ -916,12 +971,16 @@ nonisolated extension EnvoySocketAddress: SwiftProtobuf.Message, SwiftProtobuf._
     try { if case .portValue(let v)? = self.portSpecifier {
       try visitor.visitSingularUInt32Field(value: v, fieldNumber: 3)
     } }()
+    if self.ipv4Compat != false {
+      try visitor.visitSingularBoolField(value: self.ipv4Compat, fieldNumber: 6)
+    }
     try unknownFields.traverse(visitor: &visitor)
   }
 
   public static func ==(lhs: EnvoySocketAddress, rhs: EnvoySocketAddress) -> Bool {
     if lhs.`protocol` != rhs.`protocol` {return false}
     if lhs.address != rhs.address {return false}
+    if lhs.ipv4Compat != rhs.ipv4Compat {return false}
     if lhs.portSpecifier != rhs.portSpecifier {return false}
     if lhs.unknownFields != rhs.unknownFields {return false}
     return true
@@ -1675,18 +1734,117 @@ nonisolated extension EnvoyHttpProtocolOptions.HeadersWithUnderscoresAction: Swi
 
 nonisolated extension EnvoyHttp1ProtocolOptions: SwiftProtobuf.Message, SwiftProtobuf._MessageImplementationBase, SwiftProtobuf._ProtoNameProviding {
   public static let protoMessageName: String = _protobuf_package + ".Http1ProtocolOptions"
-  public static let _protobuf_nameMap = SwiftProtobuf._NameMap()
+  public static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{4}\u{2}accept_http_10\0\u{3}default_host_for_http_10\0\u{4}\u{8}ignore_http_11_upgrade\0")
 
   public mutating func decodeMessage<D: SwiftProtobuf.Decoder>(decoder: inout D) throws {
-    // Load everything into unknown fields
-    while try decoder.nextFieldNumber() != nil {}
+    while let fieldNumber = try decoder.nextFieldNumber() {
+      // The use of inline closures is to circumvent an issue where the compiler
+      // allocates stack space for every case branch when no optimizations are
+      // enabled. https://github.com/apple/swift-protobuf/issues/1034
+      switch fieldNumber {
+      case 2: try { try decoder.decodeSingularBoolField(value: &self.acceptHTTP10) }()
+      case 3: try { try decoder.decodeSingularStringField(value: &self.defaultHostForHTTP10) }()
+      case 11: try { try decoder.decodeRepeatedMessageField(value: &self.ignoreHTTP11Upgrade) }()
+      default: break
+      }
+    }
   }
 
   public func traverse<V: SwiftProtobuf.Visitor>(visitor: inout V) throws {
+    if self.acceptHTTP10 != false {
+      try visitor.visitSingularBoolField(value: self.acceptHTTP10, fieldNumber: 2)
+    }
+    if !self.defaultHostForHTTP10.isEmpty {
+      try visitor.visitSingularStringField(value: self.defaultHostForHTTP10, fieldNumber: 3)
+    }
+    if !self.ignoreHTTP11Upgrade.isEmpty {
+      try visitor.visitRepeatedMessageField(value: self.ignoreHTTP11Upgrade, fieldNumber: 11)
+    }
     try unknownFields.traverse(visitor: &visitor)
   }
 
   public static func ==(lhs: EnvoyHttp1ProtocolOptions, rhs: EnvoyHttp1ProtocolOptions) -> Bool {
+    if lhs.acceptHTTP10 != rhs.acceptHTTP10 {return false}
+    if lhs.defaultHostForHTTP10 != rhs.defaultHostForHTTP10 {return false}
+    if lhs.ignoreHTTP11Upgrade != rhs.ignoreHTTP11Upgrade {return false}
+    if lhs.unknownFields != rhs.unknownFields {return false}
+    return true
+  }
+}
+
+nonisolated extension EnvoyTypedExtensionConfig: SwiftProtobuf.Message, SwiftProtobuf._MessageImplementationBase, SwiftProtobuf._ProtoNameProviding {
+  public static let protoMessageName: String = _protobuf_package + ".TypedExtensionConfig"
+  public static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{1}name\0\u{3}typed_config\0")
+
+  public mutating func decodeMessage<D: SwiftProtobuf.Decoder>(decoder: inout D) throws {
+    while let fieldNumber = try decoder.nextFieldNumber() {
+      // The use of inline closures is to circumvent an issue where the compiler
+      // allocates stack space for every case branch when no optimizations are
+      // enabled. https://github.com/apple/swift-protobuf/issues/1034
+      switch fieldNumber {
+      case 1: try { try decoder.decodeSingularStringField(value: &self.name) }()
+      case 2: try { try decoder.decodeSingularMessageField(value: &self._typedConfig) }()
+      default: break
+      }
+    }
+  }
+
+  public func traverse<V: SwiftProtobuf.Visitor>(visitor: inout V) throws {
+    // The use of inline closures is to circumvent an issue where the compiler
+    // allocates stack space for every if/case branch local when no optimizations
+    // are enabled. https://github.com/apple/swift-protobuf/issues/1034 and
+    // https://github.com/apple/swift-protobuf/issues/1182
+    if !self.name.isEmpty {
+      try visitor.visitSingularStringField(value: self.name, fieldNumber: 1)
+    }
+    try { if let v = self._typedConfig {
+      try visitor.visitSingularMessageField(value: v, fieldNumber: 2)
+    } }()
+    try unknownFields.traverse(visitor: &visitor)
+  }
+
+  public static func ==(lhs: EnvoyTypedExtensionConfig, rhs: EnvoyTypedExtensionConfig) -> Bool {
+    if lhs.name != rhs.name {return false}
+    if lhs._typedConfig != rhs._typedConfig {return false}
+    if lhs.unknownFields != rhs.unknownFields {return false}
+    return true
+  }
+}
+
+nonisolated extension EnvoyExtensionConfigSource: SwiftProtobuf.Message, SwiftProtobuf._MessageImplementationBase, SwiftProtobuf._ProtoNameProviding {
+  public static let protoMessageName: String = _protobuf_package + ".ExtensionConfigSource"
+  public static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{3}config_source\0\u{4}\u{3}type_urls\0")
+
+  public mutating func decodeMessage<D: SwiftProtobuf.Decoder>(decoder: inout D) throws {
+    while let fieldNumber = try decoder.nextFieldNumber() {
+      // The use of inline closures is to circumvent an issue where the compiler
+      // allocates stack space for every case branch when no optimizations are
+      // enabled. https://github.com/apple/swift-protobuf/issues/1034
+      switch fieldNumber {
+      case 1: try { try decoder.decodeSingularMessageField(value: &self._configSource) }()
+      case 4: try { try decoder.decodeRepeatedStringField(value: &self.typeUrls) }()
+      default: break
+      }
+    }
+  }
+
+  public func traverse<V: SwiftProtobuf.Visitor>(visitor: inout V) throws {
+    // The use of inline closures is to circumvent an issue where the compiler
+    // allocates stack space for every if/case branch local when no optimizations
+    // are enabled. https://github.com/apple/swift-protobuf/issues/1034 and
+    // https://github.com/apple/swift-protobuf/issues/1182
+    try { if let v = self._configSource {
+      try visitor.visitSingularMessageField(value: v, fieldNumber: 1)
+    } }()
+    if !self.typeUrls.isEmpty {
+      try visitor.visitRepeatedStringField(value: self.typeUrls, fieldNumber: 4)
+    }
+    try unknownFields.traverse(visitor: &visitor)
+  }
+
+  public static func ==(lhs: EnvoyExtensionConfigSource, rhs: EnvoyExtensionConfigSource) -> Bool {
+    if lhs._configSource != rhs._configSource {return false}
+    if lhs.typeUrls != rhs.typeUrls {return false}
     if lhs.unknownFields != rhs.unknownFields {return false}
     return true
   }

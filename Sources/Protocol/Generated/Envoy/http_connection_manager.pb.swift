@@ -112,6 +112,15 @@ public nonisolated struct EnvoyHttpConnectionManager: @unchecked Sendable {
   /// Clears the value of `tracing`. Subsequent reads from it will return its default value.
   public mutating func clearTracing() {_uniqueStorage()._tracing = nil}
 
+  public var httpProtocolOptions: EnvoyHttp1ProtocolOptions {
+    get {_storage._httpProtocolOptions ?? EnvoyHttp1ProtocolOptions()}
+    set {_uniqueStorage()._httpProtocolOptions = newValue}
+  }
+  /// Returns true if `httpProtocolOptions` has been explicitly set.
+  public var hasHTTPProtocolOptions: Bool {_storage._httpProtocolOptions != nil}
+  /// Clears the value of `httpProtocolOptions`. Subsequent reads from it will return its default value.
+  public mutating func clearHTTPProtocolOptions() {_uniqueStorage()._httpProtocolOptions = nil}
+
   public var http2ProtocolOptions: EnvoyHttp2ProtocolOptions {
     get {_storage._http2ProtocolOptions ?? EnvoyHttp2ProtocolOptions()}
     set {_uniqueStorage()._http2ProtocolOptions = newValue}
@@ -514,7 +523,7 @@ nonisolated extension EnvoyHttpFilter: SwiftProtobuf.Message, SwiftProtobuf._Mes
 
 nonisolated extension EnvoyHttpConnectionManager: SwiftProtobuf.Message, SwiftProtobuf._MessageImplementationBase, SwiftProtobuf._ProtoNameProviding {
   public static let protoMessageName: String = _protobuf_package + ".HttpConnectionManager"
-  public static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{3}codec_type\0\u{3}stat_prefix\0\u{1}rds\0\u{4}\u{2}http_filters\0\u{2}\u{2}tracing\0\u{4}\u{2}http2_protocol_options\0\u{4}\u{4}access_log\0\u{3}use_remote_address\0\u{4}\u{2}forward_client_cert_details\0\u{3}set_current_client_cert_details\0\u{4}\u{6}upgrade_configs\0\u{3}stream_idle_timeout\0\u{4}\u{6}normalize_path\0\u{4}\u{3}merge_slashes\0\u{4}\u{2}common_http_protocol_options\0\u{4}\u{6}request_headers_timeout\0\u{4}\u{4}path_with_escaped_slashes_action\0")
+  public static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{3}codec_type\0\u{3}stat_prefix\0\u{1}rds\0\u{4}\u{2}http_filters\0\u{2}\u{2}tracing\0\u{3}http_protocol_options\0\u{3}http2_protocol_options\0\u{4}\u{4}access_log\0\u{3}use_remote_address\0\u{4}\u{2}forward_client_cert_details\0\u{3}set_current_client_cert_details\0\u{4}\u{6}upgrade_configs\0\u{3}stream_idle_timeout\0\u{4}\u{6}normalize_path\0\u{4}\u{3}merge_slashes\0\u{4}\u{2}common_http_protocol_options\0\u{4}\u{6}request_headers_timeout\0\u{4}\u{4}path_with_escaped_slashes_action\0")
 
   fileprivate class _StorageClass {
     var _codecType: EnvoyHttpConnectionManager.CodecType = .auto
@@ -522,6 +531,7 @@ nonisolated extension EnvoyHttpConnectionManager: SwiftProtobuf.Message, SwiftPr
     var _routeSpecifier: EnvoyHttpConnectionManager.OneOf_RouteSpecifier?
     var _httpFilters: [EnvoyHttpFilter] = []
     var _tracing: EnvoyHttpConnectionManager.Tracing? = nil
+    var _httpProtocolOptions: EnvoyHttp1ProtocolOptions? = nil
     var _http2ProtocolOptions: EnvoyHttp2ProtocolOptions? = nil
     var _accessLog: [EnvoyAccessLog] = []
     var _useRemoteAddress: SwiftProtobuf.Google_Protobuf_BoolValue? = nil
@@ -549,6 +559,7 @@ nonisolated extension EnvoyHttpConnectionManager: SwiftProtobuf.Message, SwiftPr
       _routeSpecifier = source._routeSpecifier
       _httpFilters = source._httpFilters
       _tracing = source._tracing
+      _httpProtocolOptions = source._httpProtocolOptions
       _http2ProtocolOptions = source._http2ProtocolOptions
       _accessLog = source._accessLog
       _useRemoteAddress = source._useRemoteAddress
@@ -596,6 +607,7 @@ nonisolated extension EnvoyHttpConnectionManager: SwiftProtobuf.Message, SwiftPr
         }()
         case 5: try { try decoder.decodeRepeatedMessageField(value: &_storage._httpFilters) }()
         case 7: try { try decoder.decodeSingularMessageField(value: &_storage._tracing) }()
+        case 8: try { try decoder.decodeSingularMessageField(value: &_storage._httpProtocolOptions) }()
         case 9: try { try decoder.decodeSingularMessageField(value: &_storage._http2ProtocolOptions) }()
         case 13: try { try decoder.decodeRepeatedMessageField(value: &_storage._accessLog) }()
         case 14: try { try decoder.decodeSingularMessageField(value: &_storage._useRemoteAddress) }()
@@ -634,6 +646,9 @@ nonisolated extension EnvoyHttpConnectionManager: SwiftProtobuf.Message, SwiftPr
       }
       try { if let v = _storage._tracing {
         try visitor.visitSingularMessageField(value: v, fieldNumber: 7)
+      } }()
+      try { if let v = _storage._httpProtocolOptions {
+        try visitor.visitSingularMessageField(value: v, fieldNumber: 8)
       } }()
       try { if let v = _storage._http2ProtocolOptions {
         try visitor.visitSingularMessageField(value: v, fieldNumber: 9)
@@ -685,6 +700,7 @@ nonisolated extension EnvoyHttpConnectionManager: SwiftProtobuf.Message, SwiftPr
         if _storage._routeSpecifier != rhs_storage._routeSpecifier {return false}
         if _storage._httpFilters != rhs_storage._httpFilters {return false}
         if _storage._tracing != rhs_storage._tracing {return false}
+        if _storage._httpProtocolOptions != rhs_storage._httpProtocolOptions {return false}
         if _storage._http2ProtocolOptions != rhs_storage._http2ProtocolOptions {return false}
         if _storage._accessLog != rhs_storage._accessLog {return false}
         if _storage._useRemoteAddress != rhs_storage._useRemoteAddress {return false}

@@ -20,7 +20,7 @@ fileprivate nonisolated struct _GeneratedWithProtocGenSwiftVersion: SwiftProtobu
   typealias Version = _2
 }
 
-public nonisolated struct EnvoyTypedExtensionConfig: Sendable {
+public nonisolated struct EnvoyXdsTypedExtensionConfig: Sendable {
   // SwiftProtobuf.Message conformance is added in an extension below. See the
   // `Message` and `Message+*Additions` files in the SwiftProtobuf library for
   // methods supported on all messages.
@@ -47,7 +47,7 @@ public nonisolated struct EnvoyTypedExtensionConfig: Sendable {
 
 fileprivate nonisolated let _protobuf_package = "xds.core.v3"
 
-nonisolated extension EnvoyTypedExtensionConfig: SwiftProtobuf.Message, SwiftProtobuf._MessageImplementationBase, SwiftProtobuf._ProtoNameProviding {
+nonisolated extension EnvoyXdsTypedExtensionConfig: SwiftProtobuf.Message, SwiftProtobuf._MessageImplementationBase, SwiftProtobuf._ProtoNameProviding {
   public static let protoMessageName: String = _protobuf_package + ".TypedExtensionConfig"
   public static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{1}name\0\u{3}typed_config\0")
 
@@ -78,7 +78,7 @@ nonisolated extension EnvoyTypedExtensionConfig: SwiftProtobuf.Message, SwiftPro
     try unknownFields.traverse(visitor: &visitor)
   }
 
-  public static func ==(lhs: EnvoyTypedExtensionConfig, rhs: EnvoyTypedExtensionConfig) -> Bool {
+  public static func ==(lhs: EnvoyXdsTypedExtensionConfig, rhs: EnvoyXdsTypedExtensionConfig) -> Bool {
     if lhs.name != rhs.name {return false}
     if lhs._typedConfig != rhs._typedConfig {return false}
     if lhs.unknownFields != rhs.unknownFields {return false}

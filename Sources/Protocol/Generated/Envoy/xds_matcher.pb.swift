@@ -72,10 +72,10 @@ public nonisolated struct EnvoyMatcher: @unchecked Sendable {
       set {_uniqueStorage()._onMatch = .matcher(newValue)}
     }
 
-    public var action: EnvoyTypedExtensionConfig {
+    public var action: EnvoyXdsTypedExtensionConfig {
       get {
         if case .action(let v)? = _storage._onMatch {return v}
-        return EnvoyTypedExtensionConfig()
+        return EnvoyXdsTypedExtensionConfig()
       }
       set {_uniqueStorage()._onMatch = .action(newValue)}
     }
@@ -84,7 +84,7 @@ public nonisolated struct EnvoyMatcher: @unchecked Sendable {
 
     public nonisolated enum OneOf_OnMatch: Equatable, Sendable {
       case matcher(EnvoyMatcher)
-      case action(EnvoyTypedExtensionConfig)
+      case action(EnvoyXdsTypedExtensionConfig)
 
     }
 
@@ -98,8 +98,8 @@ public nonisolated struct EnvoyMatcher: @unchecked Sendable {
     // `Message` and `Message+*Additions` files in the SwiftProtobuf library for
     // methods supported on all messages.
 
-    public var input: EnvoyTypedExtensionConfig {
-      get {_input ?? EnvoyTypedExtensionConfig()}
+    public var input: EnvoyXdsTypedExtensionConfig {
+      get {_input ?? EnvoyXdsTypedExtensionConfig()}
       set {_input = newValue}
     }
     /// Returns true if `input` has been explicitly set.
@@ -138,7 +138,7 @@ public nonisolated struct EnvoyMatcher: @unchecked Sendable {
 
     public init() {}
 
-    fileprivate var _input: EnvoyTypedExtensionConfig? = nil
+    fileprivate var _input: EnvoyXdsTypedExtensionConfig? = nil
   }
 
   public init() {}
@@ -288,7 +288,7 @@ nonisolated extension EnvoyMatcher.OnMatch: SwiftProtobuf.Message, SwiftProtobuf
           }
         }()
         case 2: try {
-          var v: EnvoyTypedExtensionConfig?
+          var v: EnvoyXdsTypedExtensionConfig?
           var hadOneofValue = false
           if let current = _storage._onMatch {
             hadOneofValue = true

@@ -14,8 +14,18 @@ FROM_CONDA = ("nomad", "terraform-provider-consul", "terraform-provider-vault", 
 FROM_APT = {
     "chromium": ["chromium", "libnss3-tools"],
     "cni": ["containernetworking-plugins", "iptables"],
+    "dnsmasq": ["dnsmasq-base"],
+    "java": ["default-jdk-headless"],
     "jq": ["jq"],
     "postgresql": ["postgresql"],
+}
+#: Programs that are only unpacked, with the packages that bring their libraries.
+UNPACKED = {
+    "consul": [],
+    "nginx": ["libpcre2-8-0"],
+    "prometheus": [],
+    "systemd-resolved": ["libsystemd-shared"],
+    "unbound": ["libevent-2.1-7", "libnghttp2-14", "libprotobuf-c1", "libpython3.11"],
 }
 ALWAYS = ["py-consul==1.8.0", "pytest==9.0.3"]
 
@@ -60,7 +70,9 @@ def fetch(tests: list[Test]) -> pathlib.Path:
         if name == "envoy":
             find = "import sys, harness; harness.find_envoy(*sys.argv[1:])"
             output(failure, sys.executable, "-B", "-c", find, *version.split())
-        elif name in ("consul", "prometheus"):
+        elif name in UNPACKED:
+            if UNPACKED[name]:
+                output(failure, ROOT / ".ci/need", *UNPACKED[name])
             output(failure, ROOT / "scripts/fetch-debian", name)
         elif name in FROM_CONDA:
             output(failure, ROOT / "scripts/fetch-conda", name)

@@ -98,7 +98,7 @@ def write_keys(node: Node, session: str) -> None:
     node.put("/v1/kv/caf%C3%A9", "composed")
     node.put("/v1/kv/cafe%CC%81", "decomposed")
     node.put("/v1/kv/%F0%9F%A6%AB/a%20b%3Fc", "odd letters")
-    node.put("/v1/kv/a//b/../c", "no path")
+    node.put("/v1/kv/a//b/../c?exact", "no path")
     node.put("/v1/kv/folder/", "")
     # Longer than many pages of the database, and not to be compressed.
     node.put("/v1/kv/long", b"".join(hashlib.sha256(bytes([number])).digest() for number in range(256)))

@@ -1,19 +1,25 @@
 import NIOSSL
-import ServerNames
 
 /// Why TLS failed, in Go's words where there are any. BoringSSL's own texts contain a source path of the build machine.
-enum TLSFailure {
+package enum TLSFailure {
     /// Nil when the error is not from TLS.
-    static func reason(_ error: any Error) -> String? {
+    package static func reason(_ error: any Error) -> String? {
         if let error = error as? NIOSSLError { return self.text(of: error) }
         if let error = error as? BoringSSLError { return self.text(ofHandshake: error) }
         if let error = error as? NIOSSLExtraError { return self.text(ofExtra: error) }
         if let error = error as? ServerNameMissing { return "tls: \(error)" }
+        if let error = error as? CertificateOutOfDate { return "\(self.failed): \(error)" }
         return nil
     }
 
+    /// The other side has closed the connection.
+    package static let ended: String = "EOF"
+
     private static let unknown = "tls: handshake failure"
-    private static let unverified = "tls: failed to verify certificate"
+    private static let failed: String = "tls: failed to verify certificate"
+    /// BoringSSL does not pass on its reason. This is the usual one, since the name and the dates have their own errors.
+    private static let unverified: String =
+        "\(failed): x509: certificate signed by unknown authority, or its chain is not valid"
 
     private static func text(of error: NIOSSLError) -> String {
         switch error {
@@ -30,14 +36,14 @@ enum TLSFailure {
             guard let first = stack.first else { return self.unknown }
             return self.text(ofInternal: first)
         case .zeroReturn, .syscallError:
-            return "EOF"
+            return self.ended
         default:
             return self.unknown
         }
     }
 
     private static func text(ofInternal error: BoringSSLInternalError) -> String {
-        if error == .eofDuringHandshake { return "EOF" }
+        if error == .eofDuringHandshake { return self.ended }
         let name = self.name(in: error.description)
         switch name {
         case "": return self.unknown

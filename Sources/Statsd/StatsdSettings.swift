@@ -1,0 +1,27 @@
+/// The keys of `telemetry` that say where metrics are sent, and under which names.
+package struct StatsdSettings: Sendable, Equatable {
+    /// `host:port`. "" for none.
+    package var statsd: String = ""
+    /// The same, or `unix://PATH`.
+    package var dogstatsd: String = ""
+    /// `name:value`, for each metric of DogStatsD.
+    package var tags: [String] = []
+    /// It replaces `consul` in the names.
+    package var prefix: String = "consul"
+    /// False to put the host's name into the names of statsd's gauges.
+    package var omitsHostName: Bool = false
+    /// The beginnings of names, each after `+` to allow or `-` to block.
+    package var filters: [String] = []
+    package var allowsByDefault: Bool = true
+
+    package init() {}
+
+    /// The longest filter that fits decides.
+    func allows(_ name: String) -> Bool {
+        let fitting: [String] = self.filters.filter {
+            ($0.hasPrefix("+") || $0.hasPrefix("-")) && name.hasPrefix($0.dropFirst())
+        }
+        // Of two with the same beginning, the one that blocks counts.
+        return fitting.max { ($0.count, $0) < ($1.count, $1) }?.hasPrefix("+") ?? self.allowsByDefault
+    }
+}

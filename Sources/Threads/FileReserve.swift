@@ -1,0 +1,73 @@
+import Glibc
+import NIOCore
+
+/// Keeps the last of the process's open files for those who need them most. A server that can't open its log must stop.
+///
+/// The kernel gives each new file the lowest free number (open(2)). So one file that is opened and closed again tells how many
+/// are in use, over all listeners and without a count of ours.
+package enum FileReserve: Int, Sendable {
+    /// The raw value is the part of the limit in percent from which on a new connection is refused. An HTTP client is told why.
+    case httpClients = 75
+    /// All connections of clients: HTTP, DNS and xDS.
+    case clients = 80
+    /// Connections of other nodes.
+    case nodes = 90
+
+    /// The limit of open files.
+    package static var limit: Int { sysconf(Int32(_SC_OPEN_MAX)) }
+
+    package var isReached: Bool {
+        let next: Int32 = fcntl(STDERR_FILENO, F_DUPFD_CLOEXEC, 0)
+        if next < 0 { return errno == EMFILE }
+        close(next)
+        return Int(next) >= Self.limit / 100 * self.rawValue + Self.limit % 100 * self.rawValue / 100
+    }
+
+    /// Adds the handler that closes new connections at once while the reserve is reached. Call this on the listener's event loop.
+    /// - Parameter warn: gets a text for the log, at most once a minute.
+    package func protect(_ listener: any Channel, warn: @escaping @Sendable (String) -> Void) -> EventLoopFuture<Void> {
+        listener.eventLoop.makeCompletedFuture {
+            try listener.pipeline.syncOperations.addHandler(Doorkeeper(self, warn: warn))
+        }
+    }
+
+    package static var advice: String {
+        "most of the \(self.limit) files that this process may open are in use. Look for a program that leaks connections, "
+            + "or raise the limit (LimitNOFILE, ulimit -n)"
+    }
+}
+
+private final class Doorkeeper: ChannelInboundHandler, ChannelOutboundHandler {
+    typealias InboundIn = any Channel
+    typealias OutboundIn = Never
+
+    private let reserve: FileReserve
+    private let warn: @Sendable (String) -> Void
+    private let warnings: Rarely = Rarely()
+    /// Another event loop closes a refused connection, and may be busy.
+    private var closing: Int = 0
+    private var readIsHeld: Bool = false
+
+    private static let mostClosing: Int = 4
+
+    init(_ reserve: FileReserve, warn: @escaping @Sendable (String) -> Void) {
+        (self.reserve, self.warn) = (reserve, warn)
+    }
+
+    func channelRead(context: ChannelHandlerContext, data: NIOAny) {
+        guard self.reserve.isReached else { return context.fireChannelRead(data) }
+        if self.warnings.isDue() { self.warn("refusing new connections: \(FileReserve.advice)") }
+        self.closing += 1
+        let bound: NIOLoopBound<(Doorkeeper, ChannelHandlerContext)> = NIOLoopBound(
+            (self, context), eventLoop: context.eventLoop)
+        self.unwrapInboundIn(data).close().hop(to: context.eventLoop).whenComplete { _ in
+            let (keeper, context) = bound.value
+            keeper.closing -= 1
+            if exchange(&keeper.readIsHeld, with: false) { keeper.read(context: context) }
+        }
+    }
+
+    func read(context: ChannelHandlerContext) {
+        if self.closing < Self.mostClosing { context.read() } else { self.readIsHeld = true }
+    }
+}
