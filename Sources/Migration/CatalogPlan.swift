@@ -23,6 +23,8 @@ package struct CatalogPlan: Sendable {
         var subject: String
         /// The indexes of the row on both sides. Consul may drop a field; then the same push would follow forever.
         var version: [UInt64]
+
+        var node: ByteKey? { self.body.fields["Node"]?.text.map(ConsulNode.key) }
     }
 
     /// What both catalogs no longer show. It passes from one plan to the next, and a new leader begins without it.

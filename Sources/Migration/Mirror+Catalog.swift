@@ -54,17 +54,23 @@ extension Mirror {
         var rest: Nanoseconds = .zero
         while await pause(rest) {
             let began: Instant = SystemClock.now()
-            do throws(ConsulFailure) {
-                let members: [ByteKey: ConsulMember] = try await self.client.members()
-                if self.state.withLock({ $0.members != members }) {
-                    try await self.client.demandAllRights()
-                    self.state.withLock { ($0.members, $0.version) = (members, $0.version + 1) }
-                }
-                self.note("read Consul's members", nil)
-            } catch {
-                self.note("read Consul's members", error)
-            }
+            _ = await self.readMembers()
             rest = min(max(Nanoseconds(10 * SystemClock.now().since(began).rawValue), .milliseconds(500)), .seconds(2))
+        }
+    }
+
+    private func readMembers() async -> [ByteKey: ConsulMember]? {
+        do throws(ConsulFailure) {
+            let members: [ByteKey: ConsulMember] = try await self.client.members()
+            if self.state.withLock({ $0.members != members }) {
+                try await self.client.demandAllRights()
+                self.state.withLock { ($0.members, $0.version) = (members, $0.version + 1) }
+            }
+            self.note("read Consul's members", nil)
+            return members
+        } catch {
+            self.note("read Consul's members", error)
+            return nil
         }
     }
 
@@ -95,7 +101,14 @@ extension Mirror {
                 self.state.withLock { $0.plan = plan }
                 try await self.write(plan, record)
                 // With an old picture of Consul's catalog, a push would repeat itself.
-                if state.troubles["follow Consul's catalog"] == nil { await self.push(plan.pushes, sent: &sent) }
+                if state.troubles["follow Consul's catalog"] != nil { continue }
+                // A machine may just have gone back. A push would restore what its agent has removed since.
+                let latest: [ByteKey: ConsulMember]? = plan.pushes.isEmpty ? members : await self.readMembers()
+                rest = min(SystemClock.now().since(now), .seconds(2))
+                let current: [[CatalogPlan.Push]] = plan.pushes.filter { pushes in
+                    pushes.first?.node.map { latest?[$0] == members[$0] } ?? true
+                }
+                await self.push(current, sent: &sent)
             } catch {
                 if !(error is Outdated) { self.note("copy Consul's catalog", error) }
                 next = now + .milliseconds(200)
