@@ -1,3 +1,4 @@
+import AccessPolicy
 import DNSCodec
 import Registry
 import Synchronization
@@ -27,6 +28,8 @@ struct PreparedAnswer: Sendable {
     var dependsOnClient = false
     /// True if a token other than the asker's decided what the answer contains. It can expire without a change of the state.
     var dependsOnToken = false
+    /// True if rows were left out that the asker may not see.
+    var hidesRows: Bool = false
 
     /// A rough estimate of the memory used, rather too high.
     var bytes: Int {
@@ -51,7 +54,8 @@ extension DNSRecordData {
 
 /// Caches each prepared answer as long as the catalog that it was made from is unchanged. On a client agent, that is one view.
 /// Changes of nodes, services, checks and documents (such as queries and config entries) count, but writes of keys and
-/// sessions don't. If an answer would exceed the size limit, the cache is emptied, so the limit always holds.
+/// sessions don't. Callers that see the whole catalog share their answers. Each other caller has its own, and a token with other
+/// rights is another `Caller`. If an answer would exceed the size limit, the cache is emptied, so the limit always holds.
 final class AnswerCache: Sendable {
     struct Key: Hashable, Sendable {
         enum Kind: Hashable, Sendable {
@@ -66,6 +70,9 @@ final class AnswerCache: Sendable {
 
         var kind: Kind
         var domain: DNSName
+        fileprivate var owner: ObjectIdentifier?
+
+        init(kind: Kind, domain: DNSName) { (self.kind, self.domain) = (kind, domain) }
 
         var bytes: Int {
             switch self.kind {
@@ -94,8 +101,16 @@ final class AnswerCache: Sendable {
         }
     }
 
+    private struct Entry {
+        let catalog: Catalog
+        let answer: PreparedAnswer
+        let bytes: Int
+        /// A later caller may get the address of one that is gone.
+        weak var owner: Caller?
+    }
+
     private struct State {
-        var entries: [Key: (catalog: Catalog, answer: PreparedAnswer, bytes: Int)] = [:]
+        var entries: [Key: Entry] = [:]
         var bytes = 0
     }
 
@@ -104,10 +119,15 @@ final class AnswerCache: Sendable {
 
     init(limit: ByteCount) { self.limit = limit.rawValue }
 
-    func answer(_ key: Key, in registry: Registry, make: () -> PreparedAnswer) -> PreparedAnswer {
+    func answer(_ key: Key, for caller: Caller, in registry: Registry, make: () -> PreparedAnswer) -> PreparedAnswer {
         if self.limit <= 0 { return make() }
         let catalog = Catalog(registry)
-        if let found = self.state.withLock({ $0.entries[key] }), found.catalog == catalog { return found.answer }
+        let owner: Caller? = caller.seesCatalog ? nil : caller
+        var key: Key = key
+        key.owner = owner.map(ObjectIdentifier.init)
+        if let found = self.state.withLock({ $0.entries[key] }), found.catalog == catalog, found.owner === owner {
+            return found.answer
+        }
         let made = make()
         if made.isSorted || made.dependsOnClient || made.dependsOnToken { return made }
         let bytes = made.bytes + key.bytes
@@ -115,7 +135,8 @@ final class AnswerCache: Sendable {
         if bytes > self.limit / 4 { return made }
         self.state.withLock { state in
             if state.bytes + bytes > self.limit { state = State() }
-            state.bytes += bytes - (state.entries.updateValue((catalog, made, bytes), forKey: key)?.bytes ?? 0)
+            let entry: Entry = Entry(catalog: catalog, answer: made, bytes: bytes, owner: owner)
+            state.bytes += bytes - (state.entries.updateValue(entry, forKey: key)?.bytes ?? 0)
         }
         return made
     }

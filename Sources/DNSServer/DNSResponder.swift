@@ -1,3 +1,4 @@
+import AccessPolicy
 import ClusterAPI
 import DNSCodec
 import Registry
@@ -25,10 +26,10 @@ public struct DNSResponder: Sendable {
     ///   - wallTime: seconds since 1970, used as the serial of the SOA record.
     /// - Returns: the answer. Empty if the packet must not be answered, because it has no header or is itself an answer.
     public func answer(
-        packet: [UInt8], overTCP: Bool, view: ReadView, agent: String = "", client: [UInt8] = [], seed: UInt64,
-        wallTime: UInt32
+        packet: [UInt8], overTCP: Bool, view: ReadView, agent: String = "", client: [UInt8] = [],
+        caller: Caller = .everybody, seed: UInt64, wallTime: UInt32
     ) -> [UInt8] {
-        let asker = DNSAsker(agent: agent, address: client)
+        let asker = DNSAsker(agent: agent, address: client, caller: caller)
         return
             switch self.begin(
                 packet: packet, overTCP: overTCP, view: view, asker: asker, seed: seed, wallTime: wallTime)
@@ -57,7 +58,7 @@ public struct DNSResponder: Sendable {
         if let address = subnet?.address { asker.address = address }
         var work = ResponderWork(
             settings: self.settings, registry: view.registry,
-            cache: asker.caller.seesCatalog ? self.cache : nil,
+            cache: self.cache,
             question: query.questions[0],
             isPlainUDP: !overTCP && query.extension == nil, room: overTCP ? 65_535 : self.datagramLimit(query),
             asker: asker, order: SplitMix64(seed: seed), wallTime: wallTime)

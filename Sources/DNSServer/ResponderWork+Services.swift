@@ -112,8 +112,17 @@ extension ResponderWork {
     }
 
     private func cached(_ kind: AnswerCache.Key.Kind, make: (ResponderWork) -> PreparedAnswer) -> PreparedAnswer {
-        guard let cache = self.cache else { return make(self) }
-        return cache.answer(AnswerCache.Key(kind: kind, domain: self.domain), in: self.registry) { make(self) }
+        let key: AnswerCache.Key = AnswerCache.Key(kind: kind, domain: self.domain)
+        let prepared: PreparedAnswer = self.cache.answer(key, for: self.asker.caller, in: self.registry) {
+            var work: ResponderWork = self
+            let hidden: HiddenRows = HiddenRows()
+            work.asker.hidden = hidden
+            var made: PreparedAnswer = make(work)
+            made.hidesRows = hidden.areSome
+            return made
+        }
+        if prepared.hidesRows { self.asker.hidden?.note() }
+        return prepared
     }
 
     /// - Parameter tag: in lower case. Nil means that there is no filter. `grpc.port` also means the port `grpc`.

@@ -6,7 +6,7 @@ import Units
 struct ResponderWork {
     let settings: DNSSettings
     let registry: Registry
-    let cache: AnswerCache?
+    let cache: AnswerCache
     let question: DNSQuestion
     /// True for UDP without EDNS. Then the answer limit applies.
     let isPlainUDP: Bool
@@ -47,7 +47,7 @@ struct ResponderWork {
     var unaddressed: String?
 
     init(
-        settings: DNSSettings, registry: Registry, cache: AnswerCache?, question: DNSQuestion, isPlainUDP: Bool,
+        settings: DNSSettings, registry: Registry, cache: AnswerCache, question: DNSQuestion, isPlainUDP: Bool,
         room: Int, asker: DNSAsker, order: SplitMix64, wallTime: UInt32
     ) {
         self.settings = settings

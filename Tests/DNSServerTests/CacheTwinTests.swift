@@ -41,6 +41,14 @@ struct CacheTwinTests {
         }
     }
 
+    /// It may not see some of the services and nodes.
+    private func caller(_ random: inout SeededGenerator) -> Caller {
+        let names: [(AccessResource, String)] = [(.service, "web"), (.service, "db"), (.node, "n1"), (.node, "n2")]
+        let denied = names.filter { _ in random.chance(20) }.map { AccessRules.Rule($0, .exactly(ByteKey($1)), .deny) }
+        let policies = AccessRights([.init(AccessSource(name: "p"), AccessRules(denied))], defaultPolicy: .allow)
+        return Caller(.token, rights: policies)
+    }
+
     @Test(arguments: 1...3 as ClosedRange<UInt64>) func randomQuestionsHaveTheSameAnswers(_ seed: UInt64) throws {
         var settings = try DNSSettings(datacenter: "dc1")
         let cached = DNSResponder(settings: settings)
@@ -56,7 +64,14 @@ struct CacheTwinTests {
         }
         var random = SeededGenerator(seed: seed)
         var (asked, repeated, found): (Set<[UInt8]>, Int, Int) = ([], 0, 0)
-        for step in 0..<1000 as Range<UInt64> {
+        var callers = [.everybody, self.caller(&random), self.caller(&random)]
+        for step in 0..<3000 as Range<UInt64> {
+            // The old caller goes first, so that the new one may get its address.
+            if random.chance(10) {
+                callers.remove(at: 1)
+                callers.append(self.caller(&random))
+            }
+            let caller = random.pick(callers)
             if random.chance(5) {
                 try self.change(&catalog, &random)
                 asked = []
@@ -66,7 +81,8 @@ struct CacheTwinTests {
             let packet = try DNSMessage(id: 1, questions: [question]).encoded()
             let answers = try [cached, plain].map {
                 try DNSMessage(
-                    decoding: $0.answer(packet: packet, overTCP: true, view: catalog.view, seed: step, wallTime: 1))
+                    decoding: $0.answer(
+                        packet: packet, overTCP: true, view: catalog.view, caller: caller, seed: step, wallTime: 1))
             }
             try #require(answers[0] == answers[1], "step \(step): \(question.name)")
             if !asked.insert(packet).inserted { repeated += 1 }
