@@ -138,8 +138,12 @@ public final class HTTPAPI: Sendable {
 
     /// Nil if this process answers the route itself.
     func forwarder(for route: Route) -> (any RequestForwarder)? {
-        guard case .elsewhere(let forwarder) = self.answerer else { return nil }
-        return route.answeredBy == .servers || route.answeredBy == .serverOfAgent ? forwarder : nil
+        route.answeredBy == .servers || route.answeredBy == .serverOfAgent ? self.forwarder : nil
+    }
+
+    /// Nil on a server.
+    var forwarder: (any RequestForwarder)? {
+        if case .elsewhere(let forwarder) = self.answerer { forwarder } else { nil }
     }
 
     // MARK: writing

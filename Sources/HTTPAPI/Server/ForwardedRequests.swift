@@ -273,9 +273,7 @@ extension HTTPAPI {
             case "X-Consul-Default-Acl-Policy", "Vary": break
             case ForwardedHeader.body: break
             case ForwardedHeader.parts:
-                guard case .elsewhere(let forwarder) = self.answerer, let status = Int(header.value.prefix(3)) else {
-                    break
-                }
+                guard let forwarder = self.forwarder, let status = Int(header.value.prefix(3)) else { break }
                 (response.status, response.body) = (status, ByteBuffer())
                 let parts: HeldParts = HeldParts(
                     of: String(header.value.dropFirst(4)), at: forwarder, timeout: self.forwardMargin)

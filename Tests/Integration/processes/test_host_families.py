@@ -39,6 +39,7 @@ def test_with_only_ipv6_nodes_need_no_address_in_their_configuration(folder, env
         # The service listens on 127.0.0.1 alone, so only the mesh leads from its instance's address to it.
         mesh.redirect(web, "-ipv6", f"-exclude-outbound-cidr={NETWORK6}ffff/128")
         eventually(lambda: mesh.call(web, f"http://[{second.host}]:{api.workload.port}/").text, "api".__eq__)
+        (cluster.folder / "resolv.conf").write_text("nameserver 127.0.0.1\n")
         with first.inside():
             ip("route add 240.0.0.0/4 dev lo src 127.0.0.1")
         eventually(lambda: mesh.call(web, "http://api.virtual.consul/").text, "api".__eq__)

@@ -57,8 +57,10 @@ def test_nginx_and_a_client_that_offers_tls_get_through(mesh, folder):
     web, port = mesh.service("web", upstreams=["api"]), free_port()
     web.reaches("api")
     assert web.call("api", headers={"Connection": "Upgrade", "Upgrade": "TLS/1.2"}).text == "api"
-    paths = "".join(f"{kind}_temp_path {folder}/{kind};" for kind in "client_body proxy fastcgi uwsgi scgi".split())
-    server = f"server {{ listen 127.0.0.1:{port}; location / {{ proxy_pass http://127.0.0.1:{web.upstreams['api']}; }} }}"
+    kinds = ("client_body", "proxy", "fastcgi", "uwsgi", "scgi")
+    paths = "".join(f"{kind}_temp_path {folder}/{kind};" for kind in kinds)
+    location = f"location / {{ proxy_pass http://127.0.0.1:{web.upstreams['api']}; }}"
+    server = f"server {{ listen 127.0.0.1:{port}; {location} }}"
     (folder / "nginx.conf").write_text(
         f"daemon off; master_process off; pid {folder}/pid; events {{}} http {{ access_log off; {paths} {server} }}"
     )
