@@ -258,6 +258,7 @@ extension AccessRow {
         .open("GET /v1/internal/migration/phase"),
         .open("PUT /v1/internal/migration/copy", answer: "403 "),
         .open("PUT /v1/internal/migration/status", answer: "403 "),
+        .open("PUT /v1/internal/migration/active", answer: "403 "),
         .open("PUT /v1/internal/migration/writes", answer: "403 "),
     ]
 }

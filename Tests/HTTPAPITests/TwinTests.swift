@@ -31,8 +31,8 @@ import Units
         let usual = await TwinFixture(isFast: false, audit: trails[1]) { $0.kvMaximumValue = ByteCount(64) }
         let before = fast.fixture.cluster.proposals.count
         var requests = TwinRequests(seed: seed)
-        for step in 0..<300 {
-            await self.change([fast, usual], isStarting: step == 280, &requests.random)
+        for step in 0..<360 {
+            await self.change([fast, usual], isStarting: step == 340, &requests.random)
             let index = fast.fixture.cluster.committed.appliedIndex.rawValue
             let text = (0...requests.random.below(4)).map { _ in requests.request(at: index) }.joined()
             let answers = (fast: try await self.ask(fast, text), usual: try await self.ask(usual, text))
