@@ -35,7 +35,7 @@ final class AgentProxies: Sendable {
         let xds = Xds(
             cluster: cluster, agent: agent, credentials: credentials,
             store: ProxyDisk(directory: "\(configuration.dataDirectory)/proxies"), domain: configuration.domain,
-            fallback: fallback,
+            fallback: fallback, hasIPv6: configuration.taggedAddresses["lan_ipv6"] != nil,
             authorizer: { token, service, client throws(XdsError) in
                 // A token that may register a service may also act as its proxy.
                 var known: Caller?

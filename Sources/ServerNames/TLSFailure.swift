@@ -62,7 +62,7 @@ package enum TLSFailure {
 
     /// The text after the colon in `NIOSSLExtraError.kind: what happened`.
     private static func text(ofExtra error: NIOSSLExtraError) -> String {
-        let text = error.description
+        let text = error.description.replacing("<none>", with: "the IP address")
         guard let colon = text.firstIndex(of: ":") else { return self.unknown }
         return "tls: \(text[text.index(after: colon)...].drop { $0 == " " })"
     }

@@ -20,7 +20,7 @@ public struct ProxySnapshot: Sendable, Equatable {
     var hiddenClusters: Set<String> = []
     /// The marks of its `ConnectionGate`s, by service.
     package var gateMarks: [String: String] = [:]
-    /// True if the address of the proxy's node is one of IPv6.
+    /// True if the proxy's node advertises an IPv6 address.
     package var isOnIPv6: Bool = false
     /// What the proxy was told to do and does not do.
     public var problems: [Problem] = []

@@ -74,7 +74,12 @@ private struct RotatedFile: Sendable {
     /// If a new file can't be opened, the old one is used further.
     mutating func openAgain() {
         let next: Int32 = Self.open(self.folder + self.name)
-        if next < 0 { return }
+        if next < 0 {
+            let text: String =
+                "log_file \(self.folder + self.name) can't be opened again: \(String(cString: strerror(errno)))\n"
+            _ = AgentLog.write(Array(text.utf8), to: STDERR_FILENO)
+            return
+        }
         close(self.file)
         (self.file, self.size) = (next, Self.size(of: next))
     }

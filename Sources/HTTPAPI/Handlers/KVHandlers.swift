@@ -241,11 +241,9 @@ enum KVHandlers {
 }
 
 extension Answer {
-    /// Takes the other value in place of a missing one. A blocking query waits for both.
+    /// Takes the other value in place of a missing one. A blocking query then waits for both.
     fileprivate func or(_ other: Answer?, if isMissing: (Value) -> Bool) -> Answer {
-        guard let other else { return self }
-        return Answer(
-            value: isMissing(self.value) ? other.value : self.value, index: max(self.index, other.index),
-            watch: self.watch + other.watch)
+        guard let other, isMissing(self.value) else { return self }
+        return Answer(value: other.value, index: max(self.index, other.index), watch: self.watch + other.watch)
     }
 }

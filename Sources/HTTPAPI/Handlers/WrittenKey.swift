@@ -14,9 +14,8 @@ struct WrittenKey {
         let written: ByteKey = ByteKey(Array(request.rest))
         let isTree: Bool = request.method == .delete && request.query.has("recurse")
         func isPermitted(_ key: ByteKey) -> Bool { request.caller.permits(.init(.write, .key, .named(key))) }
-        // `a//` and `a/..` must not delete more than they name.
         guard let clean = request.cleanKey, !clean.isEmpty, isPermitted(clean),
-            !isTree || request.rest.drop(while: { $0 == UInt8(ascii: "/") }).elementsEqual(clean.bytes),
+            !isTree || Self.namesSameTree(Array(request.rest), Array(clean.bytes)),
             !request.rest.contains("://".utf8)
         else {
             self.name = written
@@ -27,6 +26,12 @@ struct WrittenKey {
             isTree ? !$0.kvEntries(prefix: written).value.isEmpty : $0.modifyIndex(ofKey: written) != nil
         }
         (self.name, self.afterRemoval) = exists && isPermitted(written) ? (written, clean) : (clean, nil)
+    }
+
+    /// `a//` and `a/..` must not delete more than they name. The first is often `a/$NAME/` without a name.
+    private static func namesSameTree(_ written: [UInt8], _ clean: [UInt8]) -> Bool {
+        let slash: UInt8 = UInt8(ascii: "/")
+        return written.suffix(2) != [slash, slash] && written.split(separator: slash) == clean.split(separator: slash)
     }
 
     /// Locks `name` only while it exists. Otherwise two sessions could hold the lock, one under each name.

@@ -14,6 +14,7 @@ final class HTTP2Session: ChannelInboundHandler {
     private var context: ChannelHandlerContext?
     /// Those that are open, or whose request is not finished.
     private let streams: AcceptedConnections = AcceptedConnections()
+    private let backlog: HTTP2Exchange.Backlog = HTTP2Exchange.Backlog()
     private var open: Int = 0
     private var idleSince: NIODeadline = .now()
     private var isParting: Bool = false
@@ -30,7 +31,7 @@ final class HTTP2Session: ChannelInboundHandler {
 
     func serve(_ stream: any Channel) throws {
         let api: HTTPAPI = self.pipeline.api
-        let exchange: HTTP2Exchange = HTTP2Exchange()
+        let exchange: HTTP2Exchange = HTTP2Exchange(self.backlog)
         let connection: HTTPConnection = HTTPConnection(api: api, sweep: self.pipeline.sweeps.sweep(of: self.loop))
         (connection.client, connection.exchange) = (self.client, exchange)
         connection.refusal = self.refusal ?? api.clients.admit(stream: stream, atLeast: self.limits.streams)

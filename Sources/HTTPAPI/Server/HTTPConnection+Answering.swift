@@ -47,7 +47,8 @@ extension HTTPConnection {
     private func begin(_ head: HTTPRequestHead, _ context: ChannelHandlerContext) {
         self.isAnswering = true
         if self.api.logger.logLevel <= .debug {
-            self.note = RequestLogEntry(head, from: context.remoteAddress, routes: self.api.routes)
+            // On a stream of HTTP/2, `context.remoteAddress` ends the process.
+            self.note = RequestLogEntry(head, from: context.channel.remoteAddress, routes: self.api.routes)
         }
     }
 

@@ -25,7 +25,7 @@ final class HeldAnswers: Sendable {
     private static let partSize: Int = 1 << 20
     private static let mostAnswers: Int = 64
     /// The first answer is held whatever its size is.
-    private static let mostBytes: Int = 1 << 30
+    private static let mostBytes: Int = 512 << 20
     /// An agent gives its client a minute to read. An agent of an older version never asks.
     private static let (firstPatience, patience): (Duration, Duration) = (.seconds(10), .seconds(80))
 

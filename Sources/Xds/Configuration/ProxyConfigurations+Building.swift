@@ -96,7 +96,7 @@ extension ProxyConfigurations {
         var facts = MeshFacts(
             trustDomain: trustDomain, datacenter: self.cluster.identity.datacenter, fallback: self.fallback)
         facts.tokenKeys = self.tokenKeys
-        facts.isOnIPv6 = self.cluster.identity.advertiseAddress.contains(":")
+        facts.isOnIPv6 = self.isOnIPv6
         for cluster in proxy.clusters.keys {
             guard let reach = self.reach(of: cluster, for: proxy) else { continue }
             facts.serverNames[cluster] = reach.serverName

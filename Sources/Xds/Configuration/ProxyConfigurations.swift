@@ -58,6 +58,7 @@ actor ProxyConfigurations {
     var gates: [String: [String: ConnectionGate]] = [:]
     /// Changes whenever a gate is forgotten.
     var gateOrigin: UInt64 = .random(in: 0...UInt64.max)
+    let isOnIPv6: Bool
     /// The ids of those whose tokens may not see the whole catalog.
     var limited: Set<String> = []
     /// By cluster.
@@ -182,8 +183,9 @@ actor ProxyConfigurations {
         cluster: any ClusterAccess, agent: any LocalAgentAccess, credentials: any MeshCredentials,
         store: any ProxyStore, domain: String, fallback: Intention.Action, authorizer: @escaping ProxyAuthorizer,
         writable: @escaping WritableServices, loadKeys: @escaping TokenKeyLoader,
-        isSettled: @escaping @Sendable () async -> Bool, logger: Logger
+        isSettled: @escaping @Sendable () async -> Bool, hasIPv6: Bool, logger: Logger
     ) {
+        self.isOnIPv6 = hasIPv6 || cluster.identity.advertiseAddress.contains(":")
         self.cluster = cluster
         self.agent = agent
         self.credentials = credentials

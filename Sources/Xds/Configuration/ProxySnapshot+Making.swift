@@ -10,7 +10,7 @@ public struct MeshFacts: Sendable, Equatable {
     public var datacenter: String
     /// Applies if no intention matches the source.
     public var fallback: Intention.Action
-    /// True if the address of this node is one of IPv6.
+    /// True if this node advertises an IPv6 address.
     public var isOnIPv6: Bool = false
     /// The services that `*` means in a gateway's config entry.
     public var services: [String] = []

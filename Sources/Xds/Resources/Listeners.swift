@@ -220,9 +220,12 @@ extension ProxySnapshot {
         // nginx passes requests on with HTTP/1.0. Apache's HttpClient offers TLS with each plain GET, and Envoy would answer 403.
         manager.httpProtocolOptions.acceptHTTP10 = true
         manager.httpProtocolOptions.defaultHostForHTTP10 = "localhost"
-        var offer: EnvoyStringMatcher = EnvoyStringMatcher()
-        (offer.prefix, offer.ignoreCase) = ("TLS/", true)
-        manager.httpProtocolOptions.ignoreHTTP11Upgrade = [offer]
+        // An offer may also name the protocol inside TLS (RFC 2817 §3.2).
+        manager.httpProtocolOptions.ignoreHTTP11Upgrade = ["TLS/", "HTTP/1."].map { name in
+            var offer: EnvoyStringMatcher = EnvoyStringMatcher()
+            (offer.prefix, offer.ignoreCase) = (name, true)
+            return offer
+        }
         manager.accessLog = try self.accessLog
         if let tracing = try self.listenerTracing { manager.tracing = tracing }
         configure(&manager)

@@ -52,12 +52,14 @@ public final class Xds: Sendable {
     ///   - fallback: applies between services if no intention matches.
     ///   - streamsMax: the maximum number of proxies. Further ones are refused.
     ///   - writable: for the tokens with which terminating gateways were registered.
+    ///   - hasIPv6: true if the node advertises an IPv6 address beside its usual one.
     ///   - tally: counts the calls that the proxies report.
     ///   - loadKeys: for the issuers of tokens.
     ///   - isSettled: returns after a start whether the catalog has everything that is registered here.
     public init(
         cluster: any ClusterAccess, agent: any LocalAgentAccess, credentials: any MeshCredentials,
         store: any ProxyStore, domain: String = "consul", fallback: Intention.Action = .deny, streamsMax: Int = 16_384,
+        hasIPv6: Bool = false,
         authorizer: @escaping ProxyAuthorizer = { _, _, _ throws(XdsError) in .everybody },
         writable: @escaping WritableServices = { _, _ throws(XdsError) in [] },
         loadKeys: @escaping TokenKeyLoader = { _ in throw XdsError.badRequest("there is no way to load keys") },
@@ -65,7 +67,8 @@ public final class Xds: Sendable {
     ) {
         self.configurations = ProxyConfigurations(
             cluster: cluster, agent: agent, credentials: credentials, store: store, domain: domain, fallback: fallback,
-            authorizer: authorizer, writable: writable, loadKeys: loadKeys, isSettled: isSettled, logger: logger)
+            authorizer: authorizer, writable: writable, loadKeys: loadKeys, isSettled: isSettled, hasIPv6: hasIPv6,
+            logger: logger)
         self.service = AdsService(self.configurations, streamsMax: streamsMax, logger: logger)
         var settings = GRPCServer.Settings()
         // A proxy that reconnects may arrive before its old connection is known to be dead.

@@ -298,7 +298,8 @@ struct KVImport: AsyncParsableCommand {
                 throw CommandFailure("Error base 64 decoding value for key \(key)")
             }
             _ = try await client.demand(
-                .PUT, KVPath.of(key), query: [("flags", "\(item.flags ?? 0)"), ("exact", nil)], body: value,
+                .PUT, KVPath.of(self.prefix.isEmpty ? "/" + key : key),
+                query: [("flags", "\(item.flags ?? 0)"), ("exact", nil)], body: value,
                 failing: "Error! Failed writing data for key \(key)")
             Output.line("Imported: \(key)")
         }

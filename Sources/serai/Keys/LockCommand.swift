@@ -58,7 +58,7 @@ struct LockCommand: AsyncParsableCommand {
         guard self.retries >= 0 else { throw CommandFailure("Number for '-monitor-retry' must be >= 0") }
         let patience = try self.patience()
         let client = try self.api.client()
-        let prefix = self.arguments[0].split(separator: "/").joined(separator: "/")
+        let prefix = Self.cleaned(self.arguments[0])
         self.tell(
             self.limit == 1
                 ? "Setting up lock at path: \(Self.key(prefix, ".lock"))"
@@ -86,6 +86,15 @@ struct LockCommand: AsyncParsableCommand {
         }
         renewal.cancel()
         await session.destroy()
+    }
+
+    /// The API shows the keys under their clean names.
+    private static func cleaned(_ prefix: String) -> String {
+        var parts: [Substring] = []
+        for part in prefix.split(separator: "/") where part != "." {
+            if part == ".." { _ = parts.popLast() } else { parts.append(part) }
+        }
+        return parts.joined(separator: "/")
     }
 
     private static func key(_ prefix: String, _ name: String) -> String { prefix.isEmpty ? name : prefix + "/" + name }

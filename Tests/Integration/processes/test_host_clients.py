@@ -12,6 +12,7 @@ import socket
 
 import h2.connection
 import h2.events
+import h2.settings
 import pytest
 from harness import PRODUCTION, eventually, run, tls_context
 
@@ -21,7 +22,7 @@ RULES = 'key_prefix "shop/" { policy = "write" }'
 
 @pytest.fixture(scope="module")
 def node_config():
-    return {"ports": {"http": 8500}}
+    return {"ports": {"http": 8500}, "log_level": "debug"}
 
 
 @pytest.fixture(scope="module")
@@ -89,12 +90,12 @@ def test_one_connection_carries_many_blocking_queries_and_a_cancelled_one_is_fre
     with contextlib.closing(Frames(node, shop)) as frames:
         streams = [frames.send(f"/v1/kv/shop/many?raw&index={index}") for _ in range(500)]
         eventually(lambda: waiting(cluster.servers[0]), (500).__eq__)
-        for stream in streams[:50]:
+        for stream in streams[:300]:
             frames.state.reset_stream(stream)
         assert frames.answer(frames.send("/v1/kv/other"))[0] == 403
-        eventually(lambda: waiting(cluster.servers[0]), (450).__eq__)
+        eventually(lambda: waiting(cluster.servers[0]), (200).__eq__)
         assert frames.answer(frames.send("/v1/kv/shop/many", "PUT", b"new")) == (200, b"true")
-        assert {frames.answer(stream) for stream in streams[50:]} == {(200, b"new")}
+        assert {frames.answer(stream) for stream in streams[300:]} == {(200, b"new")}
         frames.send(f"/v1/kv/shop/many?index={node.ask('/v1/kv/shop/many').index}")
         eventually(lambda: waiting(cluster.servers[0]), (1).__eq__)
     eventually(lambda: waiting(cluster.servers[0]), (0).__eq__)
@@ -179,8 +180,18 @@ def test_a_write_changes_the_key_that_a_read_finds(node, shop):
     delete("shop/w//?recurse")
     delete("shop/w//?recurse")
     assert stored() == ["shop/w/a"]
-    delete("/shop/w/?recurse")
+    delete("/shop//w/?recurse")
     assert stored() == []
+
+
+def test_a_lock_and_an_import_take_odd_names(cluster):
+    agent = cluster.agent()
+    for flags in (["./odd/a"], ["-n=2", "odd/x/../b"]):
+        assert agent.serai("lock", *flags, "echo got").stdout == "got\n"
+    rows = [{"key": "/odd/k", "flags": 0, "value": "MQ=="}, {"key": "odd/k", "flags": 0, "value": "Mg=="}]
+    agent.serai("kv", "import", json.dumps(rows))
+    assert [agent.serai("kv", "get", key).stdout for key in ("//odd/k", "odd/k")] == ["1\n", "2\n"]
+    agent.serai("kv", "delete", "//odd/k")
 
 
 def test_a_client_agent_gives_large_answers_in_bounded_memory(cluster, shop, folder):
@@ -201,3 +212,20 @@ def test_a_client_agent_gives_large_answers_in_bounded_memory(cluster, shop, fol
     (folder / "backup").write_bytes(agent.ask("/v1/snapshot").body)
     assert (folder / "backup").stat().st_size > 30 << 20 and agent.serai("snapshot", "inspect", folder / "backup")
     server.delete("/v1/kv/shop/tree/?recurse")
+
+
+def test_a_connection_holds_a_bounded_amount_of_unread_answers(cluster, shop):
+    server, path = cluster.servers[0], "/v1/kv/shop/unread/?recurse"
+    for number in range(20):
+        server.put(f"/v1/kv/shop/unread/{number}", "x" * 500_000)
+    with contextlib.closing(Frames(server, shop)) as frames:
+        # Heads arrive without a window, and bodies don't.
+        frames.state.update_settings({h2.settings.SettingCodes.INITIAL_WINDOW_SIZE: 0})
+        streams = [frames.send(path) for _ in range(14)]
+        frames.settle(lambda: all(stream in frames.answers for stream in streams))
+        assert sorted(frames.answers[stream][0][b":status"] for stream in streams) == [b"200"] * 10 + [b"429"] * 4
+        for stream in streams:
+            frames.state.reset_stream(stream)
+        last = frames.send(path)
+        frames.settle(lambda: last in frames.answers)
+        assert frames.answers[last][0][b":status"] == b"200"

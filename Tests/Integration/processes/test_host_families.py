@@ -60,3 +60,5 @@ def test_with_both_families_each_port_and_each_name_answers_in_both(folder, envo
         left = service(mesh, "left", four, upstreams=["right"])
         right = service(mesh, "right", six, upstreams=["left"])
         assert (left.reaches("right").text, right.reaches("left").text) == ("right", "left")
+        for host in four.dig("left.connect.consul", "A") + four.dig("left.connect.consul", "AAAA"):
+            socket.create_connection((host, four.get("/v1/agent/service/left-sidecar-proxy")["Port"]), 5).close()

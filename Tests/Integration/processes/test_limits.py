@@ -18,7 +18,8 @@ from harness.web import Connection
 Node.keeps_connections = False
 
 ROOT = pathlib.Path(__file__).resolve().parents[3]
-LINES = [line for line in (ROOT / "docs/reference/limits.md").read_text().splitlines() if line.startswith("| ")]
+TABLE = (ROOT / "docs/reference/limits.md").read_text().partition("\n## ")[0]
+LINES = [line for line in TABLE.splitlines() if line.startswith("| ")]
 #: The refusal of each row, by the row's name.
 ROWS = {cells[0]: cells[2] for cells in (line[2:-2].split(" | ") for line in LINES[2:])}
 #: What a node may use for one trial. Processor time does not depend on the load of the machine.

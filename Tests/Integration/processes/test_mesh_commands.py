@@ -9,6 +9,11 @@ import pytest
 from harness import SERAI, eventually, free_port, request, run, stays, tls_context
 
 
+@pytest.fixture(scope="module")
+def node_config():
+    return {"check_deregister_interval_min": "5s"}
+
+
 def status(cluster, service):
     return [check["Status"] for check in cluster.any_server().get(f"/v1/health/checks/{service}")]
 

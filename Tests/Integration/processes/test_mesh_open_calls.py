@@ -56,7 +56,8 @@ def test_nginx_and_a_client_that_offers_tls_get_through(mesh, folder):
     mesh.service("api", mesh.cluster.agent(2))
     web, port = mesh.service("web", upstreams=["api"]), free_port()
     web.reaches("api")
-    assert web.call("api", headers={"Connection": "Upgrade", "Upgrade": "TLS/1.2"}).text == "api"
+    for offer in ("TLS/1.2", "TLS/1.0, HTTP/1.1"):
+        assert web.call("api", headers={"Connection": "Upgrade", "Upgrade": offer}).text == "api"
     kinds = ("client_body", "proxy", "fastcgi", "uwsgi", "scgi")
     paths = "".join(f"{kind}_temp_path {folder}/{kind};" for kind in kinds)
     location = f"location / {{ proxy_pass http://127.0.0.1:{web.upstreams['api']}; }}"
