@@ -395,6 +395,7 @@ def _(server, _):
 @trial("HTTP connections")
 def _(_, cluster):
     agent = cluster.agent()
+    cluster.expect("has reached limits.http_max_conns_per_client")
     with contextlib.ExitStack() as held:
         connections = (held.enter_context(Connection(agent.url, agent.tls)) for _ in range(41))
         answers = [connection.ask("/v1/agent/version") for connection in connections]
