@@ -144,7 +144,7 @@ simulate: needs-build
 lint:
 	@.ci/need python3 python3-venv node-typescript
 	scripts/lint
-	tsc --noEmit --allowJs --checkJs --target es2022 --module es2022 --lib es2022,dom,dom.iterable Sources/WebUI/files/main.js
+	tsc --noEmit --allowJs --checkJs --target es2022 --module es2022 --lib es2022,dom,dom.iterable Sources/FrontEnds/WebUI/files/main.js
 	scripts/lint-scripts
 	find Package.swift Sources Tests Benchmarks -name '*.swift' -not -path '*/Generated/*' -print0 \
 	    | xargs -0 $(SWIFT) format lint --strict --configuration .swift-format

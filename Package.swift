@@ -1,11 +1,13 @@
 // swift-tools-version: 6.2
 import PackageDescription
 
-// Each module is a target with a folder of its own. It imports only modules that stand above it in the list.
+// Each module is a target with a folder of its own, in the folder of its topic. Its tests have the same path in Tests.
+// It imports only modules that stand above it in the list.
 // SERAI_MODULES=Raft,Registry makes the build short: it keeps these modules, their tests, and what both import.
 
 struct Module {
-    var name: String
+    /// The topic and the name, such as `State/Raft`.
+    var path: String
     var imports: [String] = []
     var products: [Target.Dependency] = []
     var tested = true
@@ -19,6 +21,9 @@ struct Module {
     /// False for a module that waits for others more than it computes. A release build then takes a quarter of the time.
     var optimized = true
     var kind: Kind = .library
+
+    var name: String { self.path.split(separator: "/").suffix(1).joined() }
+    var folder: String { self.path.hasPrefix("Benchmarks/") ? self.path : "Sources/\(self.path)" }
 
     enum Kind {
         case library, executable, c
@@ -44,135 +49,142 @@ let deque = product("DequeModule", "swift-collections")
 
 let modules: [Module] = [
     // pure: no I/O, no clock, no random number
-    Module(name: "Units"),
-    Module(name: "JSON", imports: ["Units"]),
-    Module(name: "APIModel", imports: ["Units", "JSON"]),
-    Module(name: "PersistentMap", imports: ["Units"], testsCompute: true),
-    Module(name: "TextFiles"),
-    Module(name: "MessagePack"),
-    Module(name: "ConsulRecords", imports: ["JSON", "MessagePack"], tested: false),
-    Module(name: "Pattern"),
-    Module(name: "Filter", imports: ["Pattern"]),
-    Module(name: "HCL", imports: ["JSON"], optimized: false),
-    Module(name: "Protocol", imports: ["Units"], products: [protobuf], tested: false, skipsAccessChecks: true),
-    Module(name: "EnvoyProtocol", products: [protobuf], tested: false, optimized: false),
-    Module(name: "DNSCodec", imports: ["Units"]),
-    Module(name: "Raft", imports: ["Units"], products: [deque], testsCompute: true),
-    Module(name: "Registry", imports: ["Units", "JSON", "APIModel", "PersistentMap", "Protocol"]),
-    Module(name: "CatalogFilters", imports: ["Units", "JSON", "APIModel", "Filter", "Registry"], tested: false),
+    Module(path: "Base/Units"),
+    Module(path: "Base/JSON", imports: ["Units"]),
+    Module(path: "State/APIModel", imports: ["Units", "JSON"]),
+    Module(path: "Base/PersistentMap", imports: ["Units"], testsCompute: true),
+    Module(path: "Base/TextFiles"),
+    Module(path: "Base/MessagePack"),
+    Module(path: "Migration/ConsulRecords", imports: ["JSON", "MessagePack"], tested: false),
+    Module(path: "Base/Pattern"),
+    Module(path: "Base/Filter", imports: ["Pattern"]),
+    Module(path: "Base/HCL", imports: ["JSON"], optimized: false),
+    Module(path: "Base/Protocol", imports: ["Units"], products: [protobuf], tested: false, skipsAccessChecks: true),
+    Module(path: "Mesh/EnvoyProtocol", products: [protobuf], tested: false, optimized: false),
+    Module(path: "Network/DNSCodec", imports: ["Units"]),
+    Module(path: "State/Raft", imports: ["Units"], products: [deque], testsCompute: true),
+    Module(path: "State/Registry", imports: ["Units", "JSON", "APIModel", "PersistentMap", "Protocol"]),
+    Module(path: "State/CatalogFilters", imports: ["Units", "JSON", "APIModel", "Filter", "Registry"], tested: false),
     Module(
-        name: "MeshPolicy", imports: ["Units", "JSON", "Pattern", "Filter", "HCL", "Registry", "CatalogFilters"],
+        path: "Mesh/MeshPolicy", imports: ["Units", "JSON", "Pattern", "Filter", "HCL", "Registry", "CatalogFilters"],
         testImports: ["Protocol"]),
     Module(
-        name: "PreparedQueries", imports: ["Units", "Pattern", "Registry", "MeshPolicy"], testImports: ["Protocol"]),
+        path: "State/PreparedQueries", imports: ["Units", "Pattern", "Registry", "MeshPolicy"],
+        testImports: ["Protocol"]),
     Module(
-        name: "AccessPolicy",
+        path: "Access/AccessPolicy",
         imports: ["Units", "JSON", "Filter", "HCL", "Protocol", "Registry", "PreparedQueries", "MeshPolicy"]),
     Module(
-        name: "Replica", imports: ["Units", "PersistentMap", "Protocol", "Raft", "Registry"],
+        path: "State/Replica", imports: ["Units", "PersistentMap", "Protocol", "Raft", "Registry"],
         products: [deque, protobuf], testsCompute: true),
     Module(
-        name: "Diagnosis",
+        path: "Operations/Diagnosis",
         imports: ["Units", "JSON", "APIModel", "Filter", "Registry", "CatalogFilters", "MeshPolicy", "AccessPolicy"],
         testImports: ["Protocol", "HCL"], optimized: false),
     // I/O
-    Module(name: "Processes", imports: ["Units"], optimized: false),
-    Module(name: "Threads", imports: ["Units"], products: [nioCore], testProducts: [nioPosix]),
-    Module(name: "Allocator", tested: false, kind: .c),
-    Module(name: "CDescriptors", tested: false, kind: .c),
-    Module(name: "CFaultVFS", tested: false, kind: .c),
-    Module(name: "CZlib", tested: false, kind: .system(package: "zlib1g-dev")),
-    Module(name: "Gzip", imports: ["CZlib"], products: [nioCore], tested: false),
-    Module(name: "CSQLite", tested: false, kind: .system(package: "libsqlite3-dev")),
-    Module(name: "COpenSSL", tested: false, kind: .system(package: "libssl-dev")),
-    Module(name: "Cryptography", imports: ["COpenSSL", "Units"]),
+    Module(path: "System/Processes", imports: ["Units"], optimized: false),
+    Module(path: "System/Threads", imports: ["Units"], products: [nioCore], testProducts: [nioPosix]),
+    Module(path: "System/Allocator", tested: false, kind: .c),
+    Module(path: "System/CDescriptors", tested: false, kind: .c),
+    Module(path: "Testing/CFaultVFS", tested: false, kind: .c),
+    Module(path: "System/CZlib", tested: false, kind: .system(package: "zlib1g-dev")),
+    Module(path: "System/Gzip", imports: ["CZlib"], products: [nioCore], tested: false),
+    Module(path: "System/CSQLite", tested: false, kind: .system(package: "libsqlite3-dev")),
+    Module(path: "System/COpenSSL", tested: false, kind: .system(package: "libssl-dev")),
+    Module(path: "System/Cryptography", imports: ["COpenSSL", "Units"]),
     Module(
-        name: "Storage", imports: ["CSQLite", "Cryptography", "Units", "JSON", "Protocol", "Raft", "Registry"],
+        path: "State/Storage", imports: ["CSQLite", "Cryptography", "Units", "JSON", "Protocol", "Raft", "Registry"],
         testImports: ["FaultDisk"], testsCompute: true),
-    Module(name: "FaultDisk", imports: ["Storage", "CFaultVFS"], tested: false),
+    Module(path: "Testing/FaultDisk", imports: ["Storage", "CFaultVFS"], tested: false),
     Module(
-        name: "Certificates", imports: ["Cryptography", "Units", "TextFiles", "Protocol"], testImports: ["Processes"],
+        path: "Cluster/Certificates", imports: ["Cryptography", "Units", "TextFiles", "Protocol"],
+        testImports: ["Processes"],
         optimized: false),
     Module(
-        name: "Transport", imports: ["Units", "Protocol", "Raft", "Threads", "Certificates"],
+        path: "Cluster/Transport", imports: ["Units", "Protocol", "Raft", "Threads", "Certificates"],
         products: [nioCore, nioPosix, nioSSL, nioTLS, logging]),
-    Module(name: "ServerNames", imports: ["Units"], products: [nioCore, nioSSL]),
-    Module(name: "WebClient", imports: ["Units", "ServerNames"], products: [nioCore, nioPosix, nioSSL, nioTLS]),
+    Module(path: "Network/ServerNames", imports: ["Units"], products: [nioCore, nioSSL]),
     Module(
-        name: "APIClient", imports: ["Units", "WebClient"], products: [nioCore, nioPosix, nioSSL], optimized: false),
+        path: "Network/WebClient", imports: ["Units", "ServerNames"], products: [nioCore, nioPosix, nioSSL, nioTLS]),
     Module(
-        name: "GRPC", imports: ["Units", "Threads", "ServerNames"],
+        path: "Network/APIClient", imports: ["Units", "WebClient"], products: [nioCore, nioPosix, nioSSL],
+        optimized: false),
+    Module(
+        path: "Network/GRPC", imports: ["Units", "Threads", "ServerNames"],
         products: [nioCore, nioPosix, nioHTTP2, hpack, nioSSL, nioTLS, logging]),
     Module(
-        name: "HealthChecks", imports: ["Units", "Protocol", "Processes", "ServerNames", "WebClient", "GRPC"],
+        path: "Program/HealthChecks", imports: ["Units", "Protocol", "Processes", "ServerNames", "WebClient", "GRPC"],
         products: [nioCore, nioPosix, nioSSL, nioHTTP2, nioTLS, protobuf, logging],
         testImports: ["Cryptography"], testProducts: [nioHTTP1], optimized: false),
     Module(
-        name: "IdentityProviders",
+        path: "Access/IdentityProviders",
         imports: ["Cryptography", "Units", "JSON", "AccessPolicy", "Certificates", "Transport", "WebClient", "Gzip"],
         products: [nioCore, nioPosix, nioSSL, logging],
         testImports: ["Processes"]),
     Module(
-        name: "AWS", imports: ["Units", "TextFiles", "JSON", "Cryptography", "Transport", "WebClient"],
+        path: "Network/AWS", imports: ["Units", "TextFiles", "JSON", "Cryptography", "Transport", "WebClient"],
         products: [nioCore, nioPosix, nioSSL], tested: false, optimized: false),
     Module(
-        name: "ServerDiscovery", imports: ["Units", "TextFiles", "JSON", "Processes", "Transport", "WebClient", "AWS"],
+        path: "Cluster/ServerDiscovery",
+        imports: ["Units", "TextFiles", "JSON", "Processes", "Transport", "WebClient", "AWS"],
         products: [nioCore, logging], optimized: false),
     Module(
-        name: "ConsulGossip", imports: ["Units", "MessagePack", "Cryptography"],
+        path: "Migration/ConsulGossip", imports: ["Units", "MessagePack", "Cryptography"],
         products: [nioCore, nioPosix, logging],
         optimized: false),
     // interface
     Module(
-        name: "ClusterAPI", imports: ["Cryptography", "Units", "Protocol", "Registry", "AccessPolicy", "Certificates"]),
+        path: "Cluster/ClusterAPI",
+        imports: ["Cryptography", "Units", "Protocol", "Registry", "AccessPolicy", "Certificates"]),
     // features
-    Module(name: "Audit", imports: ["Cryptography", "Units", "JSON", "Threads", "ClusterAPI"], products: [logging]),
     Module(
-        name: "Admission", imports: ["Units", "JSON", "Protocol", "Registry", "Certificates", "ClusterAPI"],
+        path: "Access/Audit", imports: ["Cryptography", "Units", "JSON", "Threads", "ClusterAPI"], products: [logging]),
+    Module(
+        path: "Cluster/Admission", imports: ["Units", "JSON", "Protocol", "Registry", "Certificates", "ClusterAPI"],
         products: [logging], optimized: false),
     Module(
-        name: "Journal",
+        path: "Operations/Journal",
         imports: [
             "Units", "Registry", "PreparedQueries", "MeshPolicy", "AccessPolicy", "Threads", "Storage", "Certificates",
             "ClusterAPI", "Admission",
         ],
         products: [logging], testImports: ["Protocol"]),
     Module(
-        name: "Authentication",
+        path: "Access/Authentication",
         imports: ["Cryptography", "Units", "Protocol", "Registry", "PreparedQueries", "AccessPolicy", "ClusterAPI"]),
     Module(
-        name: "MeshCA",
+        path: "Mesh/MeshCA",
         imports: [
             "Units", "JSON", "Protocol", "Registry", "MeshPolicy", "AccessPolicy", "Threads", "Certificates",
             "ClusterAPI",
         ],
         products: [logging]),
     Module(
-        name: "VaultCA",
+        path: "Mesh/VaultCA",
         imports: [
             "Units", "JSON", "TextFiles", "Registry", "Cryptography", "Certificates", "Transport", "WebClient",
             "ClusterAPI", "MeshCA",
         ],
         products: [nioCore, nioPosix, nioSSL, logging], optimized: false),
     Module(
-        name: "RaftRecovery",
+        path: "Cluster/RaftRecovery",
         imports: [
             "Cryptography", "Units", "Protocol", "Raft", "Registry", "Replica", "Storage", "Certificates", "Transport",
         ],
         testImports: ["FaultDisk"], optimized: false),
     Module(
-        name: "KeyRotation",
+        path: "Cluster/KeyRotation",
         imports: [
             "Units", "JSON", "Protocol", "Registry", "MeshPolicy", "PreparedQueries", "AccessPolicy", "Certificates",
             "ClusterAPI", "Authentication",
         ],
         products: [logging], optimized: false),
     Module(
-        name: "Views", imports: ["Units", "Protocol", "Registry", "Certificates", "ClusterAPI"],
+        path: "Cluster/Views", imports: ["Units", "Protocol", "Registry", "Certificates", "ClusterAPI"],
         products: [logging], tested: false),
-    Module(name: "Leases", imports: ["Units", "Registry"]),
+    Module(path: "Cluster/Leases", imports: ["Units", "Registry"]),
     Module(
-        name: "Cluster",
+        path: "Cluster/Cluster",
         imports: [
             "Diagnosis", "KeyRotation", "Views", "Leases",
             "Cryptography", "Units", "Protocol", "Raft", "Registry", "AccessPolicy", "Replica", "Threads", "Storage",
@@ -181,7 +193,7 @@ let modules: [Module] = [
         ],
         products: [nioCore, nioPosix, logging, protobuf]),
     Module(
-        name: "LocalAgent",
+        path: "Program/LocalAgent",
         imports: [
             "Units", "JSON", "APIModel", "PersistentMap", "Protocol", "Registry",
             "HealthChecks", "AccessPolicy", "Diagnosis", "Threads", "ClusterAPI",
@@ -189,14 +201,14 @@ let modules: [Module] = [
         products: [logging, protobuf],
         testImports: ["Compatibility"], testProducts: [nioCore, nioPosix]),
     Module(
-        name: "Doctor",
+        path: "Operations/Doctor",
         imports: [
             "Units", "Protocol", "Registry", "AccessPolicy", "Diagnosis", "Threads", "Certificates", "Transport",
             "Storage", "ClusterAPI", "Authentication", "MeshCA", "LocalAgent",
         ],
         products: [nioPosix], tested: false, optimized: false),
     Module(
-        name: "Xds",
+        path: "Mesh/Xds",
         imports: [
             "Cryptography", "Units", "JSON", "APIModel", "Pattern", "Filter", "Protocol", "EnvoyProtocol", "Registry",
             "CatalogFilters", "MeshPolicy", "AccessPolicy", "Certificates", "GRPC", "ClusterAPI", "MeshCA",
@@ -205,42 +217,43 @@ let modules: [Module] = [
         products: [protobuf, nioCore, nioPosix, nioSSL, logging],
         testImports: ["HCL"]),
     Module(
-        name: "Statsd", imports: ["Units", "ClusterAPI", "LocalAgent"], products: [nioCore, nioPosix, logging],
+        path: "Operations/Statsd", imports: ["Units", "ClusterAPI", "LocalAgent"],
+        products: [nioCore, nioPosix, logging],
         optimized: false),
     Module(
-        name: "AutoConfig",
+        path: "Cluster/AutoConfig",
         imports: [
             "Units", "Filter", "Protocol", "Registry", "AccessPolicy", "Certificates", "Transport", "IdentityProviders",
             "ClusterAPI", "Audit", "Admission", "Authentication",
         ],
         products: [logging], optimized: false),
     Module(
-        name: "SnapshotArchive", imports: ["Units", "Gzip", "Cryptography", "ClusterAPI"],
+        path: "Operations/SnapshotArchive", imports: ["Units", "Gzip", "Cryptography", "ClusterAPI"],
         products: [nioCore], testImports: ["Processes"], optimized: false),
     Module(
-        name: "Backups",
+        path: "Operations/Backups",
         imports: [
             "Units", "JSON", "Protocol", "Registry", "Threads", "Cryptography", "Storage", "AWS", "ClusterAPI",
             "SnapshotArchive", "Diagnosis",
         ],
         products: [nioCore, logging], testImports: ["WebClient"], optimized: false),
     Module(
-        name: "RestorePreview",
+        path: "Operations/RestorePreview",
         imports: [
             "Units", "JSON", "Registry", "MeshPolicy", "PreparedQueries", "AccessPolicy", "ClusterAPI",
             "Authentication",
         ],
         tested: false, optimized: false),
     Module(
-        name: "ConsulTakeover",
+        path: "Migration/ConsulTakeover",
         imports: [
             "Units", "JSON", "APIModel", "Cryptography", "Certificates", "ConsulGossip", "ClusterAPI", "LocalAgent",
             "CDescriptors", "ConsulRecords",
         ], products: [nioCore], optimized: false),
     // front ends
-    Module(name: "WebUI", tested: false, kind: .c),
+    Module(path: "FrontEnds/WebUI", tested: false, kind: .c),
     Module(
-        name: "HTTPAPI",
+        path: "FrontEnds/HTTPAPI",
         imports: [
             "Units", "TextFiles", "JSON", "APIModel", "Filter", "Protocol", "Registry", "CatalogFilters", "MeshPolicy",
             "PreparedQueries", "AccessPolicy", "Threads", "CZlib", "Certificates", "ServerNames", "ClusterAPI", "Audit",
@@ -254,28 +267,28 @@ let modules: [Module] = [
         testProducts: [product("NIOEmbedded", "swift-nio")]),
     // The other routes, by topic. The tests of HTTPAPI test all of them together.
     Module(
-        name: "ACLRoutes",
+        path: "FrontEnds/ACLRoutes",
         imports: [
             "Units", "TextFiles", "JSON", "Protocol", "Registry", "AccessPolicy", "Cryptography", "WebClient",
             "ClusterAPI", "Authentication", "LocalAgent", "HTTPAPI",
         ],
         products: [nioCore, logging], tested: false, optimized: false),
     Module(
-        name: "AgentRoutes",
+        path: "FrontEnds/AgentRoutes",
         imports: [
             "Units", "JSON", "APIModel", "Pattern", "Filter", "Protocol", "Registry", "MeshPolicy", "AccessPolicy",
             "ClusterAPI", "LocalAgent", "HTTPAPI",
         ],
         products: [nioCore, nioPosix, logging], tested: false, optimized: false),
     Module(
-        name: "MeshRoutes",
+        path: "FrontEnds/MeshRoutes",
         imports: [
             "Units", "JSON", "Filter", "HCL", "Protocol", "Registry", "MeshPolicy", "AccessPolicy", "Cryptography",
             "Certificates", "ClusterAPI", "MeshCA", "VaultCA", "LocalAgent", "HTTPAPI",
         ],
         products: [nioCore, nioSSL], tested: false, optimized: false),
     Module(
-        name: "OperatorRoutes",
+        path: "FrontEnds/OperatorRoutes",
         imports: [
             "Diagnosis", "Certificates", "Doctor",
             "Units", "JSON", "Protocol", "Registry", "AccessPolicy", "ClusterAPI", "MeshCA", "LocalAgent", "HTTPAPI",
@@ -284,7 +297,7 @@ let modules: [Module] = [
         products: [nioCore, nioPosix], tested: false, optimized: false),
     // Discovery runs through these all the time.
     Module(
-        name: "QueryRoutes",
+        path: "FrontEnds/QueryRoutes",
         imports: [
             "Units", "JSON", "Registry", "PreparedQueries", "AccessPolicy", "ClusterAPI", "Authentication",
             "LocalAgent", "HTTPAPI",
@@ -292,7 +305,7 @@ let modules: [Module] = [
         tested: false),
     // These read the whole catalog.
     Module(
-        name: "UIRoutes",
+        path: "FrontEnds/UIRoutes",
         imports: [
             "Units", "JSON", "APIModel", "Filter", "Registry", "CatalogFilters", "MeshPolicy", "AccessPolicy",
             "ClusterAPI", "LocalAgent", "WebUI", "HTTPAPI", "MeshRoutes",
@@ -300,28 +313,28 @@ let modules: [Module] = [
         products: [nioCore], tested: false),
     // It reads Consul's records with the decoders of the routes.
     Module(
-        name: "ConsulImport",
+        path: "Migration/ConsulImport",
         imports: [
             "Units", "JSON", "MessagePack", "ConsulRecords", "HCL", "Protocol", "Registry", "MeshPolicy",
             "PreparedQueries", "AccessPolicy", "Cryptography", "Certificates", "ClusterAPI", "Authentication",
             "SnapshotArchive", "RestorePreview", "HTTPAPI", "ACLRoutes", "QueryRoutes",
         ], products: [nioCore]),
     Module(
-        name: "Migration",
+        path: "Migration/Migration",
         imports: [
             "Units", "JSON", "Protocol", "Registry", "MeshPolicy", "PreparedQueries", "AccessPolicy", "Cryptography",
             "Certificates", "Transport", "WebClient", "ConsulGossip", "ClusterAPI", "Authentication", "RestorePreview",
             "HTTPAPI", "ConsulRecords", "ConsulImport",
         ], products: [nioCore, nioPosix, nioSSL, logging], testImports: ["MessagePack"]),
     Module(
-        name: "AllRoutes",
+        path: "FrontEnds/AllRoutes",
         imports: [
             "AccessPolicy", "LocalAgent", "HTTPAPI", "ACLRoutes", "AgentRoutes", "MeshRoutes", "OperatorRoutes",
             "QueryRoutes", "UIRoutes", "Doctor", "Migration",
         ],
         tested: false, optimized: false),
     Module(
-        name: "DNSServer",
+        path: "FrontEnds/DNSServer",
         imports: [
             "Units", "Protocol", "DNSCodec", "Registry", "PreparedQueries", "MeshPolicy", "AccessPolicy", "Transport",
             "Threads", "ClusterAPI", "Audit", "Authentication",
@@ -329,12 +342,12 @@ let modules: [Module] = [
         products: [nioCore, nioPosix, logging], testImports: ["APIModel", "Compatibility"]),
     // A program of its own, beside the agent.
     Module(
-        name: "SidecarProxy", imports: ["Units", "JSON", "APIModel", "MeshPolicy", "Threads", "APIClient"],
+        path: "Mesh/SidecarProxy", imports: ["Units", "JSON", "APIModel", "MeshPolicy", "Threads", "APIClient"],
         products: [nioCore, nioPosix, nioSSL, nioTLS, logging],
         testImports: ["Certificates"]),
     // whole
     Module(
-        name: "AgentConfig",
+        path: "Program/AgentConfig",
         imports: [
             "Units", "TextFiles", "JSON", "APIModel", "Pattern", "HCL", "Registry", "MeshPolicy", "AccessPolicy",
             "Replica",
@@ -342,7 +355,7 @@ let modules: [Module] = [
             "DNSServer", "AWS", "Backups", "ServerDiscovery", "VaultCA", "AutoConfig", "ConsulTakeover", "Statsd",
         ], products: [nioCore, nioSSL], tested: false, optimized: false),
     Module(
-        name: "Agent",
+        path: "Program/Agent",
         imports: [
             "Units", "TextFiles", "JSON", "Pattern", "HCL", "Protocol", "DNSCodec", "Raft", "Registry", "MeshPolicy",
             "AccessPolicy",
@@ -356,25 +369,25 @@ let modules: [Module] = [
         products: [nioCore, nioPosix, nioHTTP1, nioSSL, logging],
         testImports: ["APIModel", "Compatibility"], optimized: false),
     Module(
-        name: "Terminal",
+        path: "Program/Terminal",
         imports: ["Units", "TextFiles", "JSON", "HCL", "Processes", "Storage", "WebClient", "APIClient"],
         products: [arguments, nioSSL], tested: false, optimized: false),
     Module(
-        name: "MeshCommands",
+        path: "Program/MeshCommands",
         imports: [
             "Units", "TextFiles", "JSON", "APIModel", "HCL", "MeshPolicy", "Processes", "APIClient", "LocalAgent",
             "SidecarProxy",
             "AgentConfig", "Terminal",
         ], products: [arguments, nioCore, nioPosix, logging], optimized: false),
     Module(
-        name: "MigrationCommands",
+        path: "Migration/MigrationCommands",
         imports: [
             "Units", "JSON", "Processes", "Storage", "Certificates", "APIClient", "ConsulGossip", "ClusterAPI",
             "LocalAgent", "RestorePreview", "ConsulTakeover", "ConsulImport", "Migration", "AgentConfig", "Agent",
             "Terminal",
         ], products: [arguments, nioPosix, logging], tested: false, optimized: false),
     Module(
-        name: "serai",
+        path: "Program/serai",
         imports: [
             "Units", "TextFiles", "JSON", "Pattern", "HCL", "Protocol", "Raft", "Registry",
             "AccessPolicy", "Replica", "Diagnosis", "Doctor",
@@ -387,17 +400,18 @@ let modules: [Module] = [
         products: [arguments, nioCore, nioPosix, nioHTTP1, nioSSL, protobuf, logging],
         testImports: ["Compatibility", "HTTPAPI"], optimized: false, kind: .executable),
     // beside
-    Module(name: "Compatibility", optimized: false),
+    Module(path: "Testing/Compatibility", optimized: false),
     // Shared by the tests of several modules.
-    Module(name: "TestSupport", imports: ["Units"], tested: false),
+    Module(path: "Testing/TestSupport", imports: ["Units"], tested: false),
     // For the tests of ClusterAPI and of all modules that import it.
     Module(
-        name: "FakeServer", imports: ["Units", "Protocol", "Registry", "Certificates", "ClusterAPI"], tested: false,
+        path: "Testing/FakeServer", imports: ["Units", "Protocol", "Registry", "Certificates", "ClusterAPI"],
+        tested: false,
         optimized: false),
-    Module(name: "Linearizability", imports: ["JSON"], testsCompute: true),
-    Module(name: "RaftInvariants", imports: ["Units", "Raft"], tested: false, skipsAccessChecks: true),
+    Module(path: "Testing/Linearizability", imports: ["JSON"], testsCompute: true),
+    Module(path: "Testing/RaftInvariants", imports: ["Units", "Raft"], tested: false, skipsAccessChecks: true),
     Module(
-        name: "Simulation",
+        path: "Testing/Simulation",
         imports: [
             "Units", "APIModel", "Protocol", "Raft", "Registry", "AccessPolicy", "Replica", "Storage", "FaultDisk",
             "Transport", "ClusterAPI", "Authentication", "Views", "Cluster", "LocalAgent", "HTTPAPI", "ACLRoutes",
@@ -405,21 +419,22 @@ let modules: [Module] = [
         ],
         products: [protobuf, nioCore, nioHTTP1, logging], testsCompute: true, skipsAccessChecks: true),
     Module(
-        name: "simulate", imports: ["RaftInvariants", "Simulation"], products: [arguments], tested: false,
-        kind: .executable),
-    Module(name: "judge", imports: ["Linearizability"], products: [arguments], tested: false, kind: .executable),
-    Module(
-        name: "rows", imports: ["Units", "Protocol", "Registry"], products: [arguments], tested: false,
+        path: "Testing/simulate", imports: ["RaftInvariants", "Simulation"], products: [arguments], tested: false,
         kind: .executable),
     Module(
-        name: "fleet",
+        path: "Testing/judge", imports: ["Linearizability"], products: [arguments], tested: false, kind: .executable),
+    Module(
+        path: "Benchmarks/rows", imports: ["Units", "Protocol", "Registry"], products: [arguments], tested: false,
+        kind: .executable),
+    Module(
+        path: "Benchmarks/fleet",
         imports: [
             "Units", "JSON", "APIModel", "Protocol", "Registry", "AccessPolicy", "ClusterAPI", "Authentication",
             "Cluster", "LocalAgent",
         ],
         products: [nioPosix, logging, arguments], tested: false, optimized: false, kind: .executable),
     Module(
-        name: "load", imports: ["EnvoyProtocol", "WebClient", "GRPC"],
+        path: "Benchmarks/load", imports: ["EnvoyProtocol", "WebClient", "GRPC"],
         products: [nioCore, nioPosix, histogram, arguments, protobuf], tested: false, kind: .executable),
 ]
 
@@ -459,13 +474,10 @@ func testSettings(of module: Module) -> [SwiftSetting] {
 var targets: [Target] = []
 for module in modules where wanted?.contains(module.name) ?? true {
     let below = module.imports.map { Target.Dependency(stringLiteral: $0) } + module.products
-    let path =
-        module.name == "EnvoyProtocol"
-        ? "Sources/Protocol/Generated/Envoy"
-        : ["fleet", "load", "rows"].contains(module.name) ? "Benchmarks/\(module.name)" : "Sources/\(module.name)"
+    let path = module.folder
     switch module.kind {
     case .library:
-        let excluded = module.name == "Protocol" ? ["Schemas", "generate", "Generated/Envoy"] : []
+        let excluded = module.name == "Protocol" ? ["Schemas", "generate"] : []
         targets.append(
             .target(
                 name: module.name, dependencies: below, path: path, exclude: excluded,
@@ -498,7 +510,7 @@ for module in modules where wanted?.contains(module.name) ?? true {
                 name: "\(module.name)Tests",
                 dependencies: [own] + more.map { Target.Dependency(stringLiteral: $0) } + module.products
                     + module.testProducts,
-                path: "Tests/\(module.name)Tests", exclude: module.name == "Raft" ? ["README.md", "Scenarios"] : [],
+                path: "Tests/\(module.path)Tests", exclude: module.name == "Raft" ? ["README.md", "Scenarios"] : [],
                 swiftSettings: testSettings(of: module)))
     }
 }
@@ -544,14 +556,14 @@ if Context.environment["SERAI_FUZZ"] != nil {
     let instrumented = settings + [.unsafeFlags(["-O", "-sanitize=fuzzer,address"])]
     targets = parts.map { part in
         .target(
-            name: part.module, dependencies: part.needs, path: "Sources/\(part.module)",
+            name: part.module, dependencies: part.needs, path: modules.first { $0.name == part.module }?.folder,
             exclude: part.module == "Protocol"
-                ? ["Schemas", "generate", "Generated/Envoy"]
+                ? ["Schemas", "generate"]
                 : part.module == "HTTPAPI"
                     ? ["JSON/ModelJSON.swift"] : [],
             sources: part.files, swiftSettings: instrumented)
     }
-    targets.append(.systemLibrary(name: "COpenSSL", path: "Sources/COpenSSL"))
+    targets.append(.systemLibrary(name: "COpenSSL", path: "Sources/System/COpenSSL"))
     targets.append(.target(name: "FuzzDriver", path: "Tests/Integration/fuzzers/driver", swiftSettings: settings))
     let fuzzers: [(name: String, needs: [Target.Dependency])] = [
         ("rpc", ["Units", "Protocol", "Raft", "Transport", nioCore, protobuf]),

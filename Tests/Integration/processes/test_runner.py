@@ -31,8 +31,9 @@ class Project:
         (self.tests / "groups.toml").write_text(PLAN)
         for name in ("first", "writes", "mesh", "rest"):
             self.test(name, 0)
-        for path in ("Package.swift", "Sources/Xds/a.swift", "Sources/Raft/a.swift", ".build/release/serai"):
+        for path in ("Package.swift", "Sources/Mesh/Xds/a.swift", "Sources/State/Raft/a.swift"):
             self.write(path, "")
+        self.write(".build/release/serai", "")
         self.build()
 
     def write(self, path, text):
@@ -106,7 +107,7 @@ def test_a_group_is_due_until_it_passes_with_a_program_of_its_sources(project):
     assert project.due() == ["mesh", "rest"]
     assert project.run("--all").returncode == 0
     assert project.due() == []
-    project.write("Sources/New/a.swift", "")
+    project.write("Sources/Base/New/a.swift", "")
     assert "rest stays due" in project.run("--due").stdout
     assert project.due() == ["rest"]
     project.build()

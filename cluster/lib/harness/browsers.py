@@ -27,7 +27,7 @@ UNUSED = [
     "InitialWebUI", "PreloadTopChromeWebUI", "SpareRendererForSitePerProcess", "WebUIOmniboxAimPopup",
     "WebUIOmniboxFullPopup", "WebUIOmniboxPopup", "WebUIReloadButton",
 ]  # fmt: skip
-#: A folder such as Sources/WebUI/files. Pages then get its scripts and styles instead of those in the program.
+#: A folder such as Sources/FrontEnds/WebUI/files. Pages then get its scripts and styles, not the program's.
 WEB_FILES = os.environ.get("WEB_FILES", "")
 
 

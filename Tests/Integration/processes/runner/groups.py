@@ -79,16 +79,16 @@ def read_plan() -> Plan:
         check_lists(table, f"the group {name}", {"files"}, {"sources", "also"})
     harness = existing(plan["harness"])
     names = [*all_names(), *(os.path.relpath(path, TESTS) for path in TESTS.glob("../nomad/run"))]
-    folders = {folder.name for folder in (ROOT / "Sources").iterdir()}
+    folders = {folder.name: folder for folder in ROOT.glob("Sources/*/*")}
     named = {one for table in tables.values() for one in table.get("sources", []) if one != OTHERS}
-    others = sorted(folders.difference(matching(named, folders)))
+    others = sorted(set(folders).difference(matching(named, folders)))
     groups, left = {}, set(names)
     for name, table in tables.items():
         tests = tuple(read_test(one) for one in matching(table["files"], names) if one in left)
         left.difference_update(test.name for test in tests)
         patterns = [one for one in table.get("sources", []) if one != OTHERS]
         sources = matching(patterns, folders) + (others if OTHERS in table.get("sources", []) else [])
-        inputs = [*harness, *existing(table.get("also", [])), *(ROOT / "Sources" / one for one in sources)]
+        inputs = [*harness, *existing(table.get("also", [])), *(folders[one] for one in sources)]
         for test in tests:
             inputs += [test.path, *(ROOT / one.rstrip(".") for one in NAMED.findall(test.path.read_text()))]
         groups[name] = Group(name, tests, tuple(inputs))

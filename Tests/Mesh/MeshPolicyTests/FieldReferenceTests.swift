@@ -4,7 +4,7 @@ import Testing
 
 /// Checks that `docs/reference/config-entries.md` has all fields. `SERAI_WRITE_DOCS=1` generates the page again.
 struct FieldReferenceTests {
-    private static let mark = "<!-- made from Sources/MeshPolicy/Fields -->\n"
+    private static let mark = "<!-- made from Sources/Mesh/MeshPolicy/Fields -->\n"
 
     private func type(_ shape: EntryShape) -> String {
         switch shape {
@@ -38,7 +38,9 @@ struct FieldReferenceTests {
 
     @Test func thePageIsMadeFromTheFields() throws {
         let path = URL(fileURLWithPath: #filePath).deletingLastPathComponent().deletingLastPathComponent()
-            .deletingLastPathComponent().appendingPathComponent("docs/reference/config-entries.md").path
+            .deletingLastPathComponent().deletingLastPathComponent().appendingPathComponent(
+                "docs/reference/config-entries.md"
+            ).path
         let page = try String(contentsOfFile: path, encoding: .utf8)
         let tables = ConfigEntry.Kind.allCases.sorted { $0.rawValue < $1.rawValue }.map { kind in
             let rows = self.rows(kind.shape.filter { !["Kind", "Name", "Meta"].contains($0.name) }, in: "")

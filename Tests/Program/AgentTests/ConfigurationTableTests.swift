@@ -7,7 +7,9 @@ import Testing
 @Suite struct ConfigurationTableTests {
     @Test func thePageOfKeysIsMadeFromTheirTable() throws {
         let path = URL(fileURLWithPath: #filePath).deletingLastPathComponent().deletingLastPathComponent()
-            .deletingLastPathComponent().appendingPathComponent("docs/reference/configuration.md").path
+            .deletingLastPathComponent().deletingLastPathComponent().appendingPathComponent(
+                "docs/reference/configuration.md"
+            ).path
         let page = try String(contentsOfFile: path, encoding: .utf8)
         var wanted = page
         for part in ConfigurationTable.parts {

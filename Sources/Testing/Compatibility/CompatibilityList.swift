@@ -69,6 +69,6 @@ package struct CompatibilityList: Sendable {
 
     package static var documents: URL {
         URL(fileURLWithPath: #filePath).deletingLastPathComponent().deletingLastPathComponent()
-            .deletingLastPathComponent().appendingPathComponent("docs/reference")
+            .deletingLastPathComponent().deletingLastPathComponent().appendingPathComponent("docs/reference")
     }
 }
