@@ -13,6 +13,7 @@ from terminal import Terminal
 Node.keeps_connections = False
 
 PAGE = pages.read("docs/guides/cluster-key.md")
+UPGRADING = pages.read("docs/guides/upgrading.md")
 
 
 def test_only_the_highest_right_replaces_the_key(cluster):
@@ -34,7 +35,7 @@ def test_no_request_fails_and_the_old_key_ends(cluster, mesh, folder):
     policy = {"Description": "written again and again"}
     tokens = Load(lambda: cluster.agent(2).ask("/v1/acl/token", "PUT", policy), "new tokens", pause=0.2)
     with steady_load(cluster, web) as loads, tokens, Terminal.at(cluster.agent(), folder) as terminal:
-        assert "Prepared" in terminal.run(PAGE.block("rotate-key -prepare").code)
+        assert "Prepared" in terminal.run(UPGRADING.block("rotate-key -prepare").code)
         eventually(lambda: all(node.ca_file.read_text().count("BEGIN") == 2 for node in cluster.nodes))
         assert key_status(server)["Step"] == "prepared"
         eventually(

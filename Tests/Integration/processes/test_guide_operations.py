@@ -14,6 +14,7 @@ from harness.machines import NETWORK, Machines
 from terminal import Terminal
 
 PAGE = pages.read("docs/guides/operations.md")
+UPGRADING = pages.read("docs/guides/upgrading.md")
 START = PAGE["Start a cluster"]
 
 
@@ -31,7 +32,7 @@ def set_up(node, role, terminal):
         (node.folder / "etc/serai.d" / name).write_text(on(node, text))
     install = PAGE.block("install -D").lines[0]
     terminal.run(on(node, install).replace("-o serai ", "").replace("server.token", f"keys/{role}.token"))
-    terminal.run(on(node, PAGE.span("serai validate /etc")))
+    terminal.run(on(node, UPGRADING.span("serai validate /etc")))
     node.program = ["sh", "-c", on(node, START.span("serai agent -config-dir")).replace("serai", 'exec "$0"', 1), SERAI]
 
 
