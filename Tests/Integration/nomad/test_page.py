@@ -1,6 +1,6 @@
 # takes: 180 s
 # needs: envoy
-"""A real Nomad runs the commands and jobs of docs/guides/nomad.md, under default deny.
+"""A real Nomad runs the commands and jobs of docs/guides/nomad.md and nomad-gateways.md, under default deny.
 
 Two machines have client agents. The jobs start once, and the tests run in their order. The last ones update and stop
 the jobs.
@@ -23,7 +23,7 @@ from harness.machines import Machines, ip
 from harness.nomads import prepare_files, task_logs
 from nomads import Host, nomad
 
-PAGE = pages.read("docs/guides/nomad.md").sections
+PAGE = pages.read("docs/guides/nomad.md").sections | pages.read("docs/guides/nomad-gateways.md").sections
 PREPARE, SET_UP, SERVICE = PAGE["Prepare the machines"], PAGE["Set it up"], PAGE["A service"]
 MESH, INGRESS, API = PAGE["Two services in the mesh"], PAGE["An ingress gateway"], PAGE["An API gateway"]
 TRANSPARENT, TERMINATING, DOCKER = PAGE["A transparent proxy"], PAGE["A terminating gateway"], PAGE["With Docker"]

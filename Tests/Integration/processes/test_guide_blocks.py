@@ -13,6 +13,7 @@ COMMANDS, OTHERS = {"sh", "console"}, {"hcl", "json", "promql", "text", "yaml"}
 EXCEPTIONS = {
     "docs/guides/first-steps.md": "test_first_steps.py runs all its blocks in their order",
     "docs/guides/nomad.md": "../nomad/test_page.py runs its blocks by their places, and counts them",
+    "docs/guides/nomad-gateways.md": "../nomad/test_page.py runs it as a part of nomad.md",
 }
 
 
