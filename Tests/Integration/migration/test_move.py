@@ -49,12 +49,16 @@ class Move:
         #: The start, the end and the output of each command of the guide.
         self.steps = {}
         self.numbers = itertools.count()
+        #: The command that runs now, and its node.
+        self.running = None
 
     def type(self, name, node, block, own, token=None):
         folder = self.folder / f"terminal-{next(self.numbers)}"
         with Terminal.at(node, folder, token) as terminal:
             start = time.monotonic()
+            self.running = (name, node)
             output = terminal.run(block.replacing(own).code)
+            self.running = None
         # What a step disturbs must work again within this time.
         time.sleep(LONGEST_GAP + 1)
         self.steps[name] = types.SimpleNamespace(start=start, end=time.monotonic(), output=output)
@@ -150,7 +154,9 @@ def start_probes(move, mesh_url, primary):
     move.names += ["master.orders.service.consul", "replica.orders.service.consul"]
     for name in move.names:
         eventually(lambda name=name: move.consul.servers[0].dig(name), what=f"Consul knows {name}")
-    move.resolvers = [resolving(node, move.names) for node in machines]
+    move.resolvers = [
+        resolving(node, move.names, lambda node=node: move.running == ("back", node)) for node in machines
+    ]
 
 
 def take_steps(move):
@@ -273,6 +279,8 @@ def test_no_service_is_missing_from_dns_on_either_side(move):
     wrong = [line for probe in move.resolvers for line in probe.wrong]
     assert not wrong, "\n".join(wrong[:50])
     assert all(len(probe.successes) > 500 for probe in move.resolvers)
+    back = move.steps["back"]
+    assert max(probe.longest_gap(back.start, back.end) for probe in move.resolvers) <= LONGEST_GAP
 
 
 def test_no_step_interrupts_writes_or_the_mesh_for_more_than_two_seconds(move):

@@ -17,6 +17,7 @@ from .waiting import eventually
 from .web import request
 
 POSTGRESQL = max(pathlib.Path("/usr/lib/postgresql").glob("*/bin"), default="")
+SERVFAIL = 2
 
 
 class Probe(threading.Thread):
@@ -65,13 +66,18 @@ def following(node: Node, path: str, token: Token) -> Probe:
     return Probe(ask)
 
 
-def resolving(node: Node, names: Sequence[str]) -> Probe:
-    """Each name must have an address whenever the node answers."""
+def resolving(node: Node, names: Sequence[str], is_consul_starting: Callable[[], bool] = lambda: False) -> Probe:
+    """Each name must have an address whenever the node answers.
+
+    Consul's agent opens its DNS port before it knows a server. Its SERVFAIL in that moment counts as no answer.
+    """
     turns = itertools.cycle(names)
 
     def ask() -> bool | str:
         name = next(turns)
         found = node.resolve(name, timeout=0.3)
+        if found.code == SERVFAIL and is_consul_starting():
+            return False
         return found.code >= 0 and (found.count > 0 or f"{node} does not know {name}: {found}")
 
     return Probe(ask, pause=0.03)
