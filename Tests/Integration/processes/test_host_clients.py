@@ -194,6 +194,17 @@ def test_a_lock_and_an_import_take_odd_names(cluster):
     agent.serai("kv", "delete", "//odd/k")
 
 
+@pytest.mark.parametrize("held", ["./both/.lock?exact&", "both/.lock?"])
+def test_a_lock_with_an_odd_name_waits_for_a_holder_of_either_spelling(cluster, held):
+    agent = cluster.agent()
+    session = agent.put("/v1/session/create", {"LockDelay": "1ms"})["ID"]
+    assert agent.put(f"/v1/kv/{held}flags={0x2DDCCBC058A50C18}&acquire={session}") is True
+    waited = agent.serai("lock", "-timeout=1s", "./both", "echo got", check=False)
+    assert (waited.returncode, waited.stdout) == (1, "")
+    agent.put(f"/v1/session/destroy/{session}")
+    assert agent.serai("lock", "./both", "echo $SERAI_LOCK_KEY").stdout == "./both/.lock\n"
+
+
 def test_a_client_agent_gives_large_answers_in_bounded_memory(cluster, shop, folder):
     agent, server = cluster.agent(), cluster.servers[0]
     for number in range(100):

@@ -15,7 +15,7 @@ extension HTTPAPI {
 
 extension APIRequest {
     var cleanPath: [UInt8] {
-        self.received.match.entry?.traits.contains(.keepsPath) == true ? self.path : cleaned(self.path)
+        self.received.match.entry?.traits.contains(.keepsPath) == true ? self.path : cleanedPath(self.path)
     }
 
     /// The key that Consul would lead this path to. Nil if that is the key itself, and with `?exact`.
@@ -26,7 +26,7 @@ extension APIRequest {
                 || byte != UInt8(ascii: "/") && byte != UInt8(ascii: ".")
         }
         if isPlain || self.query.has("exact") { return nil }
-        let key: ArraySlice<UInt8> = cleaned([UInt8(ascii: "/")] + self.rest).dropFirst()
+        let key: ArraySlice<UInt8> = cleanedPath([UInt8(ascii: "/")] + self.rest).dropFirst()
         return key.elementsEqual(self.rest) ? nil : ByteKey(Array(key))
     }
 
@@ -40,23 +40,6 @@ extension APIRequest {
         response.body = ByteBuffer(string: "<a href=\"\(escapedForHTML(place))\">Moved Permanently</a>.\n\n")
         return response.with("Content-Type", "text/html; charset=utf-8")
     }
-}
-
-/// Removes empty parts, `.` and `..`, but keeps a final slash, like Go's `path.Clean`.
-private func cleaned(_ path: [UInt8]) -> [UInt8] {
-    let slash = UInt8(ascii: "/")
-    var isClean = path.first == slash
-    for position in path.indices.dropFirst() where path[position - 1] == slash {
-        if path[position] == slash || path[position] == UInt8(ascii: ".") { isClean = false }
-    }
-    if isClean { return path }
-    var parts: [ArraySlice<UInt8>] = []
-    for part in path.split(separator: slash) {
-        if part.elementsEqual(".".utf8) { continue }
-        if part.elementsEqual("..".utf8) { _ = parts.popLast() } else { parts.append(part) }
-    }
-    let joined = [slash] + parts.joined(separator: [slash])
-    return path.last == slash && joined.count > 1 ? joined + [slash] : joined
 }
 
 package func escapedForHTML(_ text: String) -> String {

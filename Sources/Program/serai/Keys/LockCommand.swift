@@ -58,7 +58,7 @@ struct LockCommand: AsyncParsableCommand {
         guard self.retries >= 0 else { throw CommandFailure("Number for '-monitor-retry' must be >= 0") }
         let patience = try self.patience()
         let client = try self.api.client()
-        let prefix = Self.cleaned(self.arguments[0])
+        let prefix = self.arguments[0].split(separator: "/").joined(separator: "/")
         self.tell(
             self.limit == 1
                 ? "Setting up lock at path: \(Self.key(prefix, ".lock"))"
@@ -71,11 +71,9 @@ struct LockCommand: AsyncParsableCommand {
             client, name: self.name.isEmpty ? "Consul lock for '\(command)' at '\(prefix)'" : self.name, ttl: self.ttl,
             behavior: self.limit == 1 ? "release" : "delete")
         let store = LockStore(client: client, session: session.id, retries: self.retries)
-        let holder: any LockHolder =
-            self.limit == 1
-            ? KeyLock(store: store, key: Self.key(prefix, ".lock"))
-            : Semaphore(store: store, prefix: prefix, limit: self.limit)
-        let watched = LockedRun(command: self, holder: holder, events: sender, iterator: events.makeAsyncIterator())
+        let watched = LockedRun(
+            command: self, holders: self.holders(of: prefix, store), events: sender,
+            iterator: events.makeAsyncIterator())
         let renewal = Task { sender.yield(.lost(await session.keptAlive())) }
         do {
             try await watched.run(patience)
@@ -88,13 +86,16 @@ struct LockCommand: AsyncParsableCommand {
         await session.destroy()
     }
 
-    /// The API shows the keys under their clean names.
-    private static func cleaned(_ prefix: String) -> String {
-        var parts: [Substring] = []
-        for part in prefix.split(separator: "/") where part != "." {
-            if part == ".." { _ = parts.popLast() } else { parts.append(part) }
+    /// Consul's clients remove `.` and `..` from a prefix, and Serai 0.3 keeps them. Two locks exclude both.
+    private func holders(of prefix: String, _ store: LockStore) -> [any LockHolder] {
+        let clean: String = String(decoding: cleanedPath(Array(prefix.utf8)).dropFirst(), as: UTF8.self)
+        var exact: LockStore = store
+        exact.isExact = true
+        return (clean == prefix ? [(prefix, store)] : [(prefix, exact), (clean, store)]).map {
+            prefix, store -> any LockHolder in
+            if self.limit == 1 { return KeyLock(store: store, key: Self.key(prefix, ".lock")) }
+            return Semaphore(store: store, prefix: prefix, limit: self.limit)
         }
-        return parts.joined(separator: "/")
     }
 
     private static func key(_ prefix: String, _ name: String) -> String { prefix.isEmpty ? name : prefix + "/" + name }
@@ -138,7 +139,8 @@ enum LockEvent: Sendable {
 /// Runs a command under a lock: waits for the lock, runs the command, and releases the lock.
 final class LockedRun {
     private let command: LockCommand
-    private let holder: any LockHolder
+    /// All of them are acquired, in this order.
+    private let holders: [any LockHolder]
     private let events: AsyncStream<LockEvent>.Continuation
     private var iterator: AsyncStream<LockEvent>.Iterator
     private var tasks: [Task<Void, Never>] = []
@@ -146,11 +148,11 @@ final class LockedRun {
     private static let grace = 5
 
     init(
-        command: LockCommand, holder: any LockHolder, events: AsyncStream<LockEvent>.Continuation,
+        command: LockCommand, holders: [any LockHolder], events: AsyncStream<LockEvent>.Continuation,
         iterator: AsyncStream<LockEvent>.Iterator
     ) {
         self.command = command
-        self.holder = holder
+        self.holders = holders
         self.events = events
         self.iterator = iterator
     }
@@ -158,8 +160,8 @@ final class LockedRun {
     func run(_ patience: Duration?) async throws {
         defer { self.tasks.forEach { $0.cancel() } }
         let grant = try await self.acquire(patience)
-        let (holder, events, retries) = (self.holder, self.events, self.command.retries)
-        self.spawn { events.yield(.lost(await holder.loss(retries: retries))) }
+        let (events, retries) = (self.events, self.command.retries)
+        for holder in self.holders { self.spawn { events.yield(.lost(await holder.loss(retries: retries))) } }
         var failed = true
         var loss: String?
         self.command.tell("Starting handler")
@@ -180,10 +182,12 @@ final class LockedRun {
 
     private func acquire(_ patience: Duration?) async throws -> LockGrant {
         self.command.tell("Attempting lock acquisition")
-        let (holder, events) = (self.holder, self.events)
+        let (holders, events) = (self.holders, self.events)
         self.spawn {
             do {
-                events.yield(.acquired(try await holder.acquire()))
+                var grant: LockGrant = try await holders[0].acquire()
+                for holder in holders.dropFirst() { grant.fence = max(grant.fence, try await holder.acquire().fence) }
+                events.yield(.acquired(grant))
             } catch {
                 events.yield(.refused("\(error)"))
             }
@@ -262,12 +266,13 @@ final class LockedRun {
 
     private func release() async throws {
         do {
-            try await self.holder.release()
+            for holder in self.holders.reversed() { try await holder.release() }
         } catch {
             throw CommandFailure("Lock release failed: \(error)")
         }
         do {
-            let gone = try await self.holder.cleanUp()
+            var gone: Bool = true
+            for holder in self.holders where try await !holder.cleanUp() { gone = false }
             self.command.tell(gone ? "Cleanup succeeded" : "Cleanup aborted, lock in use")
         } catch {
             throw CommandFailure("Lock cleanup failed: \(error)")

@@ -66,6 +66,8 @@ struct LockStore: Sendable {
     var session: String
     /// The maximum number of consecutive failures that are retried, with one second between them.
     var retries: Int
+    /// True if the server must not remove `.` and `..` from the keys.
+    var isExact: Bool = false
 
     struct Entries {
         var all: [KVRow]
@@ -75,11 +77,13 @@ struct LockStore: Sendable {
 
     private static let wait = 15
 
+    private var flags: [(String, String?)] { self.isExact ? [("exact", nil)] : [] }
+
     private func path(_ key: String) -> String { "/v1/kv/" + PercentEncoding.of(key, keeping: "/") }
 
     /// Reads the key, or with `recurse` all keys with this prefix. If `index` is not 0, waits up to 15 s for a change after it.
     func entries(_ key: String, recurse: Bool, after index: UInt64) async throws -> Entries {
-        var query: [(String, String?)] = [("consistent", nil)]
+        var query: [(String, String?)] = [("consistent", nil)] + self.flags
         if recurse { query.append(("recurse", nil)) }
         if index > 0 { query += [("index", "\(index)"), ("wait", "\(Self.wait)s")] }
         let answer = try await self.client.send(
@@ -94,7 +98,7 @@ struct LockStore: Sendable {
         _ method: HTTPVerb, _ key: String, _ query: [(String, String?)], _ body: [UInt8] = []
     ) async throws -> Bool {
         let answer = try await self.client.demand(
-            method, self.path(key), query: query, body: body, failing: "failed to write lock")
+            method, self.path(key), query: query + self.flags, body: body, failing: "failed to write lock")
         return answer.text == "true"
     }
 
