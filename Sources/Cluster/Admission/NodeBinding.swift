@@ -41,9 +41,7 @@ extension Ledger {
 
     /// Why a client agent can't use its certificate with this key. Nil if it can.
     package func refusal(of key: KeyHash, for node: NodeIdentity) -> String? {
-        guard node.role == .agent, let bound = self.bindingDocument(of: node.nodeID),
-            !bound.body.starts(with: key.bytes)
-        else { return nil }
+        guard node.role == .agent, self.registry.binds(node.nodeID, toOtherKeyThan: key.bytes) else { return nil }
         return Self.foreignID(node.nodeID)
     }
 

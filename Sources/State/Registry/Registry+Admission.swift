@@ -19,6 +19,12 @@ extension Registry {
     /// Documents of these kinds stay through a restore.
     static let lastingKinds = Self.admissionKinds
 
+    /// True if the id belongs to a key with another hash. It is asked before each request of a client agent.
+    public func binds(_ id: NodeID, toOtherKeyThan hash: [UInt8]) -> Bool {
+        self.documents.get(documentKey(Self.joinKind, Self.bindingPrefix + id.uuid)).map { !$0.body.starts(with: hash) }
+            ?? false
+    }
+
     /// The fields of a shut-out that the registry obeys.
     private struct ShutOut {
         let id: NodeID

@@ -61,10 +61,11 @@ extension Server {
                     return ledger?.refusal(ofNode: identity.name, id: identity.nodeID).map { NodeRefusal(code, $0) }
                 },
                 keyRefusal: { [unapplied = files.unappliedShutOuts] identity, key in
-                    loop.published.withLock { published in
-                        Ledger(published.registry).refusal(of: key, for: identity)
-                            ?? (published.isReady ? nil : unapplied?.refusal(of: key, for: identity))
-                    }
+                    let (state, isReady): (SharedRegistry, Bool) = loop.published.withLock { ($0.state, $0.isReady) }
+                    // A ledger is a copy of the state, which would take a quarter of the time of a small request.
+                    if isReady, !state.registry.binds(identity.nodeID, toOtherKeyThan: key.bytes) { return nil }
+                    return Ledger(state.registry).refusal(of: key, for: identity)
+                        ?? (isReady ? nil : unapplied?.refusal(of: key, for: identity))
                 },
                 clusterLevel: { loop.published.withLock { $0.registry.featureLevel } })
             let peers = PeerDirectory()
