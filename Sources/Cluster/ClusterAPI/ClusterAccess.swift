@@ -56,6 +56,9 @@ public protocol ClusterAccess: Sendable {
     /// one history, the applied index never decreases from one call to the next.
     func view(of topic: ViewTopic, timeout: Nanoseconds) async throws(ClusterError) -> TopicView
 
+    /// The fast path of `view(of:timeout:)`. Nil if that would wait or throw, and if this process has no fast path.
+    func readyView(of topic: ViewTopic) -> TopicView?
+
     /// Returns when the topic may have changed since the state with the applied index `index`, or when the time is over.
     func waitForChange(of topic: ViewTopic, after index: LogIndex, timeout: Nanoseconds) async throws(ClusterError)
 
@@ -76,6 +79,10 @@ public protocol ClusterAccess: Sendable {
     /// Sends the servers the outputs of this node's checks that changed without a change of status. This does not use
     /// the log. Throws `refused` if the servers don't accept them. Then the row must be written instead.
     func report(outputs: [PeerCheckOutput]) async throws(ClusterError) -> PeerOutputsNoted
+}
+
+extension ClusterAccess {
+    public func readyView(of topic: ViewTopic) -> TopicView? { nil }
 }
 
 /// The process that answers requests which concern the whole cluster.

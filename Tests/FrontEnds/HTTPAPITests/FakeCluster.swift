@@ -223,12 +223,21 @@ final class FakeCluster: FakeServer, FakeForwarder {
         if self.isServer {
             return TopicView(view: try await self.view(.stale, timeout: timeout), wasThere: true)
         }
+        guard let found = self.followedView(of: topic) else { throw .noServers }
+        return found
+    }
+
+    func readyView(of topic: ViewTopic) -> TopicView? {
+        self.followedView(of: topic).flatMap { $0.wasThere ? $0 : nil }
+    }
+
+    private func followedView(of topic: ViewTopic) -> TopicView? {
         let (hasViews, wasThere) = self.state.withLock { ($0.hasViews, $0.viewsWereThere) }
-        guard let source, hasViews else { throw .noServers }
+        guard let source, hasViews else { return nil }
         let registry = source.state.withLock { $0.registry }
         var rows = PartialRegistry()
         guard let bytes = registry.part(topic).difference(from: nil, bytesMax: 1 << 20), (try? rows.take(bytes)) != nil
-        else { throw .noServers }
+        else { return nil }
         let view = ReadView(registry: rows.registry, lastContact: self.viewAge, knownLeader: true)
         return TopicView(view: view, wasThere: wasThere)
     }

@@ -240,6 +240,8 @@ extension AgentLink: ClusterAccess, RequestForwarder {
         }
     }
 
+    public func readyView(of topic: ViewTopic) -> TopicView? { self.views.readyView(of: topic) }
+
     public func waitForChange(
         of topic: ViewTopic, after index: LogIndex, timeout: Nanoseconds
     ) async throws(ClusterError) {

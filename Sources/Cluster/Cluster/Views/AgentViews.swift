@@ -84,6 +84,14 @@ package final class AgentViews: Sendable {
         }
     }
 
+    /// Nil unless the first look of `view(of:timeout:)` would find the state.
+    package func readyView(of topic: ViewTopic) -> TopicView? {
+        guard case (.found(let found), _?) = self.change({ $0.look(at: topic, canWait: true, at: $1) }) else {
+            return nil
+        }
+        return found
+    }
+
     /// Returns when the topic's state differs from the one with the applied index `index`, or when the time is over.
     package func waitForChange(
         of topic: ViewTopic, after index: LogIndex, timeout: Nanoseconds

@@ -44,6 +44,10 @@ extension APIRequest {
             || (self.query.has("cached") && self.has(.acceptsCached) && !self.query.has("consistent"))
     }
 
+    fileprivate func accepts(_ found: TopicView) -> Bool {
+        self.greatestAge.map { found.view.lastContact <= $0 } ?? true
+    }
+
     /// The maximum age that the client accepts (`?max_stale`, `Cache-Control: max-age`). Nil for any.
     var greatestAge: Nanoseconds? {
         var ages: [Nanoseconds] = []
@@ -64,14 +68,27 @@ extension APIRequest {
 extension HTTPAPI {
     /// The agent's view for this request. Nil if there is none or it is too old. Then a server must answer.
     func topicView(for request: APIRequest, _ route: Route) async -> (topic: ViewTopic, view: TopicView)? {
-        guard let topic = route.view?(request), request.asksForView else { return nil }
-        let datacenter = request.query.first("dc") ?? ""
-        if !datacenter.isEmpty, datacenter != self.cluster.identity.datacenter { return nil }
-        guard let found = try? await self.cluster.view(of: topic, timeout: self.settings.readTimeout) else {
+        guard let topic = self.topic(for: request, route),
+            let found = try? await self.cluster.view(of: topic, timeout: self.settings.readTimeout),
+            request.accepts(found)
+        else { return nil }
+        return (topic, found)
+    }
+
+    /// The fast path of `topicView`. It is also nil if the view has not arrived yet.
+    func readyView(for request: APIRequest, _ route: Route) -> (topic: ViewTopic, view: TopicView)? {
+        guard let topic = self.topic(for: request, route), let found = self.cluster.readyView(of: topic),
+            request.accepts(found)
+        else { return nil }
+        return (topic, found)
+    }
+
+    private func topic(for request: APIRequest, _ route: Route) -> ViewTopic? {
+        let datacenter: String = request.query.first("dc") ?? ""
+        guard request.asksForView, datacenter.isEmpty || datacenter == self.cluster.identity.datacenter else {
             return nil
         }
-        if let age = request.greatestAge, found.view.lastContact > age { return nil }
-        return (topic, found)
+        return route.view?(request)
     }
 
     /// The state for a read: the agent's view for it, or this server's state.

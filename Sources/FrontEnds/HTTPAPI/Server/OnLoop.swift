@@ -64,43 +64,64 @@ extension HTTPAPI {
     private func respondFromCache(
         to request: APIRequest, _ loop: any EventLoop, _ reply: @escaping @Sendable (APIResponse) -> Void
     ) -> Bool {
-        guard request.method == .get, let caller = self.callers.known(request.token),
-            let key = request.cacheKey(for: caller),
+        guard request.method == .get, self.forwarder == nil || request.asksForView,
+            let caller = self.callers.known(request.token), let key = request.cacheKey(for: caller),
             let headerRules = self.answerCache.headerRules(of: key), !request.query.has("stream"),
-            let options = try? ReadOptions(request.query, self.settings), options.index == 0,
-            let server = try? self.server
+            let options = try? ReadOptions(request.query, self.settings), options.index == 0
         else { return false }
         var request = request
         // The rights may have changed since the key was made.
-        guard case .handle(let route)? = try? self.dispatch(&request), request.caller === caller else { return false }
-        let finish: @Sendable (APIResponse) -> Void = { [request] response in
+        guard let next = try? self.dispatch(&request), request.caller === caller else { return false }
+        let list: CachedList = CachedList(key: key, headerRules: headerRules, options: options)
+        switch next {
+        case .handle(let route):
+            guard let server = try? self.server else { return false }
+            self.view(options, of: server) { [request] found in
+                loop.run { self.answer(request, by: route, list, from: found, loop, reply) }
+            }
+        case .view(let route, _):
+            guard let (topic, found) = self.readyView(for: request, route) else { return false }
+            (request.topic, request.topicWasThere) = (topic, found.wasThere)
+            self.answer(request, by: route, list, from: .success(found.view), loop, reply)
+        case .answer, .identify, .forward, .relay: return false
+        }
+        return true
+    }
+
+    private struct CachedList: Sendable {
+        var key: [UInt8]
+        var headerRules: AnswerCache.HeaderRules
+        var options: ReadOptions
+    }
+
+    private func answer(
+        _ request: APIRequest, by route: Route, _ list: CachedList, from found: Result<ReadView, ClusterError>,
+        _ loop: any EventLoop, _ reply: @escaping @Sendable (APIResponse) -> Void
+    ) {
+        @Sendable func finish(_ response: APIResponse) {
             self.note(request, response)
             reply(response)
         }
-        let answer: @Sendable (Result<ReadView, ClusterError>) -> Void = { [request, handler = route.handler] found in
-            switch found {
-            case .failure(let error): finish(APIError(error).response)
-            case .success(let view):
-                if let response = self.cachedAnswer(key, headerRules, request, options, view) {
-                    self.settings.fastPathCounts?.note(.cachedAnswer)
-                    return finish(response)
+        switch found {
+        case .failure(let error): finish(APIError(error).response)
+        case .success(let view):
+            if let response = self.cachedAnswer(list.key, list.headerRules, request, list.options, view) {
+                self.settings.fastPathCounts?.note(.cachedAnswer)
+                return finish(response)
+            }
+            // The list has changed. Writing it may take longer.
+            Task(executorPreference: self.elsewhere) {
+                var request = request
+                request.foundView = view
+                let response: APIResponse
+                do throws(APIError) {
+                    response = try await route.handler(self, request)
+                } catch {
+                    response = error.response
                 }
-                // The list has changed. Writing it may take longer.
-                Task(executorPreference: self.elsewhere) {
-                    var request = request
-                    request.foundView = view
-                    let response: APIResponse
-                    do throws(APIError) {
-                        response = try await handler(self, request)
-                    } catch {
-                        response = error.response
-                    }
-                    loop.execute { finish(response) }
-                }
+                loop.execute { finish(response) }
             }
         }
-        self.view(options, of: server) { found in loop.run { answer(found) } }
-        return true
     }
 
     /// The fast path of `propose`. `reply` is called on `loop`.
