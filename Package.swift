@@ -45,6 +45,7 @@ let logging = product("Logging", "swift-log")
 let protobuf = product("SwiftProtobuf", "swift-protobuf")
 let arguments = product("ArgumentParser", "swift-argument-parser")
 let histogram = product("Histogram", "hdrhistogram-swift")
+let swiftSystem = product("SystemPackage", "swift-system")
 let deque = product("DequeModule", "swift-collections")
 
 let modules: [Module] = [
@@ -82,47 +83,51 @@ let modules: [Module] = [
         imports: ["Units", "JSON", "APIModel", "Filter", "Registry", "CatalogFilters", "MeshPolicy", "AccessPolicy"],
         testImports: ["Protocol", "HCL"], optimized: false),
     // I/O
-    Module(path: "System/Processes", imports: ["Units"], optimized: false),
+    Module(path: "System/Files", imports: ["Units"], products: [swiftSystem]),
+    Module(path: "System/Processes", imports: ["Units", "Files"], optimized: false),
     Module(path: "System/Threads", imports: ["Units"], products: [nioCore], testProducts: [nioPosix]),
     Module(path: "System/Allocator", tested: false, kind: .c),
     Module(path: "System/CDescriptors", tested: false, kind: .c),
     Module(path: "Testing/CFaultVFS", tested: false, kind: .c),
     Module(path: "System/CZlib", tested: false, kind: .system(package: "zlib1g-dev")),
-    Module(path: "System/Gzip", imports: ["CZlib"], products: [nioCore], tested: false),
+    Module(path: "System/Gzip", imports: ["CZlib"], products: [nioCore, nioPosix], tested: false),
     Module(path: "System/CSQLite", tested: false, kind: .system(package: "libsqlite3-dev")),
     Module(path: "System/COpenSSL", tested: false, kind: .system(package: "libssl-dev")),
     Module(path: "System/Cryptography", imports: ["COpenSSL", "Units"]),
     Module(
-        path: "State/Storage", imports: ["CSQLite", "Cryptography", "Units", "JSON", "Protocol", "Raft", "Registry"],
+        path: "State/Storage",
+        imports: ["CSQLite", "Cryptography", "Units", "JSON", "Protocol", "Raft", "Registry", "Files"],
         testImports: ["FaultDisk"], testsCompute: true),
     Module(path: "Testing/FaultDisk", imports: ["Storage", "CFaultVFS"], tested: false),
     Module(
-        path: "Cluster/Certificates", imports: ["Cryptography", "Units", "TextFiles", "Protocol"],
+        path: "Cluster/Certificates", imports: ["Cryptography", "Units", "TextFiles", "Protocol", "Files"],
         testImports: ["Processes"],
         optimized: false),
     Module(
-        path: "Cluster/Transport", imports: ["Units", "Protocol", "Raft", "Threads", "Certificates"],
+        path: "Network/Sockets", imports: ["Units", "TextFiles", "Certificates", "Files"],
+        products: [nioCore, nioPosix, nioSSL, nioTLS]),
+    Module(
+        path: "Cluster/Transport", imports: ["Units", "Protocol", "Raft", "Threads", "Certificates", "Sockets"],
         products: [nioCore, nioPosix, nioSSL, nioTLS, logging]),
-    Module(path: "Network/ServerNames", imports: ["Units"], products: [nioCore, nioSSL]),
     Module(
-        path: "Network/WebClient", imports: ["Units", "ServerNames"], products: [nioCore, nioPosix, nioSSL, nioTLS]),
+        path: "Network/WebClient", imports: ["Units", "Sockets"], products: [nioCore, nioPosix, nioSSL, nioTLS]),
     Module(
-        path: "Network/APIClient", imports: ["Units", "WebClient"], products: [nioCore, nioPosix, nioSSL],
+        path: "Network/APIClient", imports: ["Units", "WebClient", "Files"], products: [nioCore, nioPosix, nioSSL],
         optimized: false),
     Module(
-        path: "Network/GRPC", imports: ["Units", "Threads", "ServerNames"],
+        path: "Network/GRPC", imports: ["Units", "Threads", "Sockets"],
         products: [nioCore, nioPosix, nioHTTP2, hpack, nioSSL, nioTLS, logging]),
     Module(
-        path: "Program/HealthChecks", imports: ["Units", "Protocol", "Processes", "ServerNames", "WebClient", "GRPC"],
+        path: "Program/HealthChecks", imports: ["Units", "Protocol", "Processes", "Sockets", "WebClient", "GRPC"],
         products: [nioCore, nioPosix, nioSSL, nioHTTP2, nioTLS, protobuf, logging],
         testImports: ["Cryptography"], testProducts: [nioHTTP1], optimized: false),
     Module(
         path: "Access/IdentityProviders",
-        imports: ["Cryptography", "Units", "JSON", "AccessPolicy", "Certificates", "Transport", "WebClient", "Gzip"],
+        imports: ["Cryptography", "Units", "JSON", "AccessPolicy", "Certificates", "WebClient", "Gzip", "Sockets"],
         products: [nioCore, nioPosix, nioSSL, logging],
         testImports: ["Processes"]),
     Module(
-        path: "Network/AWS", imports: ["Units", "TextFiles", "JSON", "Cryptography", "Transport", "WebClient"],
+        path: "Network/AWS", imports: ["Units", "TextFiles", "JSON", "Cryptography", "WebClient", "Files", "Sockets"],
         products: [nioCore, nioPosix, nioSSL], tested: false, optimized: false),
     Module(
         path: "Cluster/ServerDiscovery",
@@ -138,7 +143,8 @@ let modules: [Module] = [
         imports: ["Cryptography", "Units", "Protocol", "Registry", "AccessPolicy", "Certificates"]),
     // features
     Module(
-        path: "Access/Audit", imports: ["Cryptography", "Units", "JSON", "Threads", "ClusterAPI"], products: [logging]),
+        path: "Access/Audit", imports: ["Cryptography", "Units", "JSON", "Threads", "ClusterAPI", "Files"],
+        products: [logging]),
     Module(
         path: "Cluster/Admission", imports: ["Units", "JSON", "Protocol", "Registry", "Certificates", "ClusterAPI"],
         products: [logging], optimized: false),
@@ -162,14 +168,15 @@ let modules: [Module] = [
     Module(
         path: "Mesh/VaultCA",
         imports: [
-            "Units", "JSON", "TextFiles", "Registry", "Cryptography", "Certificates", "Transport", "WebClient",
-            "ClusterAPI", "MeshCA",
+            "Units", "JSON", "TextFiles", "Registry", "Cryptography", "Certificates", "WebClient",
+            "ClusterAPI", "MeshCA", "Sockets",
         ],
         products: [nioCore, nioPosix, nioSSL, logging], optimized: false),
     Module(
         path: "Cluster/RaftRecovery",
         imports: [
             "Cryptography", "Units", "Protocol", "Raft", "Registry", "Replica", "Storage", "Certificates", "Transport",
+            "Files",
         ],
         testImports: ["FaultDisk"], optimized: false),
     Module(
@@ -189,7 +196,7 @@ let modules: [Module] = [
             "Diagnosis", "KeyRotation", "Views", "Leases",
             "Cryptography", "Units", "Protocol", "Raft", "Registry", "AccessPolicy", "Replica", "Threads", "Storage",
             "Certificates", "Transport", "ClusterAPI", "Journal", "Authentication", "RaftRecovery",
-            "Audit", "Admission",
+            "Audit", "Admission", "Files",
         ],
         products: [nioCore, nioPosix, logging, protobuf]),
     Module(
@@ -204,7 +211,7 @@ let modules: [Module] = [
         path: "Operations/Doctor",
         imports: [
             "Units", "Protocol", "Registry", "AccessPolicy", "Diagnosis", "Threads", "Certificates", "Transport",
-            "Storage", "ClusterAPI", "Authentication", "MeshCA", "LocalAgent",
+            "Storage", "ClusterAPI", "Authentication", "MeshCA", "LocalAgent", "Files",
         ],
         products: [nioPosix], tested: false, optimized: false),
     Module(
@@ -212,12 +219,12 @@ let modules: [Module] = [
         imports: [
             "Cryptography", "Units", "JSON", "APIModel", "Pattern", "Filter", "Protocol", "EnvoyProtocol", "Registry",
             "CatalogFilters", "MeshPolicy", "AccessPolicy", "Certificates", "GRPC", "ClusterAPI", "MeshCA",
-            "LocalAgent",
+            "LocalAgent", "Files",
         ],
         products: [protobuf, nioCore, nioPosix, nioSSL, logging],
         testImports: ["HCL"]),
     Module(
-        path: "Operations/Statsd", imports: ["Units", "ClusterAPI", "LocalAgent"],
+        path: "Operations/Statsd", imports: ["Units", "ClusterAPI", "LocalAgent", "Files"],
         products: [nioCore, nioPosix, logging],
         optimized: false),
     Module(
@@ -234,7 +241,7 @@ let modules: [Module] = [
         path: "Operations/Backups",
         imports: [
             "Units", "JSON", "Protocol", "Registry", "Threads", "Cryptography", "Storage", "AWS", "ClusterAPI",
-            "SnapshotArchive", "Diagnosis",
+            "SnapshotArchive", "Diagnosis", "Files",
         ],
         products: [nioCore, logging], testImports: ["WebClient"], optimized: false),
     Module(
@@ -248,7 +255,7 @@ let modules: [Module] = [
         path: "Migration/ConsulTakeover",
         imports: [
             "Units", "JSON", "APIModel", "Cryptography", "Certificates", "ConsulGossip", "ClusterAPI", "LocalAgent",
-            "CDescriptors", "ConsulRecords",
+            "CDescriptors", "ConsulRecords", "Files",
         ], products: [nioCore], optimized: false),
     // front ends
     Module(path: "FrontEnds/WebUI", tested: false, kind: .c),
@@ -256,13 +263,13 @@ let modules: [Module] = [
         path: "FrontEnds/HTTPAPI",
         imports: [
             "Units", "TextFiles", "JSON", "APIModel", "Filter", "Protocol", "Registry", "CatalogFilters", "MeshPolicy",
-            "PreparedQueries", "AccessPolicy", "Threads", "CZlib", "Certificates", "ServerNames", "ClusterAPI", "Audit",
-            "Authentication", "LocalAgent",
+            "PreparedQueries", "AccessPolicy", "Threads", "Certificates", "Sockets", "ClusterAPI", "Audit",
+            "Authentication", "LocalAgent", "Gzip", "Files",
         ],
         products: [nioCore, nioPosix, nioHTTP1, nioHTTP2, hpack, nioSSL, nioTLS, logging],
         testImports: [
             "Backups", "Cryptography", "Journal", "MeshCA", "ACLRoutes", "AgentRoutes", "MeshRoutes", "OperatorRoutes",
-            "AllRoutes", "Compatibility",
+            "AllRoutes", "Compatibility", "CZlib",
         ],
         testProducts: [product("NIOEmbedded", "swift-nio")]),
     // The other routes, by topic. The tests of HTTPAPI test all of them together.
@@ -308,7 +315,7 @@ let modules: [Module] = [
         path: "FrontEnds/UIRoutes",
         imports: [
             "Units", "JSON", "APIModel", "Filter", "Registry", "CatalogFilters", "MeshPolicy", "AccessPolicy",
-            "ClusterAPI", "LocalAgent", "WebUI", "HTTPAPI", "MeshRoutes",
+            "ClusterAPI", "LocalAgent", "WebUI", "HTTPAPI", "MeshRoutes", "Gzip",
         ],
         products: [nioCore], tested: false),
     // It reads Consul's records with the decoders of the routes.
@@ -323,8 +330,8 @@ let modules: [Module] = [
         path: "Migration/Migration",
         imports: [
             "Units", "JSON", "Protocol", "Registry", "MeshPolicy", "PreparedQueries", "AccessPolicy", "Cryptography",
-            "Certificates", "Transport", "WebClient", "ConsulGossip", "ClusterAPI", "Authentication", "RestorePreview",
-            "HTTPAPI", "ConsulRecords", "ConsulImport",
+            "Certificates", "WebClient", "ConsulGossip", "ClusterAPI", "Authentication", "RestorePreview",
+            "HTTPAPI", "ConsulRecords", "ConsulImport", "Sockets",
         ], products: [nioCore, nioPosix, nioSSL, logging], testImports: ["MessagePack"]),
     Module(
         path: "FrontEnds/AllRoutes",
@@ -336,8 +343,8 @@ let modules: [Module] = [
     Module(
         path: "FrontEnds/DNSServer",
         imports: [
-            "Units", "Protocol", "DNSCodec", "Registry", "PreparedQueries", "MeshPolicy", "AccessPolicy", "Transport",
-            "Threads", "ClusterAPI", "Audit", "Authentication",
+            "Units", "Protocol", "DNSCodec", "Registry", "PreparedQueries", "MeshPolicy", "AccessPolicy", "Threads",
+            "ClusterAPI", "Audit", "Authentication", "Sockets",
         ],
         products: [nioCore, nioPosix, logging], testImports: ["APIModel", "Compatibility"]),
     // A program of its own, beside the agent.
@@ -351,8 +358,9 @@ let modules: [Module] = [
         imports: [
             "Units", "TextFiles", "JSON", "APIModel", "Pattern", "HCL", "Registry", "MeshPolicy", "AccessPolicy",
             "Replica",
-            "Storage", "Certificates", "WebClient", "HealthChecks", "ClusterAPI", "Audit", "LocalAgent", "HTTPAPI",
+            "Certificates", "WebClient", "HealthChecks", "ClusterAPI", "Audit", "LocalAgent", "HTTPAPI",
             "DNSServer", "AWS", "Backups", "ServerDiscovery", "VaultCA", "AutoConfig", "ConsulTakeover", "Statsd",
+            "Sockets", "Files",
         ], products: [nioCore, nioSSL], tested: false, optimized: false),
     Module(
         path: "Program/Agent",
@@ -364,27 +372,27 @@ let modules: [Module] = [
             "ServerDiscovery", "Diagnosis", "Doctor", "Backups", "Admission",
             "LocalAgent", "Xds", "SnapshotArchive", "HTTPAPI", "AgentRoutes", "MeshRoutes", "OperatorRoutes",
             "AllRoutes", "DNSServer", "AgentConfig", "VaultCA", "AutoConfig", "ConsulGossip",
-            "ConsulTakeover", "ConsulImport", "Migration", "Statsd",
+            "ConsulTakeover", "ConsulImport", "Migration", "Statsd", "Files", "Sockets",
         ],
         products: [nioCore, nioPosix, nioHTTP1, nioSSL, logging],
         testImports: ["APIModel", "Compatibility"], optimized: false),
     Module(
         path: "Program/Terminal",
-        imports: ["Units", "TextFiles", "JSON", "HCL", "Processes", "Storage", "WebClient", "APIClient"],
+        imports: ["Units", "TextFiles", "JSON", "HCL", "Processes", "WebClient", "APIClient", "Files"],
         products: [arguments, nioSSL], tested: false, optimized: false),
     Module(
         path: "Program/MeshCommands",
         imports: [
             "Units", "TextFiles", "JSON", "APIModel", "HCL", "MeshPolicy", "Processes", "APIClient", "LocalAgent",
             "SidecarProxy",
-            "AgentConfig", "Terminal",
+            "AgentConfig", "Terminal", "Files",
         ], products: [arguments, nioCore, nioPosix, logging], optimized: false),
     Module(
         path: "Migration/MigrationCommands",
         imports: [
             "Units", "JSON", "Processes", "Storage", "Certificates", "APIClient", "ConsulGossip", "ClusterAPI",
             "LocalAgent", "RestorePreview", "ConsulTakeover", "ConsulImport", "Migration", "AgentConfig", "Agent",
-            "Terminal",
+            "Terminal", "Files",
         ], products: [arguments, nioPosix, logging], tested: false, optimized: false),
     Module(
         path: "Program/serai",
@@ -395,7 +403,7 @@ let modules: [Module] = [
             "AWS", "Backups", "RestorePreview", "Admission",
             "Processes", "Allocator", "Gzip", "Storage", "Certificates", "WebClient", "APIClient", "ClusterAPI",
             "Audit", "Cluster", "SnapshotArchive", "AgentConfig", "Agent", "Terminal",
-            "MeshCommands", "ConsulImport", "MigrationCommands",
+            "MeshCommands", "ConsulImport", "MigrationCommands", "Files",
         ],
         products: [arguments, nioCore, nioPosix, nioHTTP1, nioSSL, protobuf, logging],
         testImports: ["Compatibility", "HTTPAPI"], optimized: false, kind: .executable),
@@ -532,7 +540,8 @@ if Context.environment["SERAI_FUZZ"] != nil {
         ("TextFiles", nil, []),
         ("MessagePack", nil, []),
         ("ConsulRecords", nil, ["JSON", "MessagePack"]),
-        ("Certificates", nil, ["Cryptography", "Units", "TextFiles", "Protocol"]),
+        ("Files", nil, ["Units", swiftSystem]),
+        ("Certificates", nil, ["Cryptography", "Units", "TextFiles", "Protocol", "Files"]),
         ("AccessPolicy", ["Login/AuthMethodSettings.swift"], []),
         (
             "IdentityProviders",
@@ -599,6 +608,7 @@ let package = Package(
         .package(url: "https://github.com/apple/swift-nio-ssl", from: "2.37.0"),
         // One of its default traits imports Foundation, which brings 34 MB of ICU's data into the program.
         .package(url: "https://github.com/apple/swift-protobuf", from: "1.39.0", traits: []),
+        .package(url: "https://github.com/apple/swift-system", from: "1.6.0"),
         .package(url: "https://github.com/HdrHistogram/hdrhistogram-swift", from: "0.2.0"),
     ],
     targets: targets

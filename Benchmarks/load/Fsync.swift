@@ -1,12 +1,7 @@
 import ArgumentParser
+import Glibc
 import Histogram
 import NIOCore
-
-#if canImport(Glibc)
-import Glibc
-#elseif canImport(Darwin)
-import Darwin
-#endif
 
 /// Measures the disk itself: appends a block, calls fdatasync, and repeats that. Compare all results for writes with this one.
 struct Fsync: ParsableCommand {

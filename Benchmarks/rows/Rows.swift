@@ -1,11 +1,8 @@
 import ArgumentParser
+import Glibc
 import Protocol
 import Registry
 import Units
-
-#if canImport(Glibc)
-import Glibc
-#endif
 
 /// Fills a registry with nodes, services and checks like those of a large cluster. Measures how much memory a service
 /// instance with one check takes in three cases: registered one by one, as by agents; restored from rows, as after a

@@ -1,5 +1,5 @@
 import ClusterAPI
-import FoundationEssentials
+import Files
 import Glibc
 import Units
 
@@ -23,16 +23,13 @@ public struct AuditSettings: Sendable, Equatable {
 public struct AuditFailure: Error, Sendable, Equatable, CustomStringConvertible {
     public var description: String
     public init(_ description: String) { self.description = description }
-    init(_ path: String, _ code: Int32) { self.init("\(path): \(String(cString: strerror(code)))") }
+    init(_ path: String, _ code: Int32) { self.init("\(path): \(systemReason(code))") }
 }
 
-/// `audit.json` is the current file, and `audit-NANOSECONDS.json` are older ones. Calls block, and only one thread may use
-/// it.
+/// Calls block, and only one thread may use it.
 struct AuditFile: Sendable {
     private let settings: AuditSettings
-    private let folder: String
-    private let stem: String
-    private let ending: String
+    private let files: RotatedFiles
     private var file: Int32 = -1
     private var size = 0
     private var openedAt = SystemClock.now()
@@ -46,12 +43,7 @@ struct AuditFile: Sendable {
 
     init(_ settings: AuditSettings) throws(AuditFailure) {
         self.settings = settings
-        let start = settings.path.lastIndex(of: "/").map { settings.path.index(after: $0) } ?? settings.path.startIndex
-        let name = settings.path[start...]
-        let dot = name.lastIndex(of: ".") ?? name.endIndex
-        self.folder = String(settings.path[..<start])
-        self.stem = String(name[..<dot])
-        self.ending = String(name[dot...])
+        self.files = RotatedFiles(settings.path)
         let file = try Self.open(settings.path, settings.mode)
         do throws(AuditFailure) {
             let end = try AuditFileEnd(file, path: settings.path)
@@ -60,7 +52,7 @@ struct AuditFile: Sendable {
                 self.last = chain
             } else {
                 // The first line of a new file goes on with the newest older one.
-                let older = Self.rotated(in: self.folder, self.stem, self.ending).last
+                let older = self.files.older.last
                 self.last =
                     try older.flatMap { name throws(AuditFailure) in try AuditFileEnd(path: name).chain }
                     ?? AuditChain()
@@ -155,11 +147,11 @@ struct AuditFile: Sendable {
         // Prepared under another name, so that the file with the known name always takes lines.
         let draft = self.settings.path + ".new"
         guard let next = try? Self.open(draft, self.settings.mode, flags: O_TRUNC) else { return }
-        do throws(AuditFailure) {
+        do {
             if reserve > 0, try !DiskRoom.take(0..<Self.end(of: reserve), of: next, draft) {
                 try DiskRoom.demand(reserve, of: next, draft)
             }
-            try self.moveAway()
+            try self.files.rotate(at: SystemClock.wallTime())
             guard rename(draft, self.settings.path) == 0 else { throw AuditFailure(draft, errno) }
         } catch {
             Glibc.close(next)
@@ -172,27 +164,8 @@ struct AuditFile: Sendable {
         self.removeOldest()
     }
 
-    private func moveAway() throws(AuditFailure) {
-        let name = "\(self.folder)\(self.stem)-\(SystemClock.wallTime())\(self.ending)"
-        if rename(self.settings.path, name) != 0, errno != ENOENT { throw AuditFailure(self.settings.path, errno) }
-    }
-
     private func removeOldest() {
-        guard self.settings.maximumFiles > 0 else { return }
-        for name in Self.rotated(in: self.folder, self.stem, self.ending).dropLast(self.settings.maximumFiles) {
-            unlink(name)
-        }
-    }
-
-    /// The paths of the older files, oldest first.
-    private static func rotated(in folder: String, _ stem: String, _ ending: String) -> [String] {
-        let names = (try? FileManager.default.contentsOfDirectory(atPath: folder.isEmpty ? "." : folder)) ?? []
-        return names.filter { name in
-            guard name.hasPrefix("\(stem)-"), name.hasSuffix(ending) else { return false }
-            let time = name.dropFirst(stem.count + 1).dropLast(ending.count)
-            return time.utf8.count == 19
-                && time.utf8.allSatisfy { (UInt8(ascii: "0")...UInt8(ascii: "9")).contains($0) }
-        }.sorted().map { folder + $0 }
+        if self.settings.maximumFiles > 0 { self.files.removeOlder(keeping: self.settings.maximumFiles) }
     }
 }
 

@@ -1,13 +1,8 @@
 import AccessPolicy
+import FoundationEssentials
 import JSON
 import Units
 import WebClient
-
-#if canImport(FoundationEssentials)
-import FoundationEssentials
-#else
-import Foundation
-#endif
 
 /// Asks Kubernetes whose token it is.
 struct KubernetesReview {

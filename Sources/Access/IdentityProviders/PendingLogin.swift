@@ -1,13 +1,8 @@
 import AccessPolicy
 import Certificates
 import Cryptography
-import Units
-
-#if canImport(FoundationEssentials)
 import FoundationEssentials
-#else
-import Foundation
-#endif
+import Units
 
 /// What the second half of a login in a browser must know of the first half. It travels in the `state` parameter, sealed
 /// with the cluster's key, so any server can end what another has begun, and nothing is stored.

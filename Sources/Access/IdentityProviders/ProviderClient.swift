@@ -3,8 +3,8 @@ import Gzip
 import NIOCore
 import NIOPosix
 import NIOSSL
+import Sockets
 import Synchronization
-import Transport
 import Units
 import WebClient
 

@@ -1,12 +1,7 @@
 import Cryptography
+import FoundationEssentials
 import Protocol
 import Units
-
-#if canImport(FoundationEssentials)
-import FoundationEssentials
-#else
-import Foundation
-#endif
 
 /// The validity of node certificates and the tolerated clock difference.
 public struct CertificatePolicy: Sendable, Equatable {

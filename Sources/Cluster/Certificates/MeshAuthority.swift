@@ -1,10 +1,5 @@
 import Cryptography
-
-#if canImport(FoundationEssentials)
 import FoundationEssentials
-#else
-import Foundation
-#endif
 
 /// The mesh's own CA: its state and the key that decrypts it. It is a value. After a change, store `state` with
 /// compare-and-set. If two servers change it at the same time, only one of the changes succeeds.

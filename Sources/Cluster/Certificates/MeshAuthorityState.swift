@@ -1,8 +1,4 @@
-#if canImport(FoundationEssentials)
 import FoundationEssentials
-#else
-import Foundation
-#endif
 
 /// The mesh's CA as the cluster stores it: one document that is always replaced as a whole. The cluster's key encrypts
 /// the private keys in it, so logs, snapshots and backups contain only ciphertext.

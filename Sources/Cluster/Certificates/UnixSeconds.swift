@@ -1,10 +1,4 @@
-#if canImport(Glibc)
 import Glibc
-#elseif canImport(Musl)
-import Musl
-#elseif canImport(Darwin)
-import Darwin
-#endif
 
 /// Wall-clock time in whole seconds since 1970, as in certificates and tokens. Comparisons must tolerate clock
 /// differences, so never use it to order events.

@@ -1,3 +1,4 @@
+import Files
 import FoundationEssentials
 import Glibc
 import Storage
@@ -105,6 +106,6 @@ package final class RequestFile: Sendable {
     }
 
     private static func failure(_ path: String) -> StorageError {
-        .invalid("can't write \(path): \(String(cString: strerror(errno)))")
+        .invalid("can't write \(path): \(systemReason())")
     }
 }

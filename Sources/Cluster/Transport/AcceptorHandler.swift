@@ -4,6 +4,7 @@ import NIOCore
 import NIOTLS
 import Protocol
 import Raft
+import Sockets
 import Units
 
 /// The accepting end of one connection: TLS and greeting first, then calls and Raft messages from the peer and the

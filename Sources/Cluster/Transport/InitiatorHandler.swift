@@ -4,6 +4,7 @@ import NIOCore
 import NIOTLS
 import Protocol
 import Raft
+import Sockets
 import Units
 
 /// The connecting end of one connection: TLS and greeting first, then Raft messages and calls to the peer and the

@@ -1,17 +1,13 @@
 import Certificates
+import FoundationEssentials
 import Logging
 import NIOCore
 import NIOPosix
 import NIOSSL
 import NIOTLS
 import Protocol
+import Sockets
 import Units
-
-#if canImport(FoundationEssentials)
-import FoundationEssentials
-#else
-import Foundation
-#endif
 
 /// Gets the first certificate of an agent. The agent trusts only a server whose certificate chain ends at the CA that
 /// its `JoinProof` trusts.

@@ -1,15 +1,9 @@
+import Glibc
 import NIOConcurrencyHelpers
 import NIOCore
 import NIOPosix
+import Sockets
 import Units
-
-#if canImport(Glibc)
-import Glibc
-#elseif canImport(Musl)
-import Musl
-#elseif canImport(Darwin)
-import Darwin
-#endif
 
 /// Resolves host names, without a cache. The system's function blocks while name servers do not answer, so it runs on
 /// separate threads. Simultaneous lookups of the same name share one call.
@@ -123,11 +117,7 @@ package final class NameLookups: Sendable {
 
     private static let ask: Function = { host in
         var hints = addrinfo()
-        #if canImport(Glibc)
         hints.ai_socktype = Int32(SOCK_STREAM.rawValue)
-        #else
-        hints.ai_socktype = SOCK_STREAM
-        #endif
         var first: UnsafeMutablePointer<addrinfo>?
         let code = getaddrinfo(host, nil, &hints, &first)
         guard code == 0 else {
@@ -150,18 +140,6 @@ package final class NameLookups: Sendable {
         }
         return .success(found)
     }
-}
-
-package struct NameLookupError: Error, Equatable, CustomStringConvertible {
-    let host: String
-    let reason: String
-
-    package init(host: String, reason: String) {
-        self.host = host
-        self.reason = reason
-    }
-
-    package var description: String { "\(self.reason) \(self.host)" }
 }
 
 /// Resolves the name for one connection. NIO asks separately for IPv6 and IPv4 addresses, but the system returns both

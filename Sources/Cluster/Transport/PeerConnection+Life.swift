@@ -6,6 +6,7 @@ import NIOPosix
 import NIOSSL
 import Protocol
 import Raft
+import Sockets
 import Units
 
 /// Connecting, greeting, disconnecting and reconnecting. Everything here except `close` runs on the connection's event loop.

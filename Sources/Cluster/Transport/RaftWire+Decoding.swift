@@ -1,13 +1,8 @@
+import FoundationEssentials
 import Protocol
 import Raft
 import SwiftProtobuf
 import Units
-
-#if canImport(FoundationEssentials)
-import FoundationEssentials
-#else
-import Foundation
-#endif
 
 /// Why bytes are not a valid Raft message.
 public enum RaftWireError: Error, Equatable, Sendable, CustomStringConvertible {

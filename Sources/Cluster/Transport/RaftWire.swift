@@ -1,13 +1,8 @@
+import FoundationEssentials
 import Protocol
 import Raft
 import SwiftProtobuf
 import Units
-
-#if canImport(FoundationEssentials)
-import FoundationEssentials
-#else
-import Foundation
-#endif
 
 /// Converts Raft messages to their wire format and back. Encoding always succeeds. Decoding checks everything that the
 /// algorithm assumes about the form of a message: the order of entries, sorted member lists, numbers with room to count

@@ -2,6 +2,7 @@ import Certificates
 import NIOConcurrencyHelpers
 import NIOCore
 import NIOSSL
+import Sockets
 
 /// The names of Serai's protocols, on which a TLS handshake agrees (ALPN, RFC 7301).
 enum ApplicationProtocol {

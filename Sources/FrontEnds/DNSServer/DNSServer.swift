@@ -5,9 +5,9 @@ import Logging
 import NIOCore
 import NIOPosix
 import Registry
+import Sockets
 import Synchronization
 import Threads
-import Transport
 import Units
 
 /// Listens for DNS over UDP and TCP. By default, a server answers from its own state, however old it is (like `?stale`, as in

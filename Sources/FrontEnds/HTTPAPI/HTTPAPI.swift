@@ -8,6 +8,7 @@ import NIOCore
 import NIOHTTP1
 import NIOPosix
 import Protocol
+import Sockets
 import Synchronization
 import Units
 

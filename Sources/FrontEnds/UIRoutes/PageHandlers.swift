@@ -1,3 +1,4 @@
+import Gzip
 import HTTPAPI
 import NIOCore
 import Units
@@ -24,7 +25,7 @@ enum PageHandlers {
             var bytes = ByteBuffer(bytes: UnsafeRawBufferPointer(start: file.bytes, count: file.size))
             // People on slow lines wait for these files.
             if name != "index.html" { bytes = ByteBuffer(string: shortened(String(buffer: bytes))) }
-            let body = CachedBody(bytes, compressed: GzipEncoder.pack(bytes))
+            let body = CachedBody(bytes, compressed: GzipWriter.pack(bytes))
             files[name] = File(type: String(cString: file.type), body: body)
             place += 1
         }

@@ -6,8 +6,8 @@ import JSON
 import NIOCore
 import NIOPosix
 import NIOSSL
+import Sockets
 import TextFiles
-import Transport
 import Units
 import WebClient
 

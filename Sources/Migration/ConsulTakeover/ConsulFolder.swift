@@ -1,6 +1,7 @@
 import Certificates
 import ClusterAPI
 import ConsulGossip
+import Files
 import FoundationEssentials
 import Glibc
 import JSON
@@ -54,10 +55,10 @@ package struct ConsulFolder: Sendable {
     }
 
     static func read(_ file: String) throws(TakeoverFailure) -> [UInt8] {
-        guard let data = FileManager.default.contents(atPath: file) else {
+        guard let bytes = try? OpenFile(reading: file).readToEnd() else {
             throw TakeoverFailure("\(file) can't be read: run Serai as the user of Consul")
         }
-        return Array(data)
+        return bytes
     }
 
     static func write(_ bytes: [UInt8], to file: String) throws(TakeoverFailure) {

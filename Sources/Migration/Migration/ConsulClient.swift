@@ -8,8 +8,8 @@ import NIOPosix
 import NIOSSL
 import Protocol
 import Registry
+import Sockets
 import Synchronization
-import Transport
 import Units
 import WebClient
 

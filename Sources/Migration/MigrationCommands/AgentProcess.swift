@@ -1,4 +1,5 @@
 import AgentConfig
+import Files
 import FoundationEssentials
 import Glibc
 import Terminal
@@ -24,7 +25,7 @@ struct AgentProcess: Sendable {
         guard words.count > 1, words[1] == "agent", let link = Self.link("\(folder)/exe"),
             Self.link("\(folder)/ns/net") == Self.link("/proc/self/ns/net"),
             let name = link.split(separator: "/").last, name.hasPrefix("consul") || name.hasPrefix("serai"),
-            let status = try? Files.read("\(folder)/status")
+            let status = try? UserFiles.read("\(folder)/status")
         else { return nil }
         let lines: [[Substring]] = String(decoding: status, as: UTF8.self).split(separator: "\n").map {
             $0.split { ": \t".contains($0) }
@@ -51,7 +52,7 @@ struct AgentProcess: Sendable {
 
     /// The texts of a file in which each ends with a zero byte.
     static func texts(_ path: String) -> [String] {
-        ((try? Files.read(path)) ?? []).split(separator: 0, omittingEmptySubsequences: false).dropLast()
+        ((try? UserFiles.read(path)) ?? []).split(separator: 0, omittingEmptySubsequences: false).dropLast()
             .map { String(decoding: $0, as: UTF8.self) }
     }
 
@@ -83,7 +84,7 @@ struct AgentProcess: Sendable {
     /// The words that run a command with the agent's user, groups, capabilities and limit of open files.
     func running(_ command: [String]) -> [String] {
         let limits: [Substring] =
-            String(decoding: (try? Files.read("\(self.folder)/limits")) ?? [], as: UTF8.self)
+            String(decoding: (try? UserFiles.read("\(self.folder)/limits")) ?? [], as: UTF8.self)
             .split(separator: "\n").first { $0.hasPrefix("Max open files") }?.split(separator: " ") ?? []
         let limited: [String] = limits.count < 5 ? [] : ["prlimit", "--nofile=\(limits[3]):\(limits[4])", "--"]
         if geteuid() == self.user { return limited + command }
@@ -114,7 +115,7 @@ struct AgentProcess: Sendable {
 
     /// A process that only waits for its parent has one thread, and no files.
     static func isRunning(_ id: pid_t) -> Bool {
-        let status: String = String(decoding: (try? Files.read("/proc/\(id)/status")) ?? [], as: UTF8.self)
+        let status: String = String(decoding: (try? UserFiles.read("/proc/\(id)/status")) ?? [], as: UTF8.self)
         return !status.isEmpty && !(status.contains("State:\tZ") && status.contains("Threads:\t1\n"))
     }
 }

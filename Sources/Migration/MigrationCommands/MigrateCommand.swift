@@ -1,5 +1,6 @@
 import APIClient
 import ArgumentParser
+import Files
 import Migration
 import Terminal
 import Units
@@ -53,9 +54,10 @@ struct ConsulOptions: ParsableArguments {
         do throws(FileFailure) {
             let pem = { (path: String?) throws(FileFailure) -> String in
                 guard let path else { return "" }
-                return String(decoding: try Files.pem(path), as: UTF8.self)
+                return String(decoding: try UserFiles.pem(path), as: UTF8.self)
             }
-            access.token = if let tokenFile { Secret(try Files.text(tokenFile).trimmed) } else { Secret(token ?? "") }
+            access.token =
+                if let tokenFile { Secret(try UserFiles.text(tokenFile).trimmed) } else { Secret(token ?? "") }
             (access.authorities, access.certificate) = (try pem(self.caFile), try pem(self.certificateFile))
             (access.key, access.serverName) = (Secret(try pem(self.keyFile)), self.serverName)
         } catch {

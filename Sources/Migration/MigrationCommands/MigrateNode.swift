@@ -6,6 +6,7 @@ import Certificates
 import ClusterAPI
 import ConsulGossip
 import ConsulTakeover
+import Files
 import FoundationEssentials
 import Glibc
 import JSON
@@ -116,11 +117,12 @@ struct MigrateNode: AsyncParsableCommand {
     }
 
     private func join() throws -> (servers: [String], token: String) {
-        let own: AgentConfiguration? = Files.isFolder(Self.ownSettings) ? .examine(paths: [Self.ownSettings]) : nil
+        let own: AgentConfiguration? = Folder.exists(Self.ownSettings) ? .examine(paths: [Self.ownSettings]) : nil
         let servers: [String] = self.servers.isEmpty ? own?.retryJoin ?? [] : self.servers
         let token: String?
         do {
-            token = if let tokenFile { try Files.text(tokenFile).trimmed } else { try own?.readJoinToken()?.exposed }
+            token =
+                if let tokenFile { try UserFiles.text(tokenFile).trimmed } else { try own?.readJoinToken()?.exposed }
             _ = try token.map { try JoinToken.parse($0, expecting: .agent) }
         } catch {
             throw CommandFailure("Error! The join token can't be used: \(error)")

@@ -1,3 +1,4 @@
+import Files
 import FoundationEssentials
 import Glibc
 import Processes
@@ -25,7 +26,7 @@ struct SystemdUnit: Supervisor {
 
     /// Nil unless the agent is the main process of a service.
     init?(of agent: AgentProcess) {
-        let groups: String = String(decoding: (try? Files.read("\(agent.folder)/cgroup")) ?? [], as: UTF8.self)
+        let groups: String = String(decoding: (try? UserFiles.read("\(agent.folder)/cgroup")) ?? [], as: UTF8.self)
         guard
             let name = groups.split(whereSeparator: { $0 == "/" || $0 == "\n" }).last(where: {
                 $0.hasSuffix(".service")
@@ -87,7 +88,7 @@ struct SystemdUnit: Supervisor {
         try? FileManager.default.createDirectory(
             atPath: String(path[..<(path.lastIndex(of: "/") ?? path.endIndex)]), withIntermediateDirectories: true)
         do throws(FileFailure) {
-            try Files.replace(path, with: Array(text.utf8))
+            try UserFiles.replace(path, with: Array(text.utf8))
         } catch {
             throw CommandFailure("Error! \(error.text). Run this as root")
         }

@@ -1,3 +1,4 @@
+import Files
 import Glibc
 import NIOCore
 import NIOPosix
@@ -140,7 +141,7 @@ public struct APIClient: AgentAPI {
         case let io as IOError where io.errnoCode == ECONNREFUSED:
             return "connection refused" + self.adviceWithoutAgent
         case let io as IOError:
-            return String(cString: strerror(io.errnoCode)).lowercased()
+            return systemReason(io.errnoCode).lowercased()
         case WebError.unreachable(let cause), WebError.insecure(let cause), WebError.broken(let cause):
             return self.reason(cause)
         case NIOSSLError.handshakeFailed(let cause) where "\(cause)".contains("CERTIFICATE_VERIFY_FAILED"):

@@ -1,10 +1,11 @@
+import Files
 import FoundationEssentials
 import Glibc
 import NIOCore
 import NIOPosix
 import NIOSSL
+import Sockets
 import TextFiles
-import Transport
 import Units
 import WebClient
 
@@ -88,15 +89,11 @@ package struct Surroundings: Sendable {
     /// The text of a small file.
     static func read(_ path: String) async throws -> String {
         try await NIOThreadPool.singleton.runIfActive {
-            // A named pipe must not hold the thread.
-            let file = open(path, O_RDONLY | O_CLOEXEC | O_NONBLOCK)
-            guard file >= 0 else { throw AWSError("\(path): \(String(cString: strerror(errno)))") }
-            defer { close(file) }
-            var bytes = [UInt8](repeating: 0, count: Self.fileMax + 1)
-            let count = bytes.withUnsafeMutableBytes { Glibc.read(file, $0.baseAddress, $0.count) }
-            guard count >= 0 else { throw AWSError("\(path): \(String(cString: strerror(errno)))") }
-            guard count <= Self.fileMax else { throw AWSError("\(path) has more than 1 MiB") }
-            do { return try PlainText.string(Array(bytes[..<count])) } catch {
+            do {
+                return try PlainText.string(OpenFile(reading: path, waits: false).readToEnd(atMost: Self.fileMax))
+            } catch let failure as FileFailure {
+                throw AWSError(failure.code == EFBIG ? "\(path) has more than 1 MiB" : "\(path): \(failure.reason)")
+            } catch {
                 throw AWSError("\(path): \(error)")
             }
         }

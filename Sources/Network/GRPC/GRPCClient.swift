@@ -2,7 +2,7 @@ import NIOCore
 import NIOHTTP2
 import NIOPosix
 import NIOSSL
-import ServerNames
+import Sockets
 
 /// Calls a gRPC server, with a separate connection for each call.
 public struct GRPCClient: Sendable {

@@ -2,7 +2,7 @@ import Logging
 import NIOCore
 import NIOHTTP2
 import NIOSSL
-import ServerNames
+import Sockets
 import Threads
 
 /// The server's end of one connection. It detects clients that have disappeared, and closes the connection properly

@@ -2,7 +2,7 @@ import NIOCore
 import NIOPosix
 import NIOSSL
 import NIOTLS
-import ServerNames
+import Sockets
 import Units
 
 /// One request over its own connection. It ends when the response has been read or nobody needs it any more.

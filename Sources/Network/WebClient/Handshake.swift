@@ -1,6 +1,6 @@
 import NIOCore
 import NIOSSL
-import ServerNames
+import Sockets
 import Units
 
 /// What the client demands of one TLS server.

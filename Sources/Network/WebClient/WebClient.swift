@@ -1,7 +1,7 @@
 import NIOCore
 import NIOPosix
 import NIOSSL
-import ServerNames
+import Sockets
 import Units
 
 /// Sends HTTP/1.1 requests. Each request uses a new connection, which is closed after the response. The client keeps

@@ -1,10 +1,5 @@
-import Units
-
-#if canImport(FoundationEssentials)
 import FoundationEssentials
-#else
-import Foundation
-#endif
+import Units
 
 /// Chooses the proxy for a URL from `HTTP_PROXY`, `HTTPS_PROXY` and `NO_PROXY`, by the rules of Go's client. The names may
 /// be in small letters. This machine itself is never reached through a proxy.

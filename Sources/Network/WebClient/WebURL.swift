@@ -1,4 +1,4 @@
-import ServerNames
+import Sockets
 import Units
 
 /// The address of a page: where to connect and what to request.

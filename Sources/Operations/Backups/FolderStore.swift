@@ -1,3 +1,4 @@
+import Files
 import Glibc
 import NIOCore
 import SnapshotArchive
@@ -115,7 +116,7 @@ struct FolderStore: BackupStore {
             for await result in results { return try result.get() }
         } catch StorageError.fatal(let text) {
             let advice = ". Under systemd, add the folder to ReadWritePaths"
-            throw BackupError(text + (text.hasSuffix(String(cString: strerror(EROFS))) ? advice : ""))
+            throw BackupError(text + (text.hasSuffix(systemReason(EROFS)) ? advice : ""))
         }
         throw CancellationError()
     }

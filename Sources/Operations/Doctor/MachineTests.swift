@@ -1,5 +1,6 @@
 import ClusterAPI
 import Diagnosis
+import Files
 import Glibc
 import Synchronization
 import Threads
@@ -32,7 +33,7 @@ final class MachineTests: Sendable {
         func failed() -> Disk {
             let code: Int32 = errno
             // A full disk has a finding of its own.
-            if code != ENOSPC, code != EDQUOT { disk.failure = String(cString: strerror(code)).lowercased() }
+            if code != ENOSPC, code != EDQUOT { disk.failure = systemReason(code).lowercased() }
             return disk
         }
         let (path, began): (String, Instant) = ("\(self.folder)/doctor.tmp", SystemClock.now())

@@ -1,3 +1,4 @@
+import Files
 import Glibc
 import LocalAgent
 import Logging
@@ -51,13 +52,13 @@ package struct StatsdSender: Sendable {
     private static func send(_ packets: [String], to text: String) -> String? {
         guard let address = self.address(text) else { return "it is not host:port, or the host is unknown" }
         let file: Int32 = socket(address.protocol.rawValue, Int32(SOCK_DGRAM.rawValue | SOCK_CLOEXEC.rawValue), 0)
-        if file < 0 { return String(cString: strerror(errno)) }
+        if file < 0 { return systemReason() }
         defer { close(file) }
         for packet in packets
         where address.withSockAddr({ sendto(file, packet, packet.utf8.count, Int32(MSG_DONTWAIT), $0, socklen_t($1)) })
             < 0
         {
-            return String(cString: strerror(errno))
+            return systemReason()
         }
         return nil
     }

@@ -3,6 +3,7 @@ import AgentConfig
 import Certificates
 import Cluster
 import ClusterAPI
+import Files
 import FoundationEssentials
 import LocalAgent
 import Logging
@@ -41,8 +42,8 @@ final class AccessUseReporter: Sendable {
             return
         }
         let store = AccessUseStore(at: Self.now)
-        if let stored = FileManager.default.contents(atPath: self.path) {
-            if let report = AccessUseReport(bytes: [UInt8](stored)) {
+        if let stored = try? OpenFile(reading: self.path).readToEnd() {
+            if let report = AccessUseReport(bytes: stored) {
                 store.restore(report)
             } else {
                 logger.warning(

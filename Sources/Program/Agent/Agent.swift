@@ -1,5 +1,6 @@
 import AgentConfig
 import Cluster
+import Files
 import FoundationEssentials
 import Glibc
 import Logging
@@ -158,7 +159,7 @@ struct TemporaryDirectory: Sendable {
         let base = getenv("TMPDIR").map { String(cString: $0) } ?? "/tmp"
         var template = Array("\(base)/serai-dev-XXXXXX".utf8CString)
         guard mkdtemp(&template) != nil else {
-            throw AgentFailure("no temporary directory in \(base): \(String(cString: strerror(errno)))")
+            throw AgentFailure("no temporary directory in \(base): \(systemReason())")
         }
         self.path = String(decoding: template.prefix { $0 != 0 }.map { UInt8(bitPattern: $0) }, as: UTF8.self)
     }

@@ -11,6 +11,7 @@ import MeshCA
 import MeshPolicy
 import MeshRoutes
 import NIOPosix
+import Sockets
 import Synchronization
 import Threads
 import Xds

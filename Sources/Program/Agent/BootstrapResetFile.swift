@@ -1,3 +1,4 @@
+import Files
 import FoundationEssentials
 import HTTPAPI
 import NIOPosix
@@ -11,7 +12,7 @@ extension BootstrapReset {
         return BootstrapReset(
             read: {
                 let text = try? await NIOThreadPool.singleton.runIfActive {
-                    try PlainText.string(Array(Data(contentsOf: URL(fileURLWithPath: path))))
+                    try PlainText.string(OpenFile(reading: path, waits: false).readToEnd(atMost: 1 << 20))
                 }
                 let words = text?.split(whereSeparator: \.isWhitespace) ?? []
                 return words.count == 1 ? UInt64(words[0]) : nil

@@ -9,8 +9,8 @@ import Logging
 import Migration
 import NIOCore
 import NIOPosix
+import Sockets
 import Synchronization
-import Transport
 import Units
 
 /// Connects what a node needs to take the place of Consul: the files of Consul's agent, its gossip, and the migration.

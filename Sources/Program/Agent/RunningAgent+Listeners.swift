@@ -8,10 +8,10 @@ import Logging
 import NIOCore
 import Protocol
 import Replica
+import Sockets
 import Statsd
 import Synchronization
 import Threads
-import Transport
 import Units
 
 // The ports of a node for its clients.

@@ -11,6 +11,7 @@ import HealthChecks
 import LocalAgent
 import Logging
 import Replica
+import Sockets
 import Storage
 import Transport
 import Units

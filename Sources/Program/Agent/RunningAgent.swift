@@ -18,6 +18,7 @@ import NIOPosix
 import OperatorRoutes
 import Protocol
 import Replica
+import Sockets
 import Synchronization
 import Transport
 import Units

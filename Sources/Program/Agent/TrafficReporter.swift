@@ -1,6 +1,7 @@
 import AgentConfig
 import Certificates
 import ClusterAPI
+import Files
 import FoundationEssentials
 import LocalAgent
 import Logging
@@ -33,7 +34,7 @@ final class TrafficReporter: Sendable {
             return
         }
         let store = TrafficStore()
-        if let stored = FileManager.default.contents(atPath: self.path), !store.restore([UInt8](stored)) {
+        if let stored = try? OpenFile(reading: self.path).readToEnd(), !store.restore(stored) {
             logger.warning("can't read the file with the calls between services", metadata: ["file": "\(self.path)"])
         }
         self.store = store

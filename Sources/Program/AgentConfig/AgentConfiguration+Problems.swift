@@ -1,6 +1,8 @@
 import Certificates
+import Files
 import Glibc
 import HTTPAPI
+import Sockets
 import TextFiles
 import Units
 
@@ -54,15 +56,13 @@ extension AgentConfiguration {
         func failure(_ why: String) -> AgentConfigurationError {
             .invalid(key: "join_token_file \(Secret.shown(path: path))", why: why, place: nil)
         }
-        let file = open(path, O_RDONLY | O_CLOEXEC)
-        if file < 0 && errno == ENOENT { return nil }
-        guard file >= 0 else { throw failure(String(cString: strerror(errno))) }
-        defer { close(file) }
-        var bytes = [UInt8](repeating: 0, count: 4096)
-        let count = bytes.withUnsafeMutableBytes { read(file, $0.baseAddress, $0.count) }
-        guard count >= 0 else { throw failure(String(cString: strerror(errno))) }
+        let bytes: [UInt8]
+        do { bytes = try OpenFile(reading: path).read(upTo: 4096) } catch {
+            if error.isMissing { return nil }
+            throw failure(error.reason)
+        }
         do throws(PlainTextError) {
-            let text = String(decoding: try PlainText.bytes(Array(bytes[..<count])), as: UTF8.self)
+            let text = String(decoding: try PlainText.bytes(bytes), as: UTF8.self)
             return Secret(text.split(whereSeparator: \.isWhitespace).first.map(String.init) ?? "")
         } catch {
             throw failure("\(error)")

@@ -1,4 +1,5 @@
 import HTTPAPI
+import Sockets
 
 // The settings for HTTPS, xDS over TLS, and Unix sockets. RPC has its own certificates and uses none of these keys.
 extension AgentConfiguration {

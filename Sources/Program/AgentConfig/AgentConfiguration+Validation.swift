@@ -1,10 +1,5 @@
-import Units
-
-#if canImport(Glibc)
 import Glibc
-#elseif canImport(Darwin)
-import Darwin
-#endif
+import Units
 
 extension AgentConfiguration {
     /// All invalid settings, each with its key.

@@ -12,6 +12,7 @@ import NIOCore
 import Registry
 import Replica
 import ServerDiscovery
+import Sockets
 import Statsd
 import Units
 import VaultCA

@@ -1,6 +1,7 @@
 import HTTPAPI
 import HealthChecks
 import NIOSSL
+import Sockets
 
 /// The PEM files that checks use with `enable_agent_tls_for_checks`.
 public struct CheckTLSFiles: Sendable, Equatable {

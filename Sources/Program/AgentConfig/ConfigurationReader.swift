@@ -1,7 +1,6 @@
-import FoundationEssentials
+import Files
 import Glibc
 import HCL
-import Storage
 import TextFiles
 import Units
 
@@ -61,41 +60,24 @@ struct ConfigurationReader {
                 "\(path): is ignored: the name must end in .hcl or .json, or -config-format must be given")
             return
         }
-        let bytes: Data
-        do {
-            bytes = try Data(contentsOf: URL(fileURLWithPath: path))
-        } catch {
-            throw .unreadable(path: path, why: Self.reason(error))
-        }
-        try self.read(Array(bytes), syntax: syntax, name: path)
+        let bytes: [UInt8]
+        do { bytes = try OpenFile(reading: path).readToEnd(atMost: 1 << 30) } catch { throw Self.failure(error) }
+        try self.read(bytes, syntax: syntax, name: path)
     }
 
     /// Reads all files of the folder in lexical order of their names. Subfolders are skipped.
     mutating func read(directory path: String, format: HCLDocument.Syntax?) throws(AgentConfigurationError) {
-        try Self.demand(path)
-        // Foundation's own listing returns an incomplete list without an error when reading fails.
-        let names = try Self.looking(at: path) { files throws(StorageError) in try files.list(path) }
-        for name in names.sorted(by: { $0.utf8.lexicographicallyPrecedes($1.utf8) }) {
-            let file = path + (path.hasSuffix("/") ? "" : "/") + name
-            if !Self.isFolder(file) { self.attempt { try $0.read(file: file, format: format) } }
-        }
+        let files: [String]
+        do { files = try Folder.files(in: path) } catch { throw Self.failure(error) }
+        for file in files { self.attempt { try $0.read(file: file, format: format) } }
     }
 
     /// Reads a file or a folder.
     mutating func read(path: String, format: HCLDocument.Syntax?) throws(AgentConfigurationError) {
-        if Self.isFolder(path) {
-            try self.read(directory: path, format: format)
-        } else {
-            // The file may have any extension.
-            try Self.demand(path)
-            try self.read(file: path, format: format)
-        }
-    }
-
-    /// Throws when the path does not exist, because the list of a missing folder would only be empty.
-    private static func demand(_ path: String) throws(AgentConfigurationError) {
-        let size = try self.looking(at: path) { files throws(StorageError) in try files.size(path) }
-        if size == nil { throw .unreadable(path: path, why: "no such file or folder") }
+        if Folder.exists(path) { return try self.read(directory: path, format: format) }
+        // A missing file with an unknown extension would only be skipped.
+        if access(path, F_OK) != 0 { throw Self.failure(FileFailure("access", path)) }
+        try self.read(file: path, format: format)
     }
 
     mutating func read(_ bytes: [UInt8], syntax: HCLDocument.Syntax, name: String) throws(AgentConfigurationError) {
@@ -119,29 +101,8 @@ struct ConfigurationReader {
         path.hasSuffix(".hcl") ? .hcl : path.hasSuffix(".json") ? .json : nil
     }
 
-    private static func isFolder(_ path: String) -> Bool {
-        var status = stat()
-        return stat(path, &status) == 0 && status.st_mode & S_IFMT == S_IFDIR
-    }
-
-    private static func looking<Found>(
-        at path: String, _ look: (PosixFileSystem) throws(StorageError) -> Found
-    ) throws(AgentConfigurationError) -> Found {
-        do throws(StorageError) { return try look(PosixFileSystem()) } catch {
-            guard case .fatal(let why) = error else { throw .unreadable(path: path, why: "\(error)") }
-            throw .unreadable(path: path, why: why)
-        }
-    }
-
-    private static func reason(_ error: any Error) -> String {
-        guard let known = error as? CocoaError else { return "\(error)" }
-        switch known.code {
-        case .fileReadNoSuchFile, .fileNoSuchFile: return "no such file or folder"
-        case .fileReadNoPermission: return "permission denied"
-        default:
-            guard let cause = known.underlying as? POSIXError else { return "it is not a file that can be read" }
-            return String(cString: strerror(cause.code.rawValue)).lowercased()
-        }
+    private static func failure(_ error: FileFailure) -> AgentConfigurationError {
+        .unreadable(path: error.path, why: error.isMissing ? "no such file or folder" : error.reason.lowercased())
     }
 
     // MARK: layers

@@ -2,6 +2,7 @@ import Certificates
 import Glibc
 import HTTPAPI
 import NIOSSL
+import Sockets
 import TextFiles
 import Units
 

@@ -1,3 +1,4 @@
+import Files
 import FoundationEssentials
 import Glibc
 
@@ -117,7 +118,7 @@ extension AgentConfiguration.Machine {
     /// Returns the interface of the default route of IPv4, or else of IPv6 (see `proc(5)`). Nil when there is none.
     private static func defaultInterface() -> String? {
         func rows(_ path: String) -> [[Substring]] {
-            String(decoding: FileManager.default.contents(atPath: path) ?? Data(), as: UTF8.self).split(separator: "\n")
+            (OpenFile.text(of: path) ?? "").split(separator: "\n")
                 .map { $0.split(whereSeparator: \.isWhitespace) }.filter { $0.count > 9 }
         }
         let four: Substring? = rows("/proc/net/route").first { $0[1] == "00000000" && $0[7] == "00000000" }?[0]

@@ -1,5 +1,5 @@
+import Files
 import Glibc
-import Storage
 
 /// The state of the files that `auto_reload_config` watches. Two values differ if a file was changed between them.
 ///
@@ -20,7 +20,7 @@ package struct WatchedFiles: Sendable, Equatable {
     mutating func add(_ path: String, goesByName: Bool = false) {
         self.sources.append(Source(path: path, goesByName: goesByName))
         guard self.stampUnlessFolder(path) else { return }
-        for name in (try? PosixFileSystem().list(path)) ?? []
+        for name in (try? Folder.names(in: path)) ?? []
         where !goesByName || ConfigurationReader.syntax(of: name) != nil {
             _ = self.stampUnlessFolder("\(path)/\(name)")
         }

@@ -1,12 +1,7 @@
+import FoundationEssentials
 import NIOCore
 import Units
 import WebClient
-
-#if canImport(FoundationEssentials)
-import FoundationEssentials
-#else
-import Foundation
-#endif
 
 /// Runs a program in a container through the Docker Engine API. Exit codes have the same meaning as for scripts.
 public struct DockerProbe: Probe, Equatable {

@@ -1,14 +1,7 @@
+import Glibc
 import NIOCore
 import Processes
 import Units
-
-#if canImport(Glibc)
-import Glibc
-#elseif canImport(Musl)
-import Musl
-#elseif canImport(Darwin)
-import Darwin
-#endif
 
 /// Asks systemd about a unit.
 public struct OSServiceProbe: Probe, Equatable {

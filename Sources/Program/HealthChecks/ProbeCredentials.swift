@@ -1,5 +1,5 @@
 import NIOSSL
-import ServerNames
+import Sockets
 
 /// The trusted CAs and the client certificate for probes with TLS. They are loaded and checked once for all probes.
 public struct ProbeCredentials: Sendable, Equatable {

@@ -1,7 +1,7 @@
 import NIOCore
 import NIOSSL
 import NIOTLS
-import ServerNames
+import Sockets
 
 extension ProbeTLS {
     /// The client side of TLS. A prober creates it once, because reading the machine's trusted roots takes milliseconds.

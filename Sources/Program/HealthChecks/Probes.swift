@@ -1,6 +1,6 @@
 import Glibc
 import NIOCore
-import ServerNames
+import Sockets
 import Units
 
 /// What a check of one type asks, and whom. Each probe stands in the file of its prober.

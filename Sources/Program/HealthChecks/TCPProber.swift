@@ -1,15 +1,8 @@
+import Glibc
 import NIOCore
 import NIOPosix
-import ServerNames
+import Sockets
 import Units
-
-#if canImport(Glibc)
-import Glibc
-#elseif canImport(Musl)
-import Musl
-#elseif canImport(Darwin)
-import Darwin
-#endif
 
 /// Passing when a connection can be established. With `tls`, the handshake must also succeed.
 public struct TCPProbe: Probe, Equatable {

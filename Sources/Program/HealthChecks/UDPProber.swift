@@ -1,14 +1,7 @@
+import Glibc
 import NIOCore
 import NIOPosix
 import Units
-
-#if canImport(Glibc)
-import Glibc
-#elseif canImport(Musl)
-import Musl
-#elseif canImport(Darwin)
-import Darwin
-#endif
 
 /// Sends an empty datagram. Critical when the target rejects it. Passing when there is a response, and also when there
 /// is none within the timeout, because many services ignore messages that they do not understand.

@@ -1,5 +1,6 @@
 import APIClient
 import ArgumentParser
+import Files
 import HCL
 import MeshPolicy
 import Terminal
@@ -41,7 +42,7 @@ enum EntryFile {
     static func read(_ path: String) throws -> HCLValue {
         let bytes: [UInt8]
         do throws(FileFailure) {
-            bytes = try Files.document(path)
+            bytes = try UserFiles.document(path)
         } catch {
             throw CommandFailure("Failed to load data: Failed to read file: \(error.text)")
         }

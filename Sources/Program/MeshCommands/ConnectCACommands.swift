@@ -1,5 +1,6 @@
 import APIClient
 import ArgumentParser
+import Files
 import FoundationEssentials
 import JSON
 import Terminal
@@ -41,7 +42,7 @@ struct ConnectCASet: AsyncParsableCommand {
         guard let file, !file.isEmpty else { throw CommandFailure("The -config-file flag is required") }
         let bytes: [UInt8]
         do throws(FileFailure) {
-            bytes = Array(try Files.text(file).utf8)
+            bytes = Array(try UserFiles.text(file).utf8)
         } catch {
             throw CommandFailure("Error reading config file: \(error.text)")
         }

@@ -1,4 +1,5 @@
 import APIClient
+import Files
 import FoundationEssentials
 
 // The limits for a gateway, as Envoy's guide "Configuring Envoy as an edge proxy" recommends them.
@@ -36,7 +37,7 @@ enum EnvoyMemory {
     /// Three quarters of the memory of this machine, or of the container that this process runs in.
     static var forGateway: UInt64 {
         var most = ProcessInfo.processInfo.physicalMemory
-        if let text = try? String(contentsOfFile: "/sys/fs/cgroup/memory.max", encoding: .utf8),
+        if let text = OpenFile.text(of: "/sys/fs/cgroup/memory.max"),
             let limit = UInt64(text.trimmed)
         {
             most = min(most, limit)

@@ -1,3 +1,4 @@
+import Files
 import FoundationEssentials
 import Glibc
 import Terminal
@@ -34,7 +35,7 @@ package enum EnvoyProcess {
         pthread_sigmask(SIG_SETMASK, &mask, nil)
         execvp(binary, &pointers)
         let reason =
-            errno == ENOENT ? "it is not in PATH; set -envoy-binary" : String(cString: strerror(errno))
+            errno == ENOENT ? "it is not in PATH; set -envoy-binary" : systemReason()
         throw CommandFailure("Error! Envoy can't be started (\(binary)): \(reason.lowercased())")
     }
 
@@ -45,12 +46,12 @@ package enum EnvoyProcess {
         let file = mkstemp(&template)
         guard file >= 0 else {
             throw CommandFailure(
-                "Error! Can't create a temporary file in \(folder): \(String(cString: strerror(errno)).lowercased())")
+                "Error! Can't create a temporary file in \(folder): \(systemReason().lowercased())")
         }
         unlink(&template)
-        if let error = Output.write(bytes, to: file) {
+        if let error = OpenFile.write(bytes, to: file) {
             throw CommandFailure(
-                "Error! Envoy's configuration can't be written: \(String(cString: strerror(error)).lowercased())")
+                "Error! Envoy's configuration can't be written: \(systemReason(error).lowercased())")
         }
         lseek(file, 0, SEEK_SET)
         return file

@@ -1,5 +1,6 @@
 import APIClient
 import ArgumentParser
+import Files
 import FoundationEssentials
 import JSON
 import Terminal
@@ -145,7 +146,7 @@ struct IntentionCreate: AsyncParsableCommand {
 
     private func read(_ path: String) throws -> Data {
         do throws(FileFailure) {
-            return Data(try Files.text(path).utf8)
+            return Data(try UserFiles.text(path).utf8)
         } catch {
             throw CommandFailure("Error: \(error.text)")
         }

@@ -1,3 +1,4 @@
+import Files
 import FoundationEssentials
 
 /// The sockets of this network namespace that accept TCP connections, from `/proc/net/tcp` (see proc(5)).
@@ -8,7 +9,7 @@ package struct ListeningSockets: Sendable {
     static var own: ListeningSockets {
         var found = ListeningSockets()
         for file in ["/proc/self/net/tcp", "/proc/self/net/tcp6"] {
-            found.read((try? String(contentsOfFile: file, encoding: .utf8)) ?? "")
+            found.read((try? OpenFile(reading: file).readToEnd()).map { String(decoding: $0, as: UTF8.self) } ?? "")
         }
         return found
     }

@@ -1,3 +1,4 @@
+import Files
 import FoundationEssentials
 import Glibc
 import JSON
@@ -43,7 +44,7 @@ package enum NetworkPlugin {
         }
         var version = "0.4.0"
         do throws(Failure) {
-            let input = (try? Files.standardInput()) ?? []
+            let input = (try? UserFiles.standardInput()) ?? []
             // Runtimes older than 0.4.0 ask for the version without input.
             let configuration = command == "VERSION" && input.isEmpty ? [:] : try self.object(input, "standard input")
             version = configuration["cniVersion"]?.text ?? version

@@ -1,4 +1,5 @@
 import ArgumentParser
+import Files
 import FoundationEssentials
 import Glibc
 import Terminal
@@ -123,10 +124,10 @@ enum AuthorityFiles {
             let files: [[UInt8]]
             switch self {
             case .file(let file):
-                (path, files) = (file, [try Files.pem(file)])
+                (path, files) = (file, [try UserFiles.pem(file)])
             case .folder(let folder):
                 // A folder may contain other files, too.
-                let all = try Files.list(folder).map(Files.read)
+                let all = try Folder.files(in: folder).map(UserFiles.read)
                 (path, files) = (folder, all.compactMap { try? PlainText.pem($0) })
             }
             texts = files.map { String(decoding: $0, as: UTF8.self) }

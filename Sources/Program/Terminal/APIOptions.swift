@@ -1,5 +1,6 @@
 import APIClient
 import ArgumentParser
+import Files
 import FoundationEssentials
 import Glibc
 
@@ -130,7 +131,7 @@ package struct APIOptions: ParsableArguments, Sendable {
             return environment["HTTP_TOKEN"]
         }
         do throws(FileFailure) {
-            return try Files.text(path).trimmed
+            return try UserFiles.text(path).trimmed
         } catch {
             throw CommandFailure("Error connecting to agent: Error loading token file: \(error.text)")
         }

@@ -1,3 +1,4 @@
+import Files
 import FoundationEssentials
 import Glibc
 import Synchronization
@@ -31,7 +32,7 @@ package enum Output {
         self.errorBytes(self.withoutControls(PlainText.showingSpaces(in: Secret.hidingShapes(in: text))) + "\n")
     }
 
-    static func errorBytes(_ text: String) { _ = self.write(Array(text.utf8), to: 2) }
+    static func errorBytes(_ text: String) { _ = OpenFile.write(Array(text.utf8), to: 2) }
 
     private static let refusal = Mutex<Int32?>(nil)
 
@@ -41,26 +42,7 @@ package enum Output {
 
     private static func write(_ bytes: [UInt8]) {
         if self.failure != nil { return }
-        if let error = self.write(bytes, to: 1) { self.refusal.withLock { $0 = error } }
-    }
-
-    /// Writes all bytes, and waits if the reader is slow. Returns nil, or the errno of a failure.
-    package static func write(_ bytes: [UInt8], to file: Int32) -> Int32? {
-        var written = 0
-        while written < bytes.count {
-            let count = bytes.withUnsafeBytes {
-                Glibc.write(file, $0.baseAddress.map { $0 + written }, $0.count - written)
-            }
-            if count >= 0 {
-                written += count
-            } else if errno == EAGAIN {
-                var entry = pollfd(fd: file, events: Int16(POLLOUT), revents: 0)
-                _ = poll(&entry, 1, -1)
-            } else if errno != EINTR {
-                return errno
-            }
-        }
-        return nil
+        if let error = OpenFile.write(bytes, to: 1) { self.refusal.withLock { $0 = error } }
     }
 
     /// The exit code of a command that ended with `code`. A command whose output could not be written has failed. If
@@ -71,7 +53,7 @@ package enum Output {
             _ = signal(SIGPIPE, SIG_DFL)
             _ = raise(SIGPIPE)
         }
-        self.error("Error! Standard output can't be written: \(String(cString: strerror(failure)).lowercased())")
+        self.error("Error! Standard output can't be written: \(systemReason(failure).lowercased())")
         return 1
     }
 

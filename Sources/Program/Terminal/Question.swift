@@ -1,3 +1,4 @@
+import Files
 import Glibc
 
 /// Asks the person at the terminal.

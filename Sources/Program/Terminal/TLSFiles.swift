@@ -1,3 +1,4 @@
+import Files
 import NIOSSL
 import Units
 import WebClient
@@ -21,10 +22,10 @@ package struct TLSFiles: Sendable {
         }
         if let certificate, let key {
             do {
-                tls.certificateChain = try NIOSSLCertificate.fromPEMBytes(Files.pem(certificate)).map {
+                tls.certificateChain = try NIOSSLCertificate.fromPEMBytes(UserFiles.pem(certificate)).map {
                     .certificate($0)
                 }
-                tls.privateKey = .privateKey(try NIOSSLPrivateKey(bytes: Files.pem(key), format: .pem))
+                tls.privateKey = .privateKey(try NIOSSLPrivateKey(bytes: UserFiles.pem(key), format: .pem))
             } catch {
                 throw CommandFailure(
                     "Error connecting to agent: -client-cert \(certificate) and -client-key \(Secret.shown(path: key)) can't be used: \(error)"
@@ -53,7 +54,7 @@ package struct TLSFiles: Sendable {
         guard let caPath else { return nil }
         let files: [String]
         do throws(FileFailure) {
-            files = try Files.list(caPath)
+            files = try Folder.files(in: caPath)
         } catch {
             throw CommandFailure("Error connecting to agent: Error loading CA path: \(error.text)")
         }
@@ -65,7 +66,7 @@ package struct TLSFiles: Sendable {
     private static func certificates(_ path: String, _ what: String) throws -> [NIOSSLCertificate] {
         let bytes: [UInt8]
         do throws(FileFailure) {
-            bytes = try Files.pem(path)
+            bytes = try UserFiles.pem(path)
         } catch {
             throw CommandFailure("Error connecting to agent: Error loading \(what): \(error.text)")
         }

@@ -174,10 +174,6 @@ struct LogOpening {
         if mapped != "0" { throw SQLiteFailure(code: SQLITE_MISUSE, message: "pragma mmap_size is \(mapped), not 0") }
         try file.pragma("journal_size_limit", "\(self.settings.walBytesMax.rawValue)")
         try file.pragma("trusted_schema", "OFF", expecting: "0")
-        #if canImport(Darwin)
-        try file.pragma("fullfsync", "ON", expecting: "1")
-        try file.pragma("checkpoint_fullfsync", "ON", expecting: "1")
-        #endif
     }
 
     private func makeSchema(_ file: SQLiteFile, isNew: Bool) throws {

@@ -1,10 +1,5 @@
-#if canImport(Glibc)
+import Files
 import Glibc
-#elseif canImport(Musl)
-import Musl
-#else
-import Darwin
-#endif
 
 /// Real files. It has no state: each call opens the files that it needs.
 public struct PosixFileSystem: FileSystem {
@@ -35,30 +30,9 @@ public struct PosixFileSystem: FileSystem {
     }
 
     public func list(_ directory: String) throws(StorageError) -> [String] {
-        guard let stream = opendir(directory) else {
-            if errno == ENOENT { return [] }
-            throw Self.failure("opendir", directory)
-        }
-        defer { closedir(stream) }
-        return try Self.names(in: directory) { readdir(stream) }
-    }
-
-    /// `next` returns nil both at the end and after an error. Only `errno` tells them apart, and a success does not
-    /// reset it (readdir(3)).
-    package static func names(
-        in directory: String, next: () -> UnsafeMutablePointer<dirent>?
-    ) throws(StorageError) -> [String] {
-        var names: [String] = []
-        while true {
-            errno = 0
-            guard let entry = next() else {
-                if errno != 0 { throw Self.failure("readdir", directory) }
-                return names.sorted()
-            }
-            let name = withUnsafePointer(to: &entry.pointee.d_name) { pointer in
-                pointer.withMemoryRebound(to: CChar.self, capacity: 256) { String(cString: $0) }
-            }
-            if name != "." && name != ".." { names.append(name) }
+        do { return try Folder.names(in: directory) } catch {
+            if error.isMissing { return [] }
+            throw Self.failure(error.call == "open" ? "opendir" : error.call, directory, error.code)
         }
     }
 
@@ -99,7 +73,7 @@ public struct PosixFileSystem: FileSystem {
     public func sync(_ path: String) throws(StorageError) {
         let file = try Self.open(path, O_RDWR)
         defer { close(file) }
-        try Self.flush(file, path)
+        if fdatasync(file) != 0 { throw Self.failure("fdatasync", path) }
     }
 
     public func syncDirectory(_ path: String) throws(StorageError) { try self.syncDirectory(path, ifReadable: false) }
@@ -108,21 +82,13 @@ public struct PosixFileSystem: FileSystem {
     ///   services with their own user. A user without this right can't have created anything there.
     private func syncDirectory(_ path: String, ifReadable: Bool) throws(StorageError) {
         if ifReadable, access(path, R_OK) != 0, errno == EACCES { return }
-        let directory = try Self.open(path, O_RDONLY | O_DIRECTORY)
-        defer { close(directory) }
-        // A read-only file system, or one that can't sync directories, has nothing to write.
-        if fsync(directory) != 0, errno != EROFS, errno != EINVAL { throw Self.failure("fsync", path) }
+        do { try Folder.synchronize(path) } catch {
+            throw Self.failure(error.call == "sync" ? "fsync" : error.call, path, error.code)
+        }
     }
 
     public func rename(_ from: String, to: String) throws(StorageError) {
-        #if canImport(Glibc)
-        let status = Glibc.rename(from, to)
-        #elseif canImport(Musl)
-        let status = Musl.rename(from, to)
-        #else
-        let status = Darwin.rename(from, to)
-        #endif
-        if status != 0 { throw Self.failure("rename", from) }
+        if Glibc.rename(from, to) != 0 { throw Self.failure("rename", from) }
     }
 
     public func remove(_ path: String) throws(StorageError) {
@@ -132,11 +98,7 @@ public struct PosixFileSystem: FileSystem {
     public func reserve(_ path: String, bytes: UInt64) throws(StorageError) {
         let file = try Self.open(path, O_WRONLY | O_CREAT)
         defer { close(file) }
-        #if canImport(Darwin)
-        let status: CInt = ftruncate(file, off_t(bytes)) == 0 ? 0 : errno
-        #else
         let status = posix_fallocate(file, 0, off_t(bytes))
-        #endif
         if status != 0 { throw Self.failure("fallocate", path, status) }
     }
 
@@ -163,30 +125,15 @@ public struct PosixFileSystem: FileSystem {
 
     private static func open(_ path: String, _ flags: CInt) throws(StorageError) -> CInt {
         while true {
-            #if canImport(Glibc)
             let file = Glibc.open(path, flags | O_CLOEXEC, 0o600)
-            #elseif canImport(Musl)
-            let file = Musl.open(path, flags | O_CLOEXEC, 0o600)
-            #else
-            let file = Darwin.open(path, flags | O_CLOEXEC, 0o600)
-            #endif
             if file >= 0 { return file }
             if errno != EINTR { throw Self.failure("open", path) }
         }
     }
 
-    private static func flush(_ file: CInt, _ path: String) throws(StorageError) {
-        #if canImport(Darwin)
-        // On macOS, fsync does not force the data onto the drive's permanent storage (fcntl(2)).
-        if fcntl(file, F_FULLFSYNC) == -1 { throw Self.failure("fsync", path) }
-        #else
-        if fdatasync(file) != 0 { throw Self.failure("fdatasync", path) }
-        #endif
-    }
-
     private static func failure(_ call: String, _ path: String, _ number: CInt = errno) -> StorageError {
         if NoRoom.says(number) { return .diskFull }
-        return .fatal("\(call) \(path): \(String(cString: strerror(number)))")
+        return .fatal("\(call) \(path): \(systemReason(number))")
     }
 }
 

@@ -1,10 +1,4 @@
-#if canImport(Glibc)
 import Glibc
-#elseif canImport(Musl)
-import Musl
-#else
-import Darwin
-#endif
 
 /// Keeps other users out of the files in which secrets may be. The data directory can't do that, because it may have
 /// existed before, with any mode.

@@ -1,15 +1,20 @@
 import CZlib
 import NIOCore
+import NIOPosix
 
-/// Compresses a stream in pieces (RFC 1952). Unchecked: only the actor that creates the writer uses it.
+/// Compresses a stream in pieces (RFC 1952). Unchecked: a writer has one owner, which never makes two calls at once.
 package final class GzipWriter: @unchecked Sendable {
+    /// zlib needs 268 KB for a stream. Each thread that compresses whole bodies allocates this once.
+    private static let ofThread: ThreadSpecificVariable<GzipWriter> = ThreadSpecificVariable()
+
     private let stream: UnsafeMutablePointer<z_stream>
 
     /// Nil when out of memory.
-    package init?() {
+    /// - Parameter level: from 1, the fastest, to 9, the smallest.
+    package init?(level: Int32 = 1) {
         self.stream = .allocate(capacity: 1)
         self.stream.initialize(to: z_stream())
-        if czlib_gzip_init(self.stream, 1) != Z_OK {
+        if czlib_gzip_init(self.stream, level) != Z_OK {
             self.stream.deallocate()
             return nil
         }
@@ -20,25 +25,41 @@ package final class GzipWriter: @unchecked Sendable {
         self.stream.deallocate()
     }
 
+    /// As fast as possible, for what is read once. Nil when out of memory.
+    package static func compress(_ body: ByteBuffer) -> ByteBuffer? {
+        if self.ofThread.currentValue == nil { self.ofThread.currentValue = GzipWriter() }
+        return self.ofThread.currentValue?.whole(body)
+    }
+
+    /// As small as possible, for what is read often. Nil when out of memory.
+    package static func pack(_ body: ByteBuffer) -> ByteBuffer? { GzipWriter(level: 9)?.whole(body) }
+
+    private func whole(_ body: ByteBuffer) -> ByteBuffer? {
+        guard body.readableBytes < 1 << 31, deflateReset(self.stream) == Z_OK else { return nil }
+        let room: Int = Int(deflateBound(self.stream, UInt(body.readableBytes))) + 1
+        return body.withUnsafeReadableBytes { self.write($0, isLast: true, room: room) }
+    }
+
     /// Returns the output that is ready, which is often empty. With `isLast`, returns the complete rest.
     package func write(_ bytes: [UInt8], isLast: Bool = false) -> ByteBuffer {
-        var output = ByteBuffer()
-        bytes.withUnsafeBufferPointer { source in
-            // zlib only reads from this pointer, although its type allows writing.
-            self.stream.pointee.next_in = UnsafeMutablePointer(mutating: source.baseAddress)
-            self.stream.pointee.avail_in = UInt32(source.count)
-            var room: UInt32 = 0
-            repeat {
-                output.writeWithUnsafeMutableBytes(minimumWritableBytes: 65_536) { target in
-                    self.stream.pointee.next_out = target.assumingMemoryBound(to: UInt8.self).baseAddress
-                    let size = UInt32(clamping: target.count)
-                    self.stream.pointee.avail_out = size
-                    deflate(self.stream, isLast ? Z_FINISH : Z_NO_FLUSH)
-                    room = self.stream.pointee.avail_out
-                    return Int(size - room)
-                }
-            } while room == 0
-        }
+        bytes.withUnsafeBytes { self.write($0, isLast: isLast, room: 65_536) }
+    }
+
+    private func write(_ source: UnsafeRawBufferPointer, isLast: Bool, room: Int) -> ByteBuffer {
+        var output: ByteBuffer = ByteBuffer()
+        // zlib only reads from this pointer, although its type allows writing.
+        self.stream.pointee.next_in = UnsafeMutablePointer(
+            mutating: source.assumingMemoryBound(to: UInt8.self).baseAddress)
+        self.stream.pointee.avail_in = UInt32(source.count)
+        repeat {
+            output.writeWithUnsafeMutableBytes(minimumWritableBytes: room) { target in
+                let size: UInt32 = UInt32(clamping: target.count)
+                self.stream.pointee.next_out = target.assumingMemoryBound(to: UInt8.self).baseAddress
+                self.stream.pointee.avail_out = size
+                deflate(self.stream, isLast ? Z_FINISH : Z_NO_FLUSH)
+                return Int(size - self.stream.pointee.avail_out)
+            }
+        } while self.stream.pointee.avail_out == 0
         return output
     }
 }

@@ -1,3 +1,4 @@
+import Files
 import FoundationEssentials
 import Glibc
 
@@ -153,7 +154,7 @@ public struct LaunchFailure: Error, CustomStringConvertible {
     public let description: String
     init(_ text: String) { self.description = text }
 
-    fileprivate static func reason(_ code: CInt) -> String { String(cString: strerror(code)).lowercased() }
+    fileprivate static func reason(_ code: CInt) -> String { systemReason(code).lowercased() }
 }
 
 /// Closes all files except the first three in a new program.

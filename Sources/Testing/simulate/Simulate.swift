@@ -1,15 +1,8 @@
 import ArgumentParser
 import Foundation
+import Glibc
 import RaftInvariants
 import Simulation
-
-#if canImport(Glibc)
-import Glibc
-#elseif canImport(Musl)
-import Musl
-#elseif canImport(Darwin)
-import Darwin
-#endif
 
 /// The exit codes, which scripts rely on.
 enum ExitStatus {

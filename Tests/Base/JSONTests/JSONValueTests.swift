@@ -1,11 +1,6 @@
+import FoundationEssentials
 import JSON
 import Testing
-
-#if canImport(FoundationEssentials)
-import FoundationEssentials
-#else
-import Foundation
-#endif
 
 @Suite struct JSONValueTests {
     @Test func theLastFieldOfANameCounts() throws {

@@ -1,12 +1,7 @@
 import Certificates
+import FoundationEssentials
 import Testing
 import Units
-
-#if canImport(FoundationEssentials)
-import FoundationEssentials
-#else
-import Foundation
-#endif
 
 @Suite struct ClusterSecretTests {
     @Test func aSavedSecretComesBackAndOnlyItsOwnerCanReadIt() throws {

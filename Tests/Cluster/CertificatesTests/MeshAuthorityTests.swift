@@ -1,12 +1,7 @@
 import Certificates
 import Cryptography
-import Testing
-
-#if canImport(FoundationEssentials)
 import FoundationEssentials
-#else
-import Foundation
-#endif
+import Testing
 
 @Suite struct MeshAuthorityTests {
     @Test func aLeafLeadsToTheRoot() throws {

@@ -1,13 +1,8 @@
 import Certificates
+import FoundationEssentials
 import Protocol
 import Testing
 import Units
-
-#if canImport(FoundationEssentials)
-import FoundationEssentials
-#else
-import Foundation
-#endif
 
 @Suite struct NodeIdentityTests {
     private let cluster = "0e2b41a3-58c7-4d0f-9f61-2c3d4e5f6a7b"

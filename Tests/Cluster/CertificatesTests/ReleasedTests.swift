@@ -1,13 +1,8 @@
 import Certificates
 import Cryptography
+import FoundationEssentials
 import Testing
 import Units
-
-#if canImport(FoundationEssentials)
-import FoundationEssentials
-#else
-import Foundation
-#endif
 
 /// A cluster may outlive many versions. New versions must read everything that a released version has stored or sent,
 /// and must derive exactly the same bytes from its secret.

@@ -1,12 +1,7 @@
 import Certificates
+import FoundationEssentials
 import Testing
 import Units
-
-#if canImport(FoundationEssentials)
-import FoundationEssentials
-#else
-import Foundation
-#endif
 
 /// A directory for one test, which is deleted with this object.
 final class Scratch {

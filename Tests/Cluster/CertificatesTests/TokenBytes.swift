@@ -1,12 +1,7 @@
 import Certificates
 import Cryptography
-import Testing
-
-#if canImport(FoundationEssentials)
 import FoundationEssentials
-#else
-import Foundation
-#endif
+import Testing
 
 /// Processes a token's bytes as an attacker would. This is a second implementation of the format, independent of the
 /// module's own.

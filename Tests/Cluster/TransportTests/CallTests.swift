@@ -1,15 +1,10 @@
 import Certificates
+import FoundationEssentials
 import NIOConcurrencyHelpers
 import Protocol
 import Testing
 import Transport
 import Units
-
-#if canImport(FoundationEssentials)
-import FoundationEssentials
-#else
-import Foundation
-#endif
 
 @Suite(.oneAtATime) struct CallTests {
     @Test func aCallGetsItsAnswerAndBothEndsKnowEachOther() async throws {

@@ -1,5 +1,6 @@
 import NIOConcurrencyHelpers
 import NIOCore
+import Sockets
 import Synchronization
 import Testing
 import Transport

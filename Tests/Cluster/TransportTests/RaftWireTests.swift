@@ -1,3 +1,4 @@
+import FoundationEssentials
 import NIOCore
 import Protocol
 import Raft
@@ -6,12 +7,6 @@ import TestSupport
 import Testing
 import Transport
 import Units
-
-#if canImport(FoundationEssentials)
-import FoundationEssentials
-#else
-import Foundation
-#endif
 
 @Suite struct RaftWireTests {
     @Test func everyMessageComesBackAsItWas() throws {

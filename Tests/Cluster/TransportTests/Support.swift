@@ -1,4 +1,5 @@
 import Certificates
+import FoundationEssentials
 import Logging
 import NIOConcurrencyHelpers
 import NIOCore
@@ -8,12 +9,6 @@ import Raft
 import Testing
 import Transport
 import Units
-
-#if canImport(FoundationEssentials)
-import FoundationEssentials
-#else
-import Foundation
-#endif
 
 /// All tests share the process's event loops, because the number of threads is limited.
 var group: any EventLoopGroup { MultiThreadedEventLoopGroup.singleton }

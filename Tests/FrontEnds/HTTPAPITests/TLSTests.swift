@@ -5,6 +5,7 @@ import HTTPAPI
 import NIOCore
 import NIOPosix
 import NIOSSL
+import Sockets
 import Synchronization
 import TestSupport
 import Testing

@@ -1,12 +1,7 @@
+import FoundationEssentials
 import HCL
 import MeshPolicy
 import Testing
-
-#if canImport(FoundationEssentials)
-import FoundationEssentials
-#else
-import Foundation
-#endif
 
 struct ConfigEntryTests {
     /// The expected texts are from Consul 1.8.7, for the kinds that it knows.

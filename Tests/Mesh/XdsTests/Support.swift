@@ -1,4 +1,5 @@
 import EnvoyProtocol
+import FoundationEssentials
 import HCL
 import MeshPolicy
 import Protocol
@@ -7,12 +8,6 @@ import SwiftProtobuf
 import Testing
 import Units
 import Xds
-
-#if canImport(FoundationEssentials)
-import FoundationEssentials
-#else
-import Foundation
-#endif
 
 let trustDomain = "11111111-2222-3333-4444-555555555555.consul"
 

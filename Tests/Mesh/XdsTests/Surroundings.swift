@@ -2,6 +2,7 @@ import Certificates
 import ClusterAPI
 import Cryptography
 import FakeServer
+import FoundationEssentials
 import LocalAgent
 import MeshCA
 import Protocol
@@ -10,12 +11,6 @@ import Synchronization
 import TestSupport
 import Units
 import Xds
-
-#if canImport(FoundationEssentials)
-import FoundationEssentials
-#else
-import Foundation
-#endif
 
 /// A cluster with one server in memory, as a server or a client agent sees it. Waiting calls check every few
 /// milliseconds whether something they watch was changed.

@@ -3,6 +3,7 @@ import Certificates
 import HTTPAPI
 import NIOCore
 import NIOSSL
+import Sockets
 import TestSupport
 import Testing
 import Units

@@ -1,3 +1,4 @@
+import Files
 import Foundation
 import HTTPAPI
 import Processes
@@ -75,7 +76,7 @@ struct ServiceFileTests {
         var ends: [Int32] = [-1, -1]
         try #require(pipe(&ends) == 0)
         defer { close(ends[0]) }
-        #expect(Output.write(Array("service { name = \"web\" }".utf8), to: ends[1]) == nil)
+        #expect(OpenFile.write(Array("service { name = \"web\" }".utf8), to: ends[1]) == nil)
         close(ends[1])
         #expect(try ServiceFile.definitions("/dev/fd/\(ends[0])").count == 1)
     }
@@ -103,12 +104,12 @@ struct OutputTests {
     @Test func whatCanNotBeWrittenIsTold() throws {
         let full = open("/dev/full", O_WRONLY)
         defer { close(full) }
-        #expect(Output.write(Array("x".utf8), to: full) == ENOSPC)
+        #expect(OpenFile.write(Array("x".utf8), to: full) == ENOSPC)
         _ = signal(SIGPIPE, SIG_IGN)
         var ends: [Int32] = [-1, -1]
         try #require(pipe(&ends) == 0)
         close(ends[0])
-        #expect(Output.write(Array("x".utf8), to: ends[1]) == EPIPE)
+        #expect(OpenFile.write(Array("x".utf8), to: ends[1]) == EPIPE)
         close(ends[1])
     }
 
@@ -120,7 +121,7 @@ struct OutputTests {
         let bytes = (0..<500_000).map { UInt8(truncatingIfNeeded: $0) }
         let reader = FileHandle(fileDescriptor: input, closeOnDealloc: true)
         Thread.detachNewThread {
-            #expect(Output.write(bytes, to: output) == nil)
+            #expect(OpenFile.write(bytes, to: output) == nil)
             close(output)
         }
         #expect(try reader.readToEnd().map { Array($0) } == bytes)

@@ -1,14 +1,9 @@
+import FoundationEssentials
 import Protocol
 import Registry
 import SwiftProtobuf
 import Testing
 import Units
-
-#if canImport(FoundationEssentials)
-import FoundationEssentials
-#else
-import Foundation
-#endif
 
 struct DeterminismTests {
     /// Compares three servers: one applies the log directly, one applies it after encoding and decoding, and one is

@@ -1,13 +1,8 @@
+import FoundationEssentials
 import Protocol
 import Registry
 import Testing
 import Units
-
-#if canImport(FoundationEssentials)
-import FoundationEssentials
-#else
-import Foundation
-#endif
 
 struct RestoreTests {
     private func begin(_ world: inout World, _ bytes: [UInt8], hash: [UInt8], total: UInt64? = nil) throws {

@@ -1,12 +1,7 @@
+import FoundationEssentials
 import Protocol
 import Registry
 import Units
-
-#if canImport(FoundationEssentials)
-import FoundationEssentials
-#else
-import Foundation
-#endif
 
 extension ByteKey: ExpressibleByStringLiteral {
     public init(stringLiteral value: String) { self.init(value) }

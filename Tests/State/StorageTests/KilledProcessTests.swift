@@ -1,15 +1,10 @@
 import FaultDisk
+import Glibc
 import Raft
 import Registry
 import Storage
 import Testing
 import Units
-
-#if canImport(Glibc)
-import Glibc
-#else
-import Darwin
-#endif
 
 /// Tests that a process is killed, restarts and reads the kernel's cache, and that then the power fails.
 @Suite struct KilledProcessTests {
@@ -87,13 +82,6 @@ import Darwin
         disk.failLook(nth: 1)
         #expect(throws: StorageError.self) { _ = try store.newest() }
         #expect(try store.newest().meta == nil)
-        #expect(throws: StorageError.fatal("readdir /data: Input/output error")) {
-            _ = try PosixFileSystem.names(in: "/data") {
-                errno = EIO
-                return nil
-            }
-        }
-        #expect(try PosixFileSystem.names(in: "/data") { nil } == [])
     }
 
     @Test func onlyWhatIsMissingCountsAsMissing() throws {

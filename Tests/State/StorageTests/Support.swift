@@ -1,14 +1,9 @@
 import FaultDisk
+import Glibc
 import Raft
 import Storage
 import Testing
 import Units
-
-#if canImport(Glibc)
-import Glibc
-#else
-import Darwin
-#endif
 
 /// Creates unique names for simulated disks, because SQLite's names apply to the whole process and tests run in parallel.
 private let diskNumbers = DiskNumbers()

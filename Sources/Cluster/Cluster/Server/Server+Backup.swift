@@ -1,5 +1,6 @@
 import ClusterAPI
 import Cryptography
+import Files
 import Glibc
 import Logging
 import Protocol
@@ -52,7 +53,7 @@ final class BackupFile: @unchecked Sendable {
     /// Opens the file. The caller then removes its name.
     init(path: String) throws(StorageError) {
         let descriptor = open(path, O_RDONLY | O_CLOEXEC)
-        guard descriptor >= 0 else { throw .fatal("open \(path): \(String(cString: strerror(errno)))") }
+        guard descriptor >= 0 else { throw .fatal("open \(path): \(systemReason())") }
         self.descriptor = descriptor
         var status = stat()
         self.size = fstat(descriptor, &status) == 0 ? Int(status.st_size) : 0
@@ -64,7 +65,7 @@ final class BackupFile: @unchecked Sendable {
         if self.isFinished { return nil }
         var piece = [UInt8](repeating: 0, count: Self.pieceBytes)
         let count = piece.withUnsafeMutableBytes { read(self.descriptor, $0.baseAddress, $0.count) }
-        if count < 0 { throw .fatal("reading the backup: \(String(cString: strerror(errno)))") }
+        if count < 0 { throw .fatal("reading the backup: \(systemReason())") }
         if count == 0 {
             self.isFinished = true
             close(self.descriptor)
@@ -270,7 +271,7 @@ extension Server {
             offset += UInt64(piece.count)
         }
         if BackupTrailer.bytes(hash) != trailer { throw .corrupt("its SHA-256 is wrong") }
-        if truncate(path, off_t(end)) != 0 { throw .fatal("truncate \(path): \(String(cString: strerror(errno)))") }
+        if truncate(path, off_t(end)) != 0 { throw .fatal("truncate \(path): \(systemReason())") }
     }
 
     /// The usual size of one part in the log, in bytes. A part has at most twice as many.

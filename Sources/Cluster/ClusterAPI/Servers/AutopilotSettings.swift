@@ -1,11 +1,6 @@
+import FoundationEssentials
 import Registry
 import Units
-
-#if canImport(FoundationEssentials)
-import FoundationEssentials
-#else
-import Foundation
-#endif
 
 /// The rules for managing servers (see Consul's API documentation, "Operator" and "Autopilot"). The cluster stores them in one
 /// document. The settings in a server's configuration matter only for the first leader, which creates the document.

@@ -1,15 +1,10 @@
 import AccessPolicy
 import ClusterAPI
+import FoundationEssentials
 import NIOCore
 import Protocol
 import Registry
 import Units
-
-#if canImport(FoundationEssentials)
-import FoundationEssentials
-#else
-import Foundation
-#endif
 
 /// `/v1/kv/:key` (see Consul's API documentation, "KV"). A key is a sequence of bytes: the path after `/v1/kv/`,
 /// percent-decoded exactly once. Programs join paths carelessly, and Consul removes `//`, `.` and `..`. So such a name stands for the

@@ -1,3 +1,4 @@
+import Gzip
 import NIOCore
 import Synchronization
 
@@ -31,7 +32,7 @@ package final class CachedBody: Sendable {
     /// memory.
     var compressed: ByteBuffer? {
         self.packed.withLock { packed in
-            if packed == nil { packed = GzipEncoder.encode(self.plain) }
+            if packed == nil { packed = GzipWriter.compress(self.plain) }
             return packed
         }
     }

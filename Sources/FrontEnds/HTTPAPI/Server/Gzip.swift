@@ -1,63 +1,9 @@
-import CZlib
+import Gzip
 import NIOCore
-import NIOPosix
 import Units
 
-/// Compresses answers for clients that accept gzip (RFC 9110 §8.4.1.3). Like Consul, it compresses answers of any size
-/// and type, except streams. Unchecked: only one thread uses each encoder.
-package final class GzipEncoder: @unchecked Sendable {
-    /// zlib needs 268 KB for an answer. Each thread allocates this once.
-    private static let ofThread = ThreadSpecificVariable<GzipEncoder>()
-    /// The fastest level, because an answer is read only once and usually over a short distance.
-    private static let level: Int32 = 1
-
-    private let stream: UnsafeMutablePointer<z_stream>
-
-    private init?(level: Int32) {
-        self.stream = .allocate(capacity: 1)
-        self.stream.initialize(to: z_stream())
-        if czlib_gzip_init(self.stream, level) != Z_OK {
-            self.stream.deallocate()
-            return nil
-        }
-    }
-
-    deinit {
-        deflateEnd(self.stream)
-        self.stream.deallocate()
-    }
-
-    /// Nil when out of memory.
-    static func encode(_ body: ByteBuffer) -> ByteBuffer? {
-        if let encoder = self.ofThread.currentValue { return encoder.encode(body) }
-        guard let encoder = GzipEncoder(level: Self.level) else { return nil }
-        self.ofThread.currentValue = encoder
-        return encoder.encode(body)
-    }
-
-    /// As small as possible, for what is compressed once and read often. Nil when out of memory.
-    package static func pack(_ body: ByteBuffer) -> ByteBuffer? { GzipEncoder(level: 9)?.encode(body) }
-
-    private func encode(_ body: ByteBuffer) -> ByteBuffer? {
-        guard let size = UInt32(exactly: body.readableBytes), deflateReset(self.stream) == Z_OK else { return nil }
-        var output = ByteBuffer()
-        var isWhole = false
-        output.writeWithUnsafeMutableBytes(minimumWritableBytes: Int(deflateBound(self.stream, UInt(size)))) { target in
-            body.withUnsafeReadableBytes { source in
-                // zlib only reads from this pointer, although its type allows writing.
-                self.stream.pointee.next_in = UnsafeMutablePointer(
-                    mutating: source.assumingMemoryBound(to: UInt8.self).baseAddress)
-                self.stream.pointee.avail_in = size
-                self.stream.pointee.next_out = target.assumingMemoryBound(to: UInt8.self).baseAddress
-                let room = UInt32(clamping: target.count)
-                self.stream.pointee.avail_out = room
-                isWhole = deflate(self.stream, Z_FINISH) == Z_STREAM_END
-                return Int(room - self.stream.pointee.avail_out)
-            }
-        }
-        return isWhole ? output : nil
-    }
-}
+// Compresses answers for clients that accept gzip (RFC 9110 §8.4.1.3). Like Consul, it compresses answers of any size
+// and type, except streams.
 
 /// True if `Accept-Encoding` contains gzip with a weight above zero (RFC 9110 §12.5.3). Like for Consul, `*` is not enough.
 func gzipIsAccepted(_ header: String) -> Bool {
@@ -99,7 +45,7 @@ extension APIResponse {
     /// The same answer with its body compressed by gzip.
     var compressed: APIResponse {
         guard self.stream == nil, !self.isArchive, self.body.readableBytes > 0,
-            let body = self.cached?.compressed ?? GzipEncoder.encode(self.body)
+            let body = self.cached?.compressed ?? GzipWriter.compress(self.body)
         else {
             return self
         }

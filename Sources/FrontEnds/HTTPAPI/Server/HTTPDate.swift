@@ -1,13 +1,6 @@
+import Glibc
 import Synchronization
 import Units
-
-#if canImport(Glibc)
-import Glibc
-#elseif canImport(Musl)
-import Musl
-#elseif canImport(Darwin)
-import Darwin
-#endif
 
 /// The `Date` header, which is formatted once a second (RFC 9110 §5.6.7).
 package final class HTTPDate: Sendable {

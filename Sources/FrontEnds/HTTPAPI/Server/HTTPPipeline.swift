@@ -2,6 +2,7 @@ import NIOCore
 import NIOHTTP1
 import NIOHTTP2
 import NIOTLS
+import Sockets
 
 /// Installs the handlers of a connection. They decode its requests and encode the answers. With TLS, the client chooses between
 /// HTTP/1.1 and HTTP/2.

@@ -1,3 +1,4 @@
+import Files
 import Glibc
 import NIOPosix
 
@@ -62,10 +63,10 @@ public struct UnixSocketPermissions: Sendable, Equatable {
         let user = try self.userID()
         let group = try self.groupID()
         if user != nil || group != nil, chown(path, user ?? uid_t.max, group ?? gid_t.max) != 0 {
-            throw .refused(path: path, what: "owner", reason: String(cString: strerror(errno)))
+            throw .refused(path: path, what: "owner", reason: systemReason())
         }
         if let bits = try self.bits(), chmod(path, bits) != 0 {
-            throw .refused(path: path, what: "mode", reason: String(cString: strerror(errno)))
+            throw .refused(path: path, what: "mode", reason: systemReason())
         }
     }
 

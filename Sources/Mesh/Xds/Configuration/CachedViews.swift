@@ -1,11 +1,6 @@
+import FoundationEssentials
 import MeshPolicy
 import Registry
-
-#if canImport(FoundationEssentials)
-import FoundationEssentials
-#else
-import Foundation
-#endif
 
 /// Stores the state from which an agent builds its proxies' configurations. So the agent can configure them after a restart
 /// even if there is no server. The state says which services may talk to each other, so the implementation must encrypt it.

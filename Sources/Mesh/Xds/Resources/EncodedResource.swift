@@ -1,12 +1,7 @@
 import Cryptography
 import EnvoyProtocol
-import SwiftProtobuf
-
-#if canImport(FoundationEssentials)
 import FoundationEssentials
-#else
-import Foundation
-#endif
+import SwiftProtobuf
 
 /// The resources of an ADS stream, in the order in which they are sent.
 public enum ResourceType: Int, Sendable, CaseIterable, Comparable {

@@ -1,6 +1,8 @@
 import AccessPolicy
 import ClusterAPI
+import Files
 import GRPC
+import Glibc
 import LocalAgent
 import Logging
 import MeshCA
@@ -8,12 +10,6 @@ import MeshPolicy
 import NIOCore
 import NIOPosix
 import Units
-
-#if canImport(Glibc)
-import Glibc
-#else
-import Darwin
-#endif
 
 /// An address where proxies can connect to this agent.
 public struct XdsListener: Sendable {
@@ -89,7 +85,7 @@ public final class Xds: Sendable {
                 on: Self.address(listener), secure: listener.secure, group: group)
             return address?.port ?? 0
         } catch let error as IOError {
-            throw XdsError.badRequest(String(cString: strerror(error.errnoCode)).lowercased())
+            throw XdsError.badRequest(systemReason(error.errnoCode).lowercased())
         } catch {
             throw XdsError.badRequest("\(error)")
         }

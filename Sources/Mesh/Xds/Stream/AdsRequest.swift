@@ -1,11 +1,6 @@
 import EnvoyProtocol
-import SwiftProtobuf
-
-#if canImport(FoundationEssentials)
 import FoundationEssentials
-#else
-import Foundation
-#endif
+import SwiftProtobuf
 
 /// A client's request, in either variant of the protocol.
 package struct AdsRequest: Sendable, Equatable {

@@ -61,21 +61,6 @@ struct AgentLog: LogHandler {
         }
     }
 
-    /// Writes a line with a single system call, so that lines of several threads don't mix. Nothing is buffered.
-    /// Returns false when not all bytes were written.
-    static func write(_ bytes: [UInt8], to file: Int32) -> Bool {
-        var written = 0
-        while written < bytes.count {
-            let count = bytes.withUnsafeBytes {
-                Glibc.write(file, $0.baseAddress.map { $0 + written }, $0.count - written)
-            }
-            if count < 0 && errno == EINTR { continue }
-            if count <= 0 { return false }
-            written += count
-        }
-        return true
-    }
-
     private func text(_ level: Logger.Level, _ message: String, _ fields: [(String, String)]) -> String {
         var line = "\(Self.timestamp()) \(Self.tag(level)) \(self.label): \(LogText.oneLine(message))"
         if !fields.isEmpty { line += ":" }

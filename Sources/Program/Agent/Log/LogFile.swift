@@ -1,6 +1,6 @@
 import AgentConfig
 import ClusterAPI
-import FoundationEssentials
+import Files
 import Glibc
 import Units
 
@@ -25,41 +25,24 @@ package final class LogFile: Sendable {
     package func close() { self.lines.close() }
 }
 
-/// Uses Consul's file names: `consul.log` is the current file, and `consul-NANOSECONDS.log` are older ones. Calls
-/// block, and only one thread may use it.
+/// Calls block, and only one thread may use it.
 private struct RotatedFile: Sendable {
     private let settings: LogFileSettings
-    private let folder: String
-    private let name: String
-    private var file: Int32
+    private let files: RotatedFiles
+    private var file: OpenFile
     private var size: Int
-    private var openedAt = SystemClock.now()
+    private var openedAt: Instant = SystemClock.now()
 
     init(_ settings: LogFileSettings) throws(AgentFailure) {
-        var (settings, status): (LogFileSettings, stat) = (settings, stat())
-        if stat(settings.path, &status) == 0, status.st_mode & S_IFMT == S_IFDIR, !settings.path.hasSuffix("/") {
-            settings.path += "/"
-        }
-        let start = settings.path.lastIndex(of: "/").map { settings.path.index(after: $0) }
-        let name = settings.path[(start ?? settings.path.startIndex)...]
+        let path: String = settings.path + (Folder.exists(settings.path) && !settings.path.hasSuffix("/") ? "/" : "")
         self.settings = settings
-        self.folder = start.map { String(settings.path[..<$0]) } ?? ""
-        self.name = name.isEmpty ? "consul.log" : String(name)
-        self.file = Self.open(self.folder + self.name)
-        guard self.file >= 0 else {
-            throw AgentFailure("log_file \(settings.path): \(String(cString: strerror(errno)))")
+        self.files = RotatedFiles(
+            path + (path.isEmpty || path.hasSuffix("/") ? "consul.log" : ""), defaultEnding: ".log", digits: 1...255)
+        do { self.file = try OpenFile(appending: self.files.path, mode: 0o640) } catch {
+            throw AgentFailure("log_file \(path): \(error.reason)")
         }
-        self.size = Self.size(of: self.file)
+        self.size = self.file.size ?? 0
         self.removeOldest()
-    }
-
-    private static func open(_ path: String) -> Int32 {
-        Glibc.open(path, O_WRONLY | O_CREAT | O_APPEND | O_CLOEXEC, 0o640)
-    }
-
-    private static func size(of file: Int32) -> Int {
-        var status = stat()
-        return fstat(file, &status) == 0 ? Int(status.st_size) : 0
     }
 
     mutating func write(_ line: [UInt8]) {
@@ -67,47 +50,30 @@ private struct RotatedFile: Sendable {
         let isOld = SystemClock.now().since(self.openedAt) >= self.settings.rotateDuration
         if self.size > 0, isLarge || isOld { self.rotate() }
         // If the disk does not accept a line, it is still on standard output.
-        _ = AgentLog.write(line, to: self.file)
+        try? self.file.write(line)
         self.size += line.count
     }
 
     /// If a new file can't be opened, the old one is used further.
     mutating func openAgain() {
-        let next: Int32 = Self.open(self.folder + self.name)
-        if next < 0 {
-            let text: String =
-                "log_file \(self.folder + self.name) can't be opened again: \(String(cString: strerror(errno)))\n"
-            _ = AgentLog.write(Array(text.utf8), to: STDERR_FILENO)
-            return
+        do {
+            self.file = try OpenFile(appending: self.files.path, mode: 0o640)
+            self.size = self.file.size ?? 0
+        } catch {
+            let text: String = "log_file \(self.files.path) can't be opened again: \(error.reason)\n"
+            _ = OpenFile.write(Array(text.utf8), to: STDERR_FILENO, waits: false)
         }
-        close(self.file)
-        (self.file, self.size) = (next, Self.size(of: next))
     }
 
     private mutating func rotate() {
-        let (stem, ending) = self.parts
-        rename(self.folder + self.name, "\(self.folder)\(stem)-\(SystemClock.wallTime())\(ending)")
+        try? self.files.rotate(at: SystemClock.wallTime())
         self.openAgain()
         self.size = 0
         self.openedAt = SystemClock.now()
         self.removeOldest()
     }
 
-    private var parts: (stem: String, ending: String) {
-        guard let dot = self.name.lastIndex(of: ".") else { return (self.name, ".log") }
-        return (String(self.name[..<dot]), String(self.name[dot...]))
-    }
-
     private func removeOldest() {
-        if self.settings.maximumFiles == 0 { return }
-        let (stem, ending) = self.parts
-        let folder = self.folder.isEmpty ? "." : self.folder
-        let names = (try? FileManager.default.contentsOfDirectory(atPath: folder)) ?? []
-        let older = names.filter { name in
-            guard name.hasPrefix("\(stem)-"), name.hasSuffix(ending) else { return false }
-            let time = name.dropFirst(stem.count + 1).dropLast(ending.count)
-            return !time.isEmpty && time.utf8.allSatisfy { (UInt8(ascii: "0")...UInt8(ascii: "9")).contains($0) }
-        }
-        for name in older.sorted().dropLast(max(0, self.settings.maximumFiles)) { unlink(self.folder + name) }
+        if self.settings.maximumFiles != 0 { self.files.removeOlder(keeping: max(0, self.settings.maximumFiles)) }
     }
 }

@@ -1,4 +1,5 @@
 import AgentConfig
+import Files
 import Glibc
 import Logging
 
@@ -14,14 +15,20 @@ final class LogOutputs: Sendable {
         self.syslog = configuration.usesSyslog ? Syslog(facility: configuration.syslogFacility) : nil
         var status: stat = stat()
         let isFile: Bool = fstat(STDOUT_FILENO, &status) == 0 && status.st_mode & S_IFMT == S_IFREG
-        self.standard = isFile ? nil : LogQueue(name: "serai-output", STDOUT_FILENO) { _ = AgentLog.write($1, to: $0) }
+        self.standard =
+            isFile
+            ? nil : LogQueue(name: "serai-output", STDOUT_FILENO) { _ = OpenFile.write($1, to: $0, waits: false) }
     }
 
     /// - Parameter note: makes the line that says how many are missing.
     func write(_ line: String, level: Logger.Level, note: (Int) -> String) {
         let bytes: [UInt8] = Array(line.utf8) + [UInt8(ascii: "\n")]
         // If standard output can't be written, there is no other place to report that.
-        if let standard { standard.write(bytes, note: note) } else { _ = AgentLog.write(bytes, to: STDOUT_FILENO) }
+        if let standard {
+            standard.write(bytes, note: note)
+        } else {
+            _ = OpenFile.write(bytes, to: STDOUT_FILENO, waits: false)
+        }
         self.file?.write(bytes, note: note)
         self.syslog?.write(line, level: level)
     }

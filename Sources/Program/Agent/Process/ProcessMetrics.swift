@@ -1,3 +1,4 @@
+import Files
 import Glibc
 import LocalAgent
 import NIOPosix
@@ -13,7 +14,7 @@ package enum ProcessMetrics {
     private static var all: [Metric] {
         let page = Double(sysconf(Int32(_SC_PAGESIZE)))
         // In pages: total size, resident size, and the part of the resident size that is shared or belongs to files.
-        let memory = (HostFacts.read("/proc/self/statm") ?? "").split(separator: " ").prefix(3)
+        let memory = (OpenFile.text(of: "/proc/self/statm") ?? "").split(separator: " ").prefix(3)
             .map { (Double($0) ?? 0) * page }
         var metrics = [
             Metric(kind: .counter, name: "process.cpu_seconds", value: self.processorSeconds),
@@ -49,19 +50,17 @@ package enum ProcessMetrics {
     }
 
     private static var openFiles: Double? {
-        guard let folder = opendir("/proc/self/fd") else { return nil }
-        defer { closedir(folder) }
-        // The directory's own descriptor, `.` and `..` don't count.
-        var count = -3
-        while readdir(folder) != nil { count += 1 }
-        return Double(count)
+        // The folder's own descriptor does not count.
+        (try? Folder.names(in: "/proc/self/fd")).map { Double($0.count - 1) }
     }
 
     /// The start time in seconds since 1970. The kernel reports ticks since boot (see `proc(5)`: `starttime` is the
     /// 22nd field). The second field may contain spaces and ends with the last bracket.
     private static var startTime: Double? {
-        guard let own = HostFacts.read("/proc/self/stat"), let bracket = own.lastIndex(of: ")"),
-            let machine = HostFacts.read("/proc/stat")?.split(separator: "\n").first(where: { $0.hasPrefix("btime ") }),
+        guard let own = OpenFile.text(of: "/proc/self/stat"), let bracket = own.lastIndex(of: ")"),
+            let machine = OpenFile.text(of: "/proc/stat")?.split(separator: "\n").first(where: {
+                $0.hasPrefix("btime ")
+            }),
             let boot = Double(machine.dropFirst(6))
         else { return nil }
         let fields = own[bracket...].split(separator: " ")

@@ -1,3 +1,4 @@
+import Files
 import Glibc
 import Units
 
@@ -13,7 +14,7 @@ enum ProgramPages {
         }
         defer { free(path) }
         let program = " " + String(cString: path)
-        for line in (HostFacts.read("/proc/self/maps") ?? "").split(separator: "\n") where line.hasSuffix(program) {
+        for line in (OpenFile.text(of: "/proc/self/maps") ?? "").split(separator: "\n") where line.hasSuffix(program) {
             guard let pages = self.unwritten(line) else { continue }
             madvise(UnsafeMutableRawPointer(bitPattern: pages.lowerBound), pages.count, MADV_DONTNEED)
         }

@@ -1,6 +1,7 @@
 import Cluster
 import ClusterAPI
 import Dispatch
+import Files
 import Glibc
 import Logging
 import NIOCore
@@ -223,7 +224,7 @@ package final class ServiceManager: Sendable {
         let size = socklen_t(MemoryLayout<sa_family_t>.size + path.count)
 
         let file = Glibc.socket(AF_UNIX, Int32(SOCK_DGRAM.rawValue | SOCK_CLOEXEC.rawValue), 0)
-        guard file >= 0 else { return String(cString: strerror(errno)) }
+        guard file >= 0 else { return systemReason() }
         defer { close(file) }
         // systemd may be busy, so the wait is limited.
         var time = timeval(tv_sec: 5, tv_usec: 0)
@@ -234,7 +235,7 @@ package final class ServiceManager: Sendable {
                 sendto(file, bytes, bytes.count, Int32(MSG_NOSIGNAL), $0, size)
             }
         }
-        return sent == bytes.count ? nil : String(cString: strerror(errno))
+        return sent == bytes.count ? nil : systemReason()
     }
 }
 

@@ -1,5 +1,6 @@
 import AgentRoutes
 import ClusterAPI
+import Files
 import Glibc
 import HTTPAPI
 import JSON
@@ -56,7 +57,7 @@ package struct HostFacts {
     ]
 
     private var memory: JSONValue? {
-        guard let text = Self.read("/proc/meminfo") else { return nil }
+        guard let text = OpenFile.text(of: "/proc/meminfo") else { return nil }
         let entries = Self.pairs(text).mapValues { UInt64($0.split(separator: " ").first ?? "") ?? 0 }
         guard let total = entries["MemTotal"], total > 0 else { return nil }
         var fields = Self.memoryNames.map { name, entry in Self.field(name, (entries[entry] ?? 0) * 1024) }
@@ -70,7 +71,7 @@ package struct HostFacts {
     // MARK: - processors
 
     private var processors: JSONValue? {
-        guard let text = Self.read("/proc/cpuinfo") else { return nil }
+        guard let text = OpenFile.text(of: "/proc/cpuinfo") else { return nil }
         let blocks = Self.blocks(text).map(Self.pairs).filter { $0["processor"] != nil }
         return blocks.isEmpty ? nil : .array(blocks.map(Self.processor))
     }
@@ -98,13 +99,13 @@ package struct HostFacts {
     private var system: JSONValue? {
         var names = utsname()
         guard uname(&names) == 0 else { return nil }
-        let release = Self.pairs(Self.read("/etc/os-release") ?? "", separator: "=")
+        let release = Self.pairs(OpenFile.text(of: "/etc/os-release") ?? "", separator: "=")
         func released(_ name: String) -> JSONValue {
             .string((release[name] ?? "").filter { $0 != "\"" })
         }
-        let uptime = Self.read("/proc/uptime")?.split(separator: ".").first.flatMap { UInt64($0) } ?? 0
+        let uptime = OpenFile.text(of: "/proc/uptime")?.split(separator: ".").first.flatMap { UInt64($0) } ?? 0
         let now = SystemClock.wallTime() / 1_000_000_000
-        let identity = Self.read("/etc/machine-id")?.filter { $0 != "\n" } ?? ""
+        let identity = OpenFile.text(of: "/etc/machine-id")?.filter { $0 != "\n" } ?? ""
         return .object([
             .init(name: "hostname", value: .string(Self.text(&names.nodename))), Self.field("uptime", uptime),
             Self.field("bootTime", now > uptime ? now - uptime : 0), .init(name: "os", value: .string("linux")),
@@ -150,22 +151,6 @@ package struct HostFacts {
 
     private static func text<Tuple>(_ tuple: inout Tuple) -> String {
         withUnsafeBytes(of: &tuple) { String(decoding: $0.prefix { $0 != 0 }, as: UTF8.self) }
-    }
-
-    /// Reads at most about 1 MiB.
-    static func read(_ path: String) -> String? {
-        let file = open(path, O_RDONLY | O_CLOEXEC)
-        guard file >= 0 else { return nil }
-        defer { close(file) }
-        var bytes: [UInt8] = []
-        var piece = [UInt8](repeating: 0, count: 65_536)
-        while bytes.count < 1 << 20 {
-            let count = piece.withUnsafeMutableBytes { Glibc.read(file, $0.baseAddress, $0.count) }
-            if count < 0 && errno == EINTR { continue }
-            if count <= 0 { break }
-            bytes += piece[..<count]
-        }
-        return String(decoding: bytes, as: UTF8.self)
     }
 
     private static func pairs(_ text: String, separator: Character) -> [String: String] {

@@ -1,14 +1,9 @@
 import APIModel
+import FoundationEssentials
 import HealthChecks
 import Protocol
 import Registry
 import Units
-
-#if canImport(FoundationEssentials)
-import FoundationEssentials
-#else
-import Foundation
-#endif
 
 // Converts registrations into rows of the catalog.
 

@@ -1,10 +1,5 @@
 import APIModel
-
-#if canImport(FoundationEssentials)
 import FoundationEssentials
-#else
-import Foundation
-#endif
 
 /// A registered service on disk.
 struct StoredService: Codable {

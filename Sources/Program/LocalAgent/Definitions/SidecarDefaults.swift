@@ -1,12 +1,7 @@
 import APIModel
+import FoundationEssentials
 import JSON
 import Registry
-
-#if canImport(FoundationEssentials)
-import FoundationEssentials
-#else
-import Foundation
-#endif
 
 /// The values that a `SidecarService` block inherits from its service or gets by default (see Consul's documentation,
 /// "Deploy sidecar services").

@@ -1,4 +1,5 @@
 import APIClient
+import Files
 import Terminal
 import Units
 
@@ -144,9 +145,9 @@ enum AccessInput {
     /// The argument is `@file`, `-` for standard input, or the text itself, which others can see in the process list.
     static func text(_ argument: String, failing: String) throws -> String {
         do throws(FileFailure) {
-            if argument == "-" { return try Files.text(argument) }
+            if argument == "-" { return try UserFiles.text(argument) }
             guard argument.hasPrefix("@") else { return argument }
-            return try Files.text(String(argument.dropFirst()))
+            return try UserFiles.text(String(argument.dropFirst()))
         } catch {
             throw CommandFailure("\(failing): Failed to read file: \(error.text)")
         }

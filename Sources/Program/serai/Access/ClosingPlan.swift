@@ -1,4 +1,5 @@
 import AccessPolicy
+import Files
 import FoundationEssentials
 import Terminal
 import Units
@@ -110,7 +111,7 @@ package struct ClosingPlan {
             try Data(self.script.utf8).write(to: URL(fileURLWithPath: script))
             try files.setAttributes([.posixPermissions: 0o700], ofItemAtPath: script)
         } catch {
-            throw CommandFailure("Error writing to \(folder): \(Files.reason(error))")
+            throw CommandFailure("Error writing to \(folder): \(UserFiles.reason(error))")
         }
     }
 

@@ -1,4 +1,5 @@
 import ArgumentParser
+import Files
 import HCL
 import JSON
 import Terminal
@@ -137,7 +138,7 @@ package enum TemplateFile {
     static func read(_ path: String) throws -> [AccessObject] {
         let bytes: [UInt8]
         do throws(FileFailure) {
-            bytes = try Files.document(path)
+            bytes = try UserFiles.document(path)
         } catch {
             throw CommandFailure("Error reading the templated policies: \(error.text)")
         }

@@ -1,5 +1,6 @@
 import APIClient
 import ArgumentParser
+import Files
 import JSON
 import Terminal
 import Units
@@ -38,7 +39,7 @@ struct LoginCommand: AsyncParsableCommand {
             self.type == "oidc"
             ? try await BrowserLogin(client, form, address: self.address).run() : try await self.login(client, form)
         do throws(FileFailure) {
-            try Files.replace(sink, with: Array(token["SecretID"].utf8))
+            try UserFiles.replace(sink, with: Array(token["SecretID"].utf8))
         } catch {
             throw CommandFailure("Error writing token to file sink: \(error.text)")
         }
@@ -50,7 +51,7 @@ struct LoginCommand: AsyncParsableCommand {
         }
         var form = form
         do throws(FileFailure) {
-            form["BearerToken"] = try Files.text(path).trimmed
+            form["BearerToken"] = try UserFiles.text(path).trimmed
         } catch {
             throw CommandFailure(error.text)
         }

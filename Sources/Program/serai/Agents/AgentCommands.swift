@@ -2,6 +2,7 @@ import Agent
 import AgentConfig
 import ArgumentParser
 import Certificates
+import Files
 import FoundationEssentials
 import Terminal
 import Units
@@ -111,7 +112,7 @@ enum FileSystem {
         do {
             try FileManager.default.createDirectory(atPath: path, withIntermediateDirectories: true)
         } catch {
-            throw CommandFailure("Error! \(path) can't be created: \(Files.reason(error))")
+            throw CommandFailure("Error! \(path) can't be created: \(UserFiles.reason(error))")
         }
     }
 

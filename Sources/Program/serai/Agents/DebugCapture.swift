@@ -1,5 +1,6 @@
 import APIClient
 import ArgumentParser
+import Files
 import FoundationEssentials
 import SnapshotArchive
 import Terminal
@@ -145,7 +146,7 @@ struct DebugCapture: AsyncParsableCommand {
         do {
             try Data(bytes).write(to: URL(fileURLWithPath: path), options: .withoutOverwriting)
         } catch {
-            throw CommandFailure("Error creating archive: \(path): \(Files.reason(error))")
+            throw CommandFailure("Error creating archive: \(path): \(UserFiles.reason(error))")
         }
     }
 }

@@ -1,6 +1,7 @@
 import APIClient
 import AgentConfig
 import ArgumentParser
+import Files
 import HCL
 import Terminal
 import Units
@@ -16,7 +17,7 @@ package enum ServiceFile {
     /// Reads one file, or every file in a folder. A file contains `{"service": {…}}` or `{"services": [{…}]}` in JSON
     /// or HCL. Keys may be in snake_case or in the API's spelling.
     package static func definitions(_ path: String) throws -> [HCLValue] {
-        let files = Files.isFolder(path) ? try self.files(in: path) : [path]
+        let files = Folder.exists(path) ? try self.files(in: path) : [path]
         let found = try files.flatMap { try self.services(self.read($0), file: $0) }
         if found.isEmpty { throw CommandFailure("Error reading \(path): no service in it") }
         return found
@@ -31,7 +32,7 @@ package enum ServiceFile {
     private static func files(in folder: String) throws -> [String] {
         let all: [String]
         do throws(FileFailure) {
-            all = try Files.list(folder)
+            all = try Folder.files(in: folder)
         } catch {
             throw CommandFailure("Error: config: ReadDir failed on \(folder). \(error.text)")
         }
@@ -44,7 +45,7 @@ package enum ServiceFile {
 
     private static func read(_ path: String) throws -> [UInt8] {
         do throws(FileFailure) {
-            return try Files.document(path)
+            return try UserFiles.document(path)
         } catch {
             throw CommandFailure("Error: config: Open failed on \(Secret.shown(path: path)). \(error.text)")
         }

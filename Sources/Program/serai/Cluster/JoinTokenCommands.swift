@@ -2,6 +2,7 @@ import APIClient
 import Admission
 import ArgumentParser
 import Certificates
+import Files
 import FoundationEssentials
 import Terminal
 import Units
@@ -174,7 +175,7 @@ struct ClusterRevokeToken: AsyncParsableCommand {
         var text = self.ids.first ?? ""
         if text.utf8.count <= 32, !text.isEmpty, text.allSatisfy(\.isHexDigit) { return (text, []) }
         if let path = self.file ?? (FileManager.default.fileExists(atPath: text) ? text : nil) {
-            do throws(FileFailure) { text = try Files.text(path) } catch { throw CommandFailure("Error! \(error)") }
+            do throws(FileFailure) { text = try UserFiles.text(path) } catch { throw CommandFailure("Error! \(error)") }
         } else if !text.contains("serai-") {
             throw CommandFailure(
                 "Error! this is neither the id of a join token nor a file. serai cluster list-tokens shows the ids")

@@ -1,5 +1,6 @@
 import APIClient
 import ArgumentParser
+import Files
 import FoundationEssentials
 import Terminal
 import Units
@@ -59,8 +60,8 @@ enum KVPath {
         guard argument == "-" || argument.hasPrefix("@") else { return Array(argument.utf8) }
         let path = argument == "-" ? argument : String(argument.dropFirst())
         do throws(FileFailure) {
-            if isText { return Array(try Files.text(path).utf8) }
-            return argument == "-" ? try Files.standardInput() : try Files.read(path)
+            if isText { return Array(try UserFiles.text(path).utf8) }
+            return argument == "-" ? try UserFiles.standardInput() : try UserFiles.read(path)
         } catch {
             throw CommandFailure("Error! Failed to read file: \(error.text)")
         }

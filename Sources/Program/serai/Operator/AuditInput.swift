@@ -1,3 +1,4 @@
+import Files
 import Glibc
 import Gzip
 import Terminal
@@ -110,6 +111,6 @@ struct AuditInput {
     }
 
     private func failure(_ code: Int32) -> CommandFailure {
-        CommandFailure("Error! \(self.name): \(String(cString: strerror(code)).lowercased())", code: 2)
+        CommandFailure("Error! \(self.name): \(systemReason(code).lowercased())", code: 2)
     }
 }

@@ -1,4 +1,5 @@
 import ConsulImport
+import Files
 import NIOCore
 import SnapshotArchive
 import Synchronization

@@ -1,3 +1,4 @@
+import Files
 import FoundationEssentials
 import Glibc
 import RaftRecovery
@@ -61,7 +62,7 @@ struct DirectoryOwner {
         }
         let hasGroups = getpwuid(self.user).map { initgroups($0.pointee.pw_name, self.group) } ?? setgroups(0, nil)
         guard hasGroups == 0, setegid(self.group) == 0, seteuid(self.user) == 0 else {
-            let reason = String(cString: strerror(errno))
+            let reason = systemReason()
             restore()
             throw CommandFailure("Error! Can't act as user \(self.user), who owns \(self.directory): \(reason)")
         }

@@ -1,6 +1,7 @@
 import APIClient
 import ArgumentParser
 import ClusterAPI
+import Files
 import FoundationEssentials
 import Glibc
 import NIOCore
@@ -146,7 +147,7 @@ struct SnapshotSave: AsyncParsableCommand {
             throw CommandFailure("Error verifying snapshot file: \(SnapshotFile.reason(error))")
         }
         guard rename(state, path) == 0 else {
-            throw CommandFailure("Error renaming snapshot file: \(String(cString: strerror(errno)))")
+            throw CommandFailure("Error renaming snapshot file: \(systemReason())")
         }
     }
 }

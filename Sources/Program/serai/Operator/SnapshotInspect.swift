@@ -1,6 +1,7 @@
 import ArgumentParser
 import ClusterAPI
 import ConsulImport
+import Files
 import MigrationCommands
 import Registry
 import RestorePreview

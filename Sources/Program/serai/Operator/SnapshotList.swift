@@ -3,6 +3,7 @@ import AWS
 import AgentConfig
 import ArgumentParser
 import Backups
+import Files
 import JSON
 import Terminal
 import Units
@@ -83,7 +84,7 @@ struct SnapshotList: AsyncParsableCommand {
 
     func run() async throws {
         guard let place = try self.store.place(self.place) else { return try await self.askServers() }
-        if case .folder(let path) = place, !Files.isFolder(path) {
+        if case .folder(let path) = place, !Folder.exists(path) {
             throw CommandFailure("Error listing backups: there is no folder \(path), or you may not enter it")
         }
         let found: [(name: BackupName, bytes: Int)]

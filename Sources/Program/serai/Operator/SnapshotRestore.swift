@@ -1,6 +1,7 @@
 import APIClient
 import AWS
 import ArgumentParser
+import Files
 import Glibc
 import NIOCore
 import Registry

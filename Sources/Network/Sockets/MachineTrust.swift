@@ -1,3 +1,4 @@
+import Files
 import Glibc
 import NIOCore
 import NIOSSL
@@ -37,8 +38,7 @@ private enum MachineRoots {
     static func read(_ file: String?, _ folders: String?) -> [NIOSSLCertificate] {
         let bundle: String? = file ?? self.files.first { access($0, R_OK) == 0 }
         let others: [String] = (folders ?? "/etc/ssl/certs:/etc/pki/tls/certs").split(separator: ":").flatMap {
-            folder in
-            self.names(in: String(folder)).map { "\(folder)/\($0)" }
+            (try? Folder.files(in: String($0))) ?? []
         }
         var seen: Set<NIOSSLCertificate> = []
         return ([bundle].compactMap { $0 } + others).flatMap(self.certificates).filter { seen.insert($0).inserted }
@@ -49,16 +49,5 @@ private enum MachineRoots {
         // A pipe would block.
         guard stat(path, &status) == 0, status.st_mode & S_IFMT == S_IFREG else { return [] }
         return (try? NIOSSLCertificate.fromPEMFile(path)) ?? []
-    }
-
-    private static func names(in folder: String) -> [String] {
-        guard let directory = opendir(folder) else { return [] }
-        defer { closedir(directory) }
-        var names: [String] = []
-        while let entry = readdir(directory) {
-            names.append(
-                withUnsafeBytes(of: entry.pointee.d_name) { String(decoding: $0.prefix { $0 != 0 }, as: UTF8.self) })
-        }
-        return names
     }
 }

@@ -1,9 +1,9 @@
 import Certificates
+import Files
 import Glibc
 import NIOCore
 import NIOSSL
 import NIOTLS
-import ServerNames
 import Synchronization
 import TextFiles
 import Units
@@ -196,26 +196,14 @@ private enum PEMFile {
     private static let filesMax = 1000
 
     static func read(_ path: String) throws(ServerTLSError) -> [UInt8] {
-        // Without O_NONBLOCK, opening a pipe without a writer would block forever.
-        let file = open(path, O_RDONLY | O_CLOEXEC | O_NONBLOCK)
-        guard file >= 0 else { throw .unreadable(file: path, reason: Self.reason) }
-        defer { close(file) }
-        var status = stat()
-        guard fstat(file, &status) == 0, status.st_mode & S_IFMT == S_IFREG else {
-            throw .malformed(file: path, reason: "is not a regular file")
-        }
-        var bytes: [UInt8] = []
-        var piece = [UInt8](repeating: 0, count: 16_384)
-        while true {
-            let count = piece.withUnsafeMutableBytes { Glibc.read(file, $0.baseAddress, $0.count) }
-            if count < 0, errno == EINTR { continue }
-            guard count >= 0 else { throw .unreadable(file: path, reason: Self.reason) }
-            if count == 0 { break }
-            bytes += piece[..<count]
-            if bytes.count > Self.limit { throw .malformed(file: path, reason: "is larger than 1 MiB") }
-        }
-        do throws(PlainTextError) {
-            return try PlainText.pem(bytes)
+        do {
+            let file: OpenFile = try OpenFile(reading: path, waits: false)
+            if file.size == nil { throw FileFailure(contentOf: path, "is not a regular file") }
+            return try PlainText.pem(file.readToEnd(atMost: Self.limit))
+        } catch let failure as FileFailure {
+            if failure.code == EFBIG { throw .malformed(file: path, reason: "is larger than 1 MiB") }
+            throw failure.code == 0
+                ? .malformed(file: path, reason: failure.reason) : .unreadable(file: path, reason: failure.reason)
         } catch {
             throw .malformed(file: path, reason: "\(error)")
         }
@@ -223,28 +211,14 @@ private enum PEMFile {
 
     /// The files of a folder in order of their names, without hidden ones.
     static func names(in folder: String) throws(ServerTLSError) -> [String] {
-        guard let directory = opendir(folder) else { throw .unreadable(file: folder, reason: Self.reason) }
-        defer { closedir(directory) }
-        var names: [String] = []
-        while true {
-            // `errno` is the only difference between the end of the directory and an error.
-            errno = 0
-            guard let entry = readdir(directory) else {
-                if errno != 0 { throw .unreadable(file: folder, reason: Self.reason) }
-                return names.sorted()
-            }
-            let name = withUnsafeBytes(of: entry.pointee.d_name) {
-                String(decoding: $0.prefix { $0 != 0 }, as: UTF8.self)
-            }
-            if name.hasPrefix(".") || entry.pointee.d_type == UInt8(DT_DIR) { continue }
-            names.append(name)
-            if names.count > Self.filesMax {
-                throw .malformed(file: folder, reason: "contains more than \(Self.filesMax) files")
-            }
+        let all: [String]
+        do { all = try Folder.names(in: folder) } catch { throw .unreadable(file: folder, reason: error.reason) }
+        let names: [String] = all.filter { !$0.hasPrefix(".") && !Folder.exists("\(folder)/\($0)") }
+        if names.count > Self.filesMax {
+            throw .malformed(file: folder, reason: "contains more than \(Self.filesMax) files")
         }
+        return names
     }
-
-    private static var reason: String { String(cString: strerror(errno)) }
 }
 
 /// Closes a connection whose client does not complete its handshake, because it would use up a connection for nothing.

@@ -1,4 +1,4 @@
-import ServerNames
+import Sockets
 import Testing
 
 @Suite struct ServerNameTests {

@@ -1,21 +1,15 @@
+import Files
+import Glibc
 import NIOCore
 import NIOPosix
 import NIOSSL
-
-#if canImport(Glibc)
-import Glibc
-#elseif canImport(Musl)
-import Musl
-#elseif canImport(Darwin)
-import Darwin
-#endif
 
 /// Describes socket errors for users, without function names, error numbers or source locations.
 public enum SocketFailure {
     public static func text(_ error: any Error) -> String {
         switch error {
         case let io as IOError:
-            return String(cString: strerror(io.errnoCode)).lowercased()
+            return systemReason(io.errnoCode).lowercased()
         case let connection as NIOConnectionError:
             return connection.connectionErrors.first.map { self.text($0.error) }
                 ?? (connection.dnsAError as? NameLookupError)?.description ?? "no such host \(connection.host)"
@@ -35,7 +29,7 @@ public enum SocketFailure {
     }
 
     /// True when the machine has answered that nothing listens at the address.
-    static func isRefusal(_ error: any Error) -> Bool {
+    public static func isRefusal(_ error: any Error) -> Bool {
         switch error {
         case let io as IOError: io.errnoCode == ECONNREFUSED
         case let connection as NIOConnectionError:
@@ -45,12 +39,12 @@ public enum SocketFailure {
     }
 
     /// True when the other side has rejected this node's certificate.
-    static func isDistrust(_ error: any Error) -> Bool {
+    public static func isDistrust(_ error: any Error) -> Bool {
         ["SSLV3_ALERT_CERTIFICATE_UNKNOWN", "TLSV1_ALERT_UNKNOWN_CA"].contains(self.tlsReason(error))
     }
 
     /// True when the other side has ended the handshake with an alert of TLS.
-    static func isAlert(_ error: any Error) -> Bool { self.tlsReason(error)?.contains("_ALERT_") == true }
+    public static func isAlert(_ error: any Error) -> Bool { self.tlsReason(error)?.contains("_ALERT_") == true }
 
     /// BoringSSL's name of the first error; nil when the error is not from TLS.
     private static func tlsReason(_ error: any Error) -> String? {
@@ -62,4 +56,13 @@ public enum SocketFailure {
         if parts.count > 5 { return String(parts[5].prefix { $0 != " " }) }
         return parts.last.map { part in String(part.drop { $0 == " " }) }
     }
+}
+
+package struct NameLookupError: Error, Equatable, CustomStringConvertible {
+    let host: String
+    package let reason: String
+
+    package init(host: String, reason: String) { (self.host, self.reason) = (host, reason) }
+
+    package var description: String { "\(self.reason) \(self.host)" }
 }
