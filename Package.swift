@@ -64,7 +64,7 @@ let modules: [Module] = [
     Module(path: "Mesh/EnvoyProtocol", products: [protobuf], tested: false, optimized: false),
     Module(path: "Network/DNSCodec", imports: ["Units"]),
     Module(path: "State/Raft", imports: ["Units"], products: [deque], testsCompute: true),
-    Module(path: "State/Registry", imports: ["Units", "JSON", "APIModel", "PersistentMap", "Protocol"]),
+    Module(path: "State/Registry", imports: ["Units", "JSON", "APIModel", "PersistentMap", "Protocol"], products: [protobuf], testProducts: [protobuf]),
     Module(path: "State/CatalogFilters", imports: ["Units", "JSON", "APIModel", "Filter", "Registry"], tested: false),
     Module(
         path: "Mesh/MeshPolicy", imports: ["Units", "JSON", "Pattern", "Filter", "HCL", "Registry", "CatalogFilters"],
@@ -154,7 +154,7 @@ let modules: [Module] = [
             "Units", "Registry", "PreparedQueries", "MeshPolicy", "AccessPolicy", "Threads", "Storage", "Certificates",
             "ClusterAPI", "Admission",
         ],
-        products: [logging], testImports: ["Protocol"]),
+        products: [logging], testImports: ["Protocol", "Raft"]),
     Module(
         path: "Access/Authentication",
         imports: ["Cryptography", "Units", "Protocol", "Registry", "PreparedQueries", "AccessPolicy", "ClusterAPI"]),
@@ -177,7 +177,7 @@ let modules: [Module] = [
         imports: [
             "Cryptography", "Units", "Protocol", "Raft", "Registry", "Replica", "Storage", "Certificates", "Transport",
             "Files",
-        ],
+        ], products: [protobuf],
         testImports: ["FaultDisk"], optimized: false),
     Module(
         path: "Cluster/KeyRotation",
@@ -206,7 +206,7 @@ let modules: [Module] = [
             "HealthChecks", "AccessPolicy", "Diagnosis", "Threads", "ClusterAPI",
         ],
         products: [logging, protobuf],
-        testImports: ["Compatibility"], testProducts: [nioCore, nioPosix]),
+        testImports: ["Compatibility", "Certificates"], testProducts: [nioCore, nioPosix]),
     Module(
         path: "Operations/Doctor",
         imports: [
@@ -266,7 +266,7 @@ let modules: [Module] = [
             "PreparedQueries", "AccessPolicy", "Threads", "Certificates", "Sockets", "ClusterAPI", "Audit",
             "Authentication", "LocalAgent", "Gzip", "Files",
         ],
-        products: [nioCore, nioPosix, nioHTTP1, nioHTTP2, hpack, nioSSL, nioTLS, logging],
+        products: [nioCore, nioPosix, nioHTTP1, nioHTTP2, hpack, nioSSL, nioTLS, logging, protobuf],
         testImports: [
             "Backups", "Cryptography", "Journal", "MeshCA", "ACLRoutes", "AgentRoutes", "MeshRoutes", "OperatorRoutes",
             "AllRoutes", "Compatibility", "CZlib",
@@ -284,7 +284,7 @@ let modules: [Module] = [
         path: "FrontEnds/AgentRoutes",
         imports: [
             "Units", "JSON", "APIModel", "Pattern", "Filter", "Protocol", "Registry", "MeshPolicy", "AccessPolicy",
-            "ClusterAPI", "LocalAgent", "HTTPAPI",
+            "ClusterAPI", "LocalAgent", "HTTPAPI", "CatalogFilters", "Certificates",
         ],
         products: [nioCore, nioPosix, logging], tested: false, optimized: false),
     Module(
@@ -293,7 +293,7 @@ let modules: [Module] = [
             "Units", "JSON", "Filter", "HCL", "Protocol", "Registry", "MeshPolicy", "AccessPolicy", "Cryptography",
             "Certificates", "ClusterAPI", "MeshCA", "VaultCA", "LocalAgent", "HTTPAPI",
         ],
-        products: [nioCore, nioSSL], tested: false, optimized: false),
+        products: [nioCore, nioSSL, logging], tested: false, optimized: false),
     Module(
         path: "FrontEnds/OperatorRoutes",
         imports: [
@@ -301,14 +301,14 @@ let modules: [Module] = [
             "Units", "JSON", "Protocol", "Registry", "AccessPolicy", "ClusterAPI", "MeshCA", "LocalAgent", "HTTPAPI",
             "Backups", "RestorePreview", "Admission",
         ],
-        products: [nioCore, nioPosix], tested: false, optimized: false),
+        products: [nioCore, nioPosix, logging], tested: false, optimized: false),
     // Discovery runs through these all the time.
     Module(
         path: "FrontEnds/QueryRoutes",
         imports: [
             "Units", "JSON", "Registry", "PreparedQueries", "AccessPolicy", "ClusterAPI", "Authentication",
             "LocalAgent", "HTTPAPI",
-        ],
+        ], products: [nioCore],
         tested: false),
     // These read the whole catalog.
     Module(
@@ -332,7 +332,7 @@ let modules: [Module] = [
             "Units", "JSON", "Protocol", "Registry", "MeshPolicy", "PreparedQueries", "AccessPolicy", "Cryptography",
             "Certificates", "WebClient", "ConsulGossip", "ClusterAPI", "Authentication", "RestorePreview",
             "HTTPAPI", "ConsulRecords", "ConsulImport", "Sockets",
-        ], products: [nioCore, nioPosix, nioSSL, logging], testImports: ["MessagePack"]),
+        ], products: [nioCore, nioPosix, nioSSL, logging], testImports: ["MessagePack"], testProducts: [protobuf]),
     Module(
         path: "FrontEnds/AllRoutes",
         imports: [
@@ -344,9 +344,9 @@ let modules: [Module] = [
         path: "FrontEnds/DNSServer",
         imports: [
             "Units", "Protocol", "DNSCodec", "Registry", "PreparedQueries", "MeshPolicy", "AccessPolicy", "Threads",
-            "ClusterAPI", "Audit", "Authentication", "Sockets",
+            "ClusterAPI", "Audit", "Authentication", "Sockets", "APIModel",
         ],
-        products: [nioCore, nioPosix, logging], testImports: ["APIModel", "Compatibility"]),
+        products: [nioCore, nioPosix, logging], testImports: ["APIModel", "Compatibility", "Certificates"]),
     // A program of its own, beside the agent.
     Module(
         path: "Mesh/SidecarProxy", imports: ["Units", "JSON", "APIModel", "MeshPolicy", "Threads", "APIClient"],
@@ -360,7 +360,7 @@ let modules: [Module] = [
             "Replica",
             "Certificates", "WebClient", "HealthChecks", "ClusterAPI", "Audit", "LocalAgent", "HTTPAPI",
             "DNSServer", "AWS", "Backups", "ServerDiscovery", "VaultCA", "AutoConfig", "ConsulTakeover", "Statsd",
-            "Sockets", "Files",
+            "Sockets", "Files", "Raft",
         ], products: [nioCore, nioSSL], tested: false, optimized: false),
     Module(
         path: "Program/Agent",
@@ -372,7 +372,7 @@ let modules: [Module] = [
             "ServerDiscovery", "Diagnosis", "Doctor", "Backups", "Admission",
             "LocalAgent", "Xds", "SnapshotArchive", "HTTPAPI", "AgentRoutes", "MeshRoutes", "OperatorRoutes",
             "AllRoutes", "DNSServer", "AgentConfig", "VaultCA", "AutoConfig", "ConsulGossip",
-            "ConsulTakeover", "ConsulImport", "Migration", "Statsd", "Files", "Sockets",
+            "ConsulTakeover", "ConsulImport", "Migration", "Statsd", "Files", "Sockets", "APIModel", "RestorePreview",
         ],
         products: [nioCore, nioPosix, nioHTTP1, nioSSL, logging],
         testImports: ["APIModel", "Compatibility"], optimized: false),
@@ -392,8 +392,8 @@ let modules: [Module] = [
         imports: [
             "Units", "JSON", "Processes", "Storage", "Certificates", "APIClient", "ConsulGossip", "ClusterAPI",
             "LocalAgent", "RestorePreview", "ConsulTakeover", "ConsulImport", "Migration", "AgentConfig", "Agent",
-            "Terminal", "Files",
-        ], products: [arguments, nioPosix, logging], tested: false, optimized: false),
+            "Terminal", "Files", "APIModel",
+        ], products: [arguments, nioPosix, logging, nioCore], tested: false, optimized: false),
     Module(
         path: "Program/serai",
         imports: [
@@ -403,7 +403,7 @@ let modules: [Module] = [
             "AWS", "Backups", "RestorePreview", "Admission",
             "Processes", "Allocator", "Gzip", "Storage", "Certificates", "WebClient", "APIClient", "ClusterAPI",
             "Audit", "Cluster", "SnapshotArchive", "AgentConfig", "Agent", "Terminal",
-            "MeshCommands", "ConsulImport", "MigrationCommands", "Files",
+            "MeshCommands", "ConsulImport", "MigrationCommands", "Files", "HTTPAPI",
         ],
         products: [arguments, nioCore, nioPosix, nioHTTP1, nioSSL, protobuf, logging],
         testImports: ["Compatibility", "HTTPAPI"], optimized: false, kind: .executable),
@@ -423,7 +423,7 @@ let modules: [Module] = [
         imports: [
             "Units", "APIModel", "Protocol", "Raft", "Registry", "AccessPolicy", "Replica", "Storage", "FaultDisk",
             "Transport", "ClusterAPI", "Authentication", "Views", "Cluster", "LocalAgent", "HTTPAPI", "ACLRoutes",
-            "Linearizability", "RaftInvariants", "Leases",
+            "Linearizability", "RaftInvariants", "Leases", "Certificates",
         ],
         products: [protobuf, nioCore, nioHTTP1, logging], testsCompute: true, skipsAccessChecks: true),
     Module(
@@ -432,7 +432,7 @@ let modules: [Module] = [
     Module(
         path: "Testing/judge", imports: ["Linearizability"], products: [arguments], tested: false, kind: .executable),
     Module(
-        path: "Benchmarks/rows", imports: ["Units", "Protocol", "Registry"], products: [arguments], tested: false,
+        path: "Benchmarks/rows", imports: ["Units", "Protocol", "Registry"], products: [arguments, protobuf], tested: false,
         kind: .executable),
     Module(
         path: "Benchmarks/fleet",
@@ -440,7 +440,7 @@ let modules: [Module] = [
             "Units", "JSON", "APIModel", "Protocol", "Registry", "AccessPolicy", "ClusterAPI", "Authentication",
             "Cluster", "LocalAgent",
         ],
-        products: [nioPosix, logging, arguments], tested: false, optimized: false, kind: .executable),
+        products: [nioPosix, logging, arguments, nioCore], tested: false, optimized: false, kind: .executable),
     Module(
         path: "Benchmarks/load", imports: ["EnvoyProtocol", "WebClient", "GRPC"],
         products: [nioCore, nioPosix, histogram, arguments, protobuf], tested: false, kind: .executable),
@@ -462,6 +462,8 @@ let named = Context.environment["SERAI_MODULES"].map { Set($0.split(separator: "
 let settings: [SwiftSetting] = [
     .swiftLanguageMode(.v6),
     .treatAllWarnings(as: .error),
+    // A file sees only the members of modules that it imports itself.
+    .enableUpcomingFeature("MemberImportVisibility"),
 ]
 
 func settings(of module: Module) -> [SwiftSetting] {

@@ -5,6 +5,7 @@ import Glibc
 import JSON
 import LocalAgent
 import Logging
+import Protocol
 import Registry
 import Units
 

@@ -3,6 +3,7 @@ import AccessPolicy
 import Authentication
 import Cluster
 import ClusterAPI
+import FoundationEssentials
 import Glibc
 import LocalAgent
 import Logging

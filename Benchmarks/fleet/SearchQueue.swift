@@ -1,3 +1,4 @@
+import NIOCore
 import NIOPosix
 
 /// Real agents have a processor each. Here, thousands of handshakes at once would make all other agents miss their deadlines. So a

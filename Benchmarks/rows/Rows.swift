@@ -2,6 +2,7 @@ import ArgumentParser
 import Glibc
 import Protocol
 import Registry
+import SwiftProtobuf
 import Units
 
 /// Fills a registry with nodes, services and checks like those of a large cluster. Measures how much memory a service

@@ -67,13 +67,13 @@ extension AccessRefusal {
 }
 
 /// The records that a token or a role names. Each wait of an agent reads these for all its tokens, and `Codable` is too slow for that.
-package struct RecordLinks {
-    package private(set) var policies: [String] = []
-    package private(set) var roles: [String] = []
+public struct RecordLinks {
+    public private(set) var policies: [String] = []
+    public private(set) var roles: [String] = []
     /// Nil unless the token ends with its auth method.
-    package private(set) var method: String?
+    public private(set) var method: String?
 
-    package init?(_ document: Document) {
+    public init?(_ document: Document) {
         guard case .object(let fields)? = try? JSONValue.parse(document.body) else { return nil }
         for field in fields {
             switch field.name {

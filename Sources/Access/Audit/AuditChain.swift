@@ -6,24 +6,24 @@ import Units
 /// changed, removed, added or moved breaks the chain.
 ///
 /// A line ends with `,"previous":"…","hash":"…"}`. The hash is SHA-256 of everything before `,"hash"`.
-package struct AuditChain: Sendable, Equatable {
+public struct AuditChain: Sendable, Equatable {
     /// The number of the last line. 0 before the first.
-    package private(set) var number: UInt64
+    public private(set) var number: UInt64
     /// The hash of the last line, in hexadecimal digits.
-    package private(set) var hash: String
+    public private(set) var hash: String
 
-    package static let beginning = String(repeating: "0", count: 64)
+    public static let beginning = String(repeating: "0", count: 64)
     /// No line is longer, including its newline. So room for a line can be reserved before it is known.
-    package static let lineMax = 2_048
+    public static let lineMax = 2_048
 
-    package init(number: UInt64 = 0, hash: String = AuditChain.beginning) {
+    public init(number: UInt64 = 0, hash: String = AuditChain.beginning) {
         self.number = number
         self.hash = hash
     }
 
     /// Returns the next line with its newline.
     /// - Parameter time: nanoseconds since 1970.
-    package mutating func line(_ record: AuditRecord, at time: UInt64, node: String) -> [UInt8] {
+    public mutating func line(_ record: AuditRecord, at time: UInt64, node: String) -> [UInt8] {
         self.number += 1
         var line = AuditLineWriter(number: self.number)
         line.text("time", RFC3339.format(time, digits: 6), limit: 32)
@@ -35,7 +35,7 @@ package struct AuditChain: Sendable, Equatable {
         return line.bytes + Array("}\n".utf8)
     }
 
-    package static func hash(of bytes: some Sequence<UInt8>) -> String {
+    public static func hash(of bytes: some Sequence<UInt8>) -> String {
         let digits = Array("0123456789abcdef".utf8)
         var text: [UInt8] = []
         text.reserveCapacity(64)

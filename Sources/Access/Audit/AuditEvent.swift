@@ -44,7 +44,7 @@ public struct AuditEvent: Sendable, Hashable {
 }
 
 /// The content of one line.
-package enum AuditRecord: Sendable, Equatable {
+public enum AuditRecord: Sendable, Equatable {
     /// - since: the time of the first of `count` equal events, if there are several.
     case request(AuditEvent, count: Int = 1, since: UInt64? = nil)
     /// The agent begins to write. `torn` is the length of an incomplete line before this one.

@@ -2,27 +2,27 @@ import Units
 
 /// Counts equal events, so that a flood of the same refusal can't fill the disk or push older lines out of the files. The
 /// first of them gets its line at once, the others share one a minute.
-package struct AuditRepeats: Sendable {
+public struct AuditRepeats: Sendable {
     private struct Entry {
         var count = 0
         var first: UInt64 = 0
         var end: Instant
     }
 
-    package static let period = Nanoseconds.seconds(60)
+    public static let period = Nanoseconds.seconds(60)
     /// When so many different ones came within a minute, further ones are counted by interface and outcome alone.
-    package static let entriesMax = 1_024
+    public static let entriesMax = 1_024
 
     private var entries: [AuditEvent: Entry] = [:]
 
-    package init() {}
+    public init() {}
 
     /// The time of the next line for counted events. Nil if nothing is counted.
-    package private(set) var next: Instant?
+    public private(set) var next: Instant?
 
     /// - Parameter time: nanoseconds since 1970.
     /// - Returns: true if the event needs a line of its own. False if it was counted.
-    package mutating func isNews(_ event: AuditEvent, at now: Instant, time: UInt64) -> Bool {
+    public mutating func isNews(_ event: AuditEvent, at now: Instant, time: UInt64) -> Bool {
         var key = event
         key.index = 0
         let isKnown = self.entries[key] != nil
@@ -41,7 +41,7 @@ package struct AuditRepeats: Sendable {
 
     /// Returns the lines for what was counted in periods that have ended, in a stable order.
     /// - Parameter isLast: true to return everything, because the file is closed.
-    package mutating func due(at now: Instant, isLast: Bool = false) -> [AuditRecord] {
+    public mutating func due(at now: Instant, isLast: Bool = false) -> [AuditRecord] {
         guard let next, isLast || next <= now else { return [] }
         var records: [(first: UInt64, name: String, record: AuditRecord)] = []
         for (key, entry) in self.entries where isLast || entry.end <= now {

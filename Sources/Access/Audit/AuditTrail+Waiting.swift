@@ -2,7 +2,7 @@ extension AuditTrail {
     /// Writes the line of a request that takes effect only when its answer leaves. With an enforced file, this returns when the
     /// line is on the disk.
     /// - Returns: why the answer may not leave. Nil if it may.
-    package func record(beforeAnswering event: AuditEvent) async -> String? {
+    public func record(beforeAnswering event: AuditEvent) async -> String? {
         guard self.isEnforced else {
             self.write(event)
             return nil

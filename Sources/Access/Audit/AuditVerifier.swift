@@ -1,3 +1,4 @@
+import JSON
 import Units
 
 /// Reads the files of one node, oldest first, and finds where the chain of their lines breaks. It keeps only the last line

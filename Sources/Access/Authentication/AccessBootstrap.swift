@@ -1,14 +1,15 @@
 import AccessPolicy
 import ClusterAPI
 import FoundationEssentials
+import Protocol
 import Registry
 import Units
 
 /// Makes the first management token. This works once, and once more for each reset.
 public struct AccessBootstrap: Sendable {
     /// The document that says who did it. Its modify index is the reset index.
-    package static let kind = "acl-state"
-    package static let name = "bootstrap"
+    public static let kind = "acl-state"
+    public static let name = "bootstrap"
 
     private struct Body: Codable { var accessor: String }
 
@@ -19,7 +20,7 @@ public struct AccessBootstrap: Sendable {
     private let further: DocumentStore
 
     /// - Parameter documents: the store for the first write, with the number of the request that asks for it.
-    package init(_ cluster: any ServerAccess, _ documents: DocumentStore? = nil) {
+    public init(_ cluster: any ServerAccess, _ documents: DocumentStore? = nil) {
         self.cluster = cluster
         self.further = DocumentStore(cluster)
         self.first = documents ?? self.further
@@ -69,7 +70,7 @@ public struct AccessBootstrap: Sendable {
     }
 
     /// Says that the bootstrap is used up.
-    package static func document(by accessor: String) -> Document {
+    public static func document(by accessor: String) -> Document {
         let body = [UInt8]((try? JSONEncoder().encode(Body(accessor: accessor))) ?? Data())
         return Document(kind: Self.kind, name: Self.name, body: body)
     }

@@ -5,7 +5,7 @@ import Units
 
 extension AccessRecord {
     /// The record with the hash of its content.
-    package var hashed: Self {
+    public var hashed: Self {
         var record = self
         record.contentHash = Base64.encode(SHA256.hash(self.hashedBytes).bytes)
         return record
@@ -14,7 +14,7 @@ extension AccessRecord {
 
 extension AccessToken {
     /// The token as it is stored: with its secret under the cluster's key, and with the hashes of secret and content.
-    package func sealed(_ secret: String, _ secrets: TokenSecrets) throws(ClusterError) -> AccessToken {
+    public func sealed(_ secret: String, _ secrets: TokenSecrets) throws(ClusterError) -> AccessToken {
         var token = self
         token.secretHash = secrets.hash(secret)
         token.sealedSecret = try secrets.seal(secret, accessor: token.id)

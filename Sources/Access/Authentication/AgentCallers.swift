@@ -18,7 +18,7 @@ public final class AgentCallers: CallerDirectory {
     private let recovery: Caller
     private let storeNotice: AsyncStream<Void>.Continuation
     /// Has an element when `stored` must be written again.
-    package let storeChanges: AsyncStream<Void>
+    public let storeChanges: AsyncStream<Void>
     private let checkNotice: AsyncStream<Void>.Continuation
     private let checks: AsyncStream<Void>
     /// The wait for the next change at a server.
@@ -38,7 +38,7 @@ public final class AgentCallers: CallerDirectory {
     /// - Parameters:
     ///   - node: the name of this node.
     ///   - servers: nil if what the servers say about access control need not outlast this value.
-    package init(
+    public init(
         forwarder: any RequestForwarder, node: String, settings: AccessSettings, slots: AccessTokenSlots,
         uses: AccessUses? = nil, stored: StoredCallers? = nil, servers: ServersAccessMode? = nil,
         now: @escaping @Sendable () -> Instant = { SystemClock.now() }, clock: @escaping @Sendable () -> UInt64
@@ -134,17 +134,17 @@ public final class AgentCallers: CallerDirectory {
         self.change { $0.prefer(secret, at: $1) }
     }
 
-    package func take(_ event: LinkEvent) {
+    public func take(_ event: LinkEvent) {
         if case .using = event { self.servers.noteNewServer() }
         self.change { state, _ in state.take(event) }
         if event == .away { for task in self.asking.withLock({ Array($0.values) }) { task.cancel() } }
     }
 
     /// Nil unless the down policy extends the rights that are known.
-    package var stored: StoredCallers? { self.state.withLock { $0.stored } }
+    public var stored: StoredCallers? { self.state.withLock { $0.stored } }
 
     /// Ends `storeChanges`, after the element that it may still have.
-    package func finishStoring() { self.storeNotice.finish() }
+    public func finishStoring() { self.storeNotice.finish() }
 
     /// Calls the value, and tells those who wait for its changes.
     private func change<Value: Sendable, Failure: Error>(

@@ -4,13 +4,13 @@ import Units
 
 extension AuthMethod {
     /// The method as it is stored: with its secrets under the cluster's key.
-    package func sealed(_ secrets: TokenSecrets) throws(ClusterError) -> AuthMethod {
+    public func sealed(_ secrets: TokenSecrets) throws(ClusterError) -> AuthMethod {
         try self.changingSecrets { secret, what, context throws(ClusterError) in
             try secrets.seal(secret, what, context: context)
         }
     }
 
-    package func opened(_ secrets: TokenSecrets) throws(ClusterError) -> AuthMethod {
+    public func opened(_ secrets: TokenSecrets) throws(ClusterError) -> AuthMethod {
         try self.changingSecrets { secret, what, context throws(ClusterError) in
             try secrets.open(secret, what, context: context)
         }

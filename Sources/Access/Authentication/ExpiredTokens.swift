@@ -6,17 +6,17 @@ import Units
 
 /// Finds tokens whose time is over, and what deleted auth methods have left: their tokens and binding rules. All these have
 /// no effect any more, so it is enough to remove them now and then.
-package struct ExpiredTokens {
+public struct ExpiredTokens {
     private var lives = TokenLives()
     private var rulesIndex: [UInt64] = []
 
-    package init() {}
+    public init() {}
 
     /// The command that removes what is over. It leaves out documents that have changed since.
     /// - Parameters:
     ///   - now: nanoseconds since 1970.
     ///   - most: how many documents one command removes.
-    package mutating func removal(from registry: Registry, at now: UInt64, most: Int = 1024) -> LogCommand? {
+    public mutating func removal(from registry: Registry, at now: UInt64, most: Int = 1024) -> LogCommand? {
         self.lives.update(from: registry)
         let methods = self.lives.methods
         let expired = self.lives.lives.lazy

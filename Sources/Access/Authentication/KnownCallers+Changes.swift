@@ -42,15 +42,15 @@ extension KnownCallers {
     }
 
     /// A request about all tokens. Its answer means nothing in another history.
-    package struct Inquiry: Sendable {
-        package let request: PeerHTTPRequest
+    public struct Inquiry: Sendable {
+        public let request: PeerHTTPRequest
         let history: UInt64
     }
 
     /// The request that waits for the next change.
     /// It must end with `heard` or `notHeard`.
     /// - Parameter ofAll: true to hear of new tokens, too.
-    package mutating func nextChange(wait: Nanoseconds, ofAll: Bool = false) -> Inquiry {
+    public mutating func nextChange(wait: Nanoseconds, ofAll: Bool = false) -> Inquiry {
         let known: Set<String> = Set(self.proofs.map(\.accessor)).subtracting([""])
         let accessors: Set<String>? = ofAll || known.count > TokenProof.mostInQuestion ? nil : known
         (self.changes.wait, self.changes.needsNewWait) = ((Followed(accessors: accessors), false), false)
@@ -60,13 +60,13 @@ extension KnownCallers {
     }
 
     /// True if the wait for the next change must begin again, because it lacks a token, or belongs to another server or history.
-    package var needsNewWait: Bool { self.changes.needsNewWait }
+    public var needsNewWait: Bool { self.changes.needsNewWait }
 
     /// True from a change until a server has checked the known tokens.
     var isChecking: Bool { self.changes.checked.epoch != self.epoch }
 
     /// No server has answered `nextChange`.
-    package mutating func notHeard() { self.changes.wait = nil }
+    public mutating func notHeard() { self.changes.wait = nil }
 
     private var proofs: [TokenProof] { self.entries.values.compactMap(\.proof) + (self.stored?.proofs ?? []) }
 
@@ -83,7 +83,7 @@ extension KnownCallers {
     /// A server has answered `nextChange`.
     /// - Parameter isNewMode: true if access control was switched. All tokens have other rights then.
     /// - Returns: false if it must be asked again after a pause.
-    package mutating func heard(_ inquiry: Inquiry, _ answer: PeerHTTPResponse, isNewMode: Bool) -> Bool {
+    public mutating func heard(_ inquiry: Inquiry, _ answer: PeerHTTPResponse, isNewMode: Bool) -> Bool {
         guard inquiry.history == self.changes.history else { return true }
         self.changes.wait = nil
         if isNewMode { (self.changes.last, self.changes.checked.index, self.changes.check) = (0, 0, nil) }
@@ -96,7 +96,7 @@ extension KnownCallers {
     }
 
     /// The next request that checks the known tokens. Nil at the end of a check, and while nothing has changed since.
-    package mutating func nextCheck() -> Inquiry? {
+    public mutating func nextCheck() -> Inquiry? {
         if self.changes.check == nil, self.changes.checked.epoch != self.epoch {
             self.changes.check = (self.changes.last, self.epoch, Array(Set(self.proofs))[...])
         }
@@ -116,7 +116,7 @@ extension KnownCallers {
 
     /// A server has answered `nextCheck`.
     /// - Returns: false if it must be asked again after a pause.
-    package mutating func checked(_ inquiry: Inquiry, _ answer: PeerHTTPResponse) -> Bool {
+    public mutating func checked(_ inquiry: Inquiry, _ answer: PeerHTTPResponse) -> Bool {
         guard inquiry.history == self.changes.history, let check = self.changes.check else { return true }
         // The server has no access control, or an older version without this question.
         if [401, 404].contains(answer.status) {

@@ -5,23 +5,23 @@ import Units
 
 /// Keeps the rights of tokens on a client agent. It decides when a server is asked, and whether a request waits for that. This
 /// value has no clock and no network, so the simulator runs it, too.
-package struct KnownCallers: Sendable {
+public struct KnownCallers: Sendable {
     /// The time of a call.
-    package struct Moment: Sendable {
-        package var now: Instant
+    public struct Moment: Sendable {
+        public var now: Instant
         /// Nanoseconds since 1970.
-        package var wallTime: UInt64
+        public var wallTime: UInt64
 
-        package init(_ now: Instant, wallTime: UInt64) {
+        public init(_ now: Instant, wallTime: UInt64) {
             self.now = now
             self.wallTime = wallTime
         }
     }
 
     /// A question to a server about the rights of one token. It must end with `answered`, `refreshed` or `abandon`.
-    package struct Question: Sendable {
+    public struct Question: Sendable {
         /// The server's answer must include the change of access lists with this index.
-        package let since: UInt64
+        public let since: UInt64
         let token: TokenMark
         let hash: String
         let number: UInt64
@@ -29,7 +29,7 @@ package struct KnownCallers: Sendable {
         let asked: Moment
     }
 
-    package enum Finding: Sendable {
+    public enum Finding: Sendable {
         /// - Parameter refresh: must be asked in the background.
         case known(Caller, refresh: Question? = nil)
         /// The request must wait for the answer.
@@ -61,14 +61,14 @@ package struct KnownCallers: Sendable {
 
     private enum Reach { case server, searching, away }
 
-    package static let askingTime: Nanoseconds = .seconds(3)
+    public static let askingTime: Nanoseconds = .seconds(3)
     /// After a failure, requests use the rights that are known, and don't wait for a server, for this long.
     private static let pauseAfterLoss = Nanoseconds.seconds(2)
 
     private let settings: AccessSettings
     var entries: RecentTable<TokenMark, Entry> = RecentTable(limit: 8_192)
     /// Nil unless the down policy extends the rights that are known.
-    package internal(set) var stored: StoredCallers?
+    public internal(set) var stored: StoredCallers?
     var changes: Changes = Changes()
     /// When a question had no answer, and why. Nil since a server has answered.
     var loss: (at: Instant, error: ClusterError)?
@@ -77,7 +77,7 @@ package struct KnownCallers: Sendable {
     private var open: [TokenMark: Open] = [:]
     private var lastNumber: UInt64 = 0
 
-    package init(settings: AccessSettings, stored: StoredCallers? = nil) {
+    public init(settings: AccessSettings, stored: StoredCallers? = nil) {
         self.settings = settings
         self.stored = settings.downPolicy.extends ? stored : nil
     }
@@ -88,9 +88,9 @@ package struct KnownCallers: Sendable {
     var awaitsOtherServer: Bool { self.reach == .searching && self.isInLargeCluster }
 
     /// Increases whenever rights may have changed.
-    package var epoch: UInt64 { self.changes.epoch }
+    public var epoch: UInt64 { self.changes.epoch }
 
-    package mutating func take(_ event: LinkEvent) {
+    public mutating func take(_ event: LinkEvent) {
         switch event {
         case .using: (self.reach, self.loss, self.changes.wait, self.changes.needsNewWait) = (.server, nil, nil, true)
         case .lost: (self.reach, self.changes.wait) = (.searching, nil)
@@ -112,7 +112,7 @@ package struct KnownCallers: Sendable {
     // MARK: - Requests
 
     /// The token's caller, if there is nothing to decide.
-    package mutating func known(_ token: TokenMark, at moment: Moment) -> Caller? {
+    public mutating func known(_ token: TokenMark, at moment: Moment) -> Caller? {
         guard let entry = self.entries[token], !entry.caller.isExpired(at: moment.wallTime) else { return nil }
         if entry.good.epoch == self.epoch, moment.now < entry.good.until { return entry.caller }
         return moment.now < self.renew(entry, of: token) ? entry.caller : nil
@@ -137,7 +137,7 @@ package struct KnownCallers: Sendable {
         entry.good = (time + Nanoseconds(self.settings.tokenTTL.rawValue / 4 * 3), self.epoch)
     }
 
-    package mutating func find(_ secret: String, at moment: Moment) throws(CallerFailure) -> Finding {
+    public mutating func find(_ secret: String, at moment: Moment) throws(CallerFailure) -> Finding {
         let token: TokenMark = TokenMark(secret)
         if let caller = self.known(token, at: moment) { return .known(caller) }
         let hash: String = TokenProof.hash(ofSecret: secret)
@@ -203,7 +203,7 @@ package struct KnownCallers: Sendable {
     private static let unrestricted = Caller(.anonymous, rights: AccessRights([], defaultPolicy: .allow))
 
     /// A proxy uses this token. Its stored rights don't give way to those of other clients.
-    package mutating func prefer(_ secret: String, at moment: Moment) {
+    public mutating func prefer(_ secret: String, at moment: Moment) {
         let hash: String = TokenProof.hash(ofSecret: secret)
         guard self.stored?.isOfProxy(hash) == false, let entry = self.entries[TokenMark(secret)],
             let confirmed = entry.confirmed,
@@ -224,13 +224,13 @@ package struct KnownCallers: Sendable {
     }
 
     /// Ends a question whose answer is no longer needed.
-    package mutating func abandon(_ question: Question) {
+    public mutating func abandon(_ question: Question) {
         self.open[question.token]?.count -= 1
         if self.open[question.token]?.count == 0 { self.open[question.token] = nil }
     }
 
     /// A server has answered the question of a waiting request, or none could be reached.
-    package mutating func answered(
+    public mutating func answered(
         _ question: Question, _ answer: Result<Caller, ClusterError>, at moment: Moment
     ) throws(CallerFailure) -> Caller {
         switch self.learn(question, answer, at: moment) {
@@ -245,7 +245,7 @@ package struct KnownCallers: Sendable {
     }
 
     /// The same for a question in the background.
-    package mutating func refreshed(_ question: Question, _ answer: Result<Caller, ClusterError>, at moment: Moment) {
+    public mutating func refreshed(_ question: Question, _ answer: Result<Caller, ClusterError>, at moment: Moment) {
         self.open[question.token]?.isRefreshing = false
         _ = self.learn(question, answer, at: moment)
     }

@@ -6,7 +6,7 @@ import Units
 
 extension PreparedQuery {
     /// The query with its token under the cluster's key. Servers before feature level 4 would take that for the token itself.
-    package func sealed(_ secrets: TokenSecrets) throws(ClusterError) -> PreparedQuery {
+    public func sealed(_ secrets: TokenSecrets) throws(ClusterError) -> PreparedQuery {
         guard self.hasReadableToken else { return self }
         var query = self
         query.token = try secrets.seal(self.token, "the token of query \(self.id)", context: self.context)
@@ -16,7 +16,7 @@ extension PreparedQuery {
 
     /// The query with a readable token. A token that another cluster has sealed becomes one that nobody knows. The
     /// leader's log names such queries (`ReadableQueryTokens.takeUnusable`).
-    package func opened(_ secrets: TokenSecrets) -> PreparedQuery {
+    public func opened(_ secrets: TokenSecrets) -> PreparedQuery {
         guard self.isTokenSealed == true else { return self }
         var query = self
         query.token = (try? self.openedToken(secrets)) ?? Self.hiddenToken
@@ -24,18 +24,18 @@ extension PreparedQuery {
         return query
     }
 
-    package func openedToken(_ secrets: TokenSecrets) throws(ClusterError) -> String {
+    public func openedToken(_ secrets: TokenSecrets) throws(ClusterError) -> String {
         try secrets.open(self.token, "the token of query \(self.id)", context: self.context)
     }
 
-    package var hasReadableToken: Bool { !self.token.isEmpty && self.isTokenSealed != true }
+    public var hasReadableToken: Bool { !self.token.isEmpty && self.isTokenSealed != true }
 
     private var context: String { "\(Self.kind)/\(self.id)" }
 }
 
 /// Finds the prepared queries whose tokens are readable in the state: from older versions, from the time of an upgrade, and
 /// from restored backups.
-package struct ReadableQueryTokens {
+public struct ReadableQueryTokens {
     /// The kind of the document that is written with each sealing. Its index tells every server up to where its log and
     /// snapshots may contain readable tokens.
     static let sealingKind = "sealing"
@@ -48,16 +48,16 @@ package struct ReadableQueryTokens {
 
     private var unusable: [String] = []
 
-    package init() {}
+    public init() {}
 
     /// For each query whose sealed token can't be opened, the reason. `sealing` finds them when they are new or restored.
-    package mutating func takeUnusable() -> [String] {
+    public mutating func takeUnusable() -> [String] {
         defer { self.unusable = [] }
         return self.unusable
     }
 
     /// The command that seals some of them. It leaves out queries that have changed since. Nil if there are none.
-    package mutating func sealing(in registry: Registry, _ secrets: TokenSecrets) throws(ClusterError) -> LogCommand? {
+    public mutating func sealing(in registry: Registry, _ secrets: TokenSecrets) throws(ClusterError) -> LogCommand? {
         let history = registry.documentIndex(Self.sealingKind)
         if history != self.history { (self.checked, self.history) = (0, history) }
         let index = registry.documentIndex(PreparedQuery.kind)
@@ -85,7 +85,7 @@ package struct ReadableQueryTokens {
     }
 
     /// The index of the last entry that has sealed tokens, or of a later restore. Nil if there was none.
-    package static func lastSealing(in registry: Registry) -> LogIndex? {
+    public static func lastSealing(in registry: Registry) -> LogIndex? {
         let isThere = registry.document(self.sealingKind, namedExactly: PreparedQuery.kind).value != nil
         return isThere ? registry.position(ofIndex: registry.documentIndex(self.sealingKind)) : nil
     }

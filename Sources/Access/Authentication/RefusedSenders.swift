@@ -2,7 +2,7 @@ import ClusterAPI
 import Units
 
 /// The clients that keep sending unknown tokens, for `serai doctor`.
-package struct RefusedSenders {
+public struct RefusedSenders {
     private struct Key: Hashable {
         var agent: String
         var address: String
@@ -16,9 +16,9 @@ package struct RefusedSenders {
 
     private var refusals: [Key: (count: Int, last: Instant)] = [:]
 
-    package init() {}
+    public init() {}
 
-    package mutating func note(_ sender: TokenSender, at now: Instant) {
+    public mutating func note(_ sender: TokenSender, at now: Instant) {
         if sender.address.isEmpty { return }
         let key: Key = Key(agent: sender.agent, address: String(sender.address.prefix(64)))
         self.refusals = self.refusals.filter { now.since($0.value.last) < Self.memory }
@@ -27,7 +27,7 @@ package struct RefusedSenders {
     }
 
     /// In the order of their addresses.
-    package func all(at now: Instant) -> [(sender: TokenSender, count: Int)] {
+    public func all(at now: Instant) -> [(sender: TokenSender, count: Int)] {
         self.refusals.filter { $0.value.count >= Self.fewest && now.since($0.value.last) < Self.memory }
             .sorted { $0.key.address < $1.key.address }
             .map { (TokenSender(address: $0.key.address, agent: $0.key.agent), $0.value.count) }

@@ -67,7 +67,7 @@ public final class ServerCallers: CallerDirectory {
     private static let mostLooks = 100
     private static let readTimeout = Nanoseconds.seconds(5)
 
-    package init(
+    public init(
         cluster: any ServerAccess, settings: AccessSettings, slots: AccessTokenSlots, uses: AccessUses? = nil,
         firstSecret: Secret = "", now: @escaping @Sendable () -> Instant = { SystemClock.now() },
         clock: @escaping @Sendable () -> UInt64
@@ -102,7 +102,7 @@ public final class ServerCallers: CallerDirectory {
     }
 
     /// The clients that keep sending unknown tokens, with the number of their requests.
-    package var refusedSenders: [(sender: TokenSender, count: Int)] {
+    public var refusedSenders: [(sender: TokenSender, count: Int)] {
         self.wrongTokens.withLock { $0.recent.all(at: self.now()) }
     }
 

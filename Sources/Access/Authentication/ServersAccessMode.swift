@@ -23,7 +23,7 @@ public final class ServersAccessMode: Sendable {
     ///   - own: what the agent's configuration says.
     ///   - stored: what `changed` got last, before the start.
     ///   - hasServer: returns whether a server is in use now.
-    package init(
+    public init(
         own: AccessMode, stored: AccessMode?, hasServer: @escaping @Sendable () -> Bool,
         changed: @escaping @Sendable (AccessMode) async -> Void
     ) {

@@ -7,7 +7,7 @@ import Units
 /// answers goes on serving its programs and proxies. A token is known here only by its hash.
 ///
 /// All times are nanoseconds since 1970.
-package struct StoredCallers: Sendable {
+public struct StoredCallers: Sendable {
     private struct Entry: Codable {
         /// `Caller.wire`.
         var caller: Data
@@ -27,12 +27,12 @@ package struct StoredCallers: Sendable {
     private var entries: [String: Entry] = [:]
     private var proofsByHash: [String: TokenProof] = [:]
     /// Increases whenever `bytes` must be written again.
-    package private(set) var version: UInt64 = 0
+    public private(set) var version: UInt64 = 0
 
     /// - Parameter lifetime: how long rights count after a server has confirmed them.
-    package init(lifetime: Nanoseconds) { self.lifetime = lifetime }
+    public init(lifetime: Nanoseconds) { self.lifetime = lifetime }
 
-    package init(lifetime: Nanoseconds, bytes: [UInt8]) throws {
+    public init(lifetime: Nanoseconds, bytes: [UInt8]) throws {
         self.lifetime = lifetime
         for (hash, entry) in try JSONDecoder().decode([String: Entry].self, from: Data(bytes)) {
             guard let caller = Caller(wire: [UInt8](entry.caller)) else { continue }
@@ -41,7 +41,7 @@ package struct StoredCallers: Sendable {
         }
     }
 
-    package func bytes() throws -> [UInt8] { [UInt8](try JSONEncoder().encode(self.entries)) }
+    public func bytes() throws -> [UInt8] { [UInt8](try JSONEncoder().encode(self.entries)) }
 
     /// The rights of a token, and how much longer they count. Nil for an unknown or expired token, and for rights that are too old.
     func caller(_ hash: String, at now: UInt64) -> (caller: Caller, proof: TokenProof?, rest: Nanoseconds)? {

@@ -2,7 +2,7 @@ import AccessPolicy
 import Registry
 
 /// When tokens end, and which auth methods made them. Between two looks at the state, only changed tokens are read again.
-package struct TokenLives {
+public struct TokenLives {
     struct Life {
         var modifyIndex: UInt64
         /// Nanoseconds since 1970; nil for no end.
@@ -23,7 +23,7 @@ package struct TokenLives {
     private var changes: DocumentChanges = DocumentChanges(kind: AccessToken.kind)
     private(set) var methods: Set<UInt64> = []
 
-    package init() {}
+    public init() {}
 
     mutating func update(from registry: Registry) {
         self.methods = Set(registry.documents(AuthMethod.kind).value.map(\.createIndex))
@@ -38,17 +38,17 @@ package struct TokenLives {
 
 /// How many living tokens each auth method has. Counting visits each token that can end, so logins use a count that is
 /// some seconds old, and add their own tokens to it.
-package struct LoginCounts {
+public struct LoginCounts {
     private var lives = TokenLives()
     /// By the create index of the method.
     private var counts: [UInt64: Int] = [:]
     /// Nanoseconds since 1970.
     private var countedAt: UInt64 = 0
 
-    package init() {}
+    public init() {}
 
     /// - Parameter now: in nanoseconds since 1970.
-    package mutating func count(in registry: Registry, at now: UInt64) -> [UInt64: Int] {
+    public mutating func count(in registry: Registry, at now: UInt64) -> [UInt64: Int] {
         self.lives.update(from: registry)
         self.counts = [:]
         for life in self.lives.lives.values {
@@ -60,14 +60,14 @@ package struct LoginCounts {
     }
 
     /// True if the method already has `most` tokens.
-    package mutating func isFull(_ method: UInt64, most: Int, in registry: Registry, at now: UInt64) -> Bool {
+    public mutating func isFull(_ method: UInt64, most: Int, in registry: Registry, at now: UInt64) -> Bool {
         let isFresh = now >= self.countedAt && now - self.countedAt < 2_000_000_000
         if !isFresh { _ = self.count(in: registry, at: now) }
         return (self.counts[method] ?? 0) >= most
     }
 
     /// Notes a token that the last count does not contain.
-    package mutating func add(to method: UInt64) { self.counts[method, default: 0] += 1 }
+    public mutating func add(to method: UInt64) { self.counts[method, default: 0] += 1 }
 }
 
 /// The value of a field with a whole number; nil if there is none. In JSON text, a quotation mark has a backslash before it,

@@ -2,10 +2,10 @@ import ClusterAPI
 import Units
 
 /// Counts the unknown tokens of each address. It never sees a valid token, so it can't lock out anybody.
-package struct WrongTokens {
+public struct WrongTokens {
     /// So many unknown tokens at once are answered normally, and then one more in each pause.
-    package static let most: UInt64 = 100
-    package static let pause = Nanoseconds.seconds(1)
+    public static let most: UInt64 = 100
+    public static let pause = Nanoseconds.seconds(1)
 
     private struct Source: Hashable {
         /// Clients of different agents can have the same private address.
@@ -24,13 +24,13 @@ package struct WrongTokens {
 
     /// When each source may again send `most` unknown tokens at once. A time in the past means the same as no entry.
     private var free: RecentTable<Source, Instant>
-    package private(set) var recent: RefusedSenders = RefusedSenders()
+    public private(set) var recent: RefusedSenders = RefusedSenders()
 
-    package init(limit: Int = 8_192) { self.free = RecentTable(limit: limit) }
+    public init(limit: Int = 8_192) { self.free = RecentTable(limit: limit) }
 
     /// An unknown token has arrived.
     /// - Returns: true if its sender has sent too many.
-    package mutating func note(_ sender: TokenSender, at now: Instant) -> Bool {
+    public mutating func note(_ sender: TokenSender, at now: Instant) -> Bool {
         guard let source = Source(sender) else { return false }
         self.recent.note(sender, at: now)
         let free = max(self.free[source] ?? now, now)

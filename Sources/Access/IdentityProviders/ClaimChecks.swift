@@ -12,7 +12,7 @@ extension AuthMethodSettings {
     /// - Parameters:
     ///   - now: seconds since 1970.
     ///   - issuer: "" for any.
-    package func check(_ claims: [String: JSONValue], now: Double, issuer: String) throws(IdentityError) {
+    public func check(_ claims: [String: JSONValue], now: Double, issuer: String) throws(IdentityError) {
         if !issuer.isEmpty, !claims["iss"].isSame(as: issuer) {
             // Google's tokens have one of two issuers, and its documentation names both.
             guard issuer == "https://accounts.google.com", claims["iss"].isSame(as: "accounts.google.com") else {

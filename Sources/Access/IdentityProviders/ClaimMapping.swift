@@ -3,7 +3,7 @@ import JSON
 
 extension AuthMethodSettings {
     /// The names of binding rules, from the claims of a checked token. A claim that is missing has no name.
-    package func identity(from claims: [String: JSONValue]) throws(IdentityError) -> ProvenIdentity {
+    public func identity(from claims: [String: JSONValue]) throws(IdentityError) -> ProvenIdentity {
         var identity = ProvenIdentity()
         for (claim, name) in self.claims {
             guard let value = claims.value(at: claim) else { continue }

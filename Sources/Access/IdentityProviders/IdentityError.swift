@@ -1,7 +1,7 @@
 import AccessPolicy
 
 /// Why a login was refused. No text contains a part of a credential or a secret.
-package enum IdentityError: Error, Sendable, Equatable {
+public enum IdentityError: Error, Sendable, Equatable {
     /// The credential is no signed token, or is signed in a way that the method does not accept.
     case malformed(String)
     /// No key of the provider has made the signature. `renewal` says why its newest keys are not known, if so.
@@ -25,7 +25,7 @@ package enum IdentityError: Error, Sendable, Equatable {
 
 extension IdentityError {
     /// For texts that already say that the provider has failed.
-    package var reason: String { if case .provider(let what) = self { what } else { self.failure.text } }
+    public var reason: String { if case .provider(let what) = self { what } else { self.failure.text } }
 
     /// The texts are Consul's where it has one, because clients compare them.
     var failure: LoginFailure {

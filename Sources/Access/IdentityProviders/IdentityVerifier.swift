@@ -17,17 +17,17 @@ public final class IdentityVerifier: IdentityProviders {
     private let providers = Mutex<[String: Entry]>([:])
 
     /// What the verifier needs of the world outside. Tests replace it.
-    package struct Surroundings: Sendable {
+    public struct Surroundings: Sendable {
         /// Seconds since 1970.
-        package var time: @Sendable () -> Double = { Double(UnixSeconds.now().rawValue) }
+        public var time: @Sendable () -> Double = { Double(UnixSeconds.now().rawValue) }
         /// A clock that never goes back.
-        package var clock: @Sendable () -> Duration = { [start = ContinuousClock.now] in ContinuousClock.now - start }
-        package var send: ProviderClient.Send
-        package var renewal = Renewal.Settings()
-        package var limits = LoginQueue.Limits()
-        package var logger = Logger(label: "identity") { _ in SwiftLogNoOpLogHandler() }
+        public var clock: @Sendable () -> Duration = { [start = ContinuousClock.now] in ContinuousClock.now - start }
+        public var send: ProviderClient.Send
+        public var renewal = Renewal.Settings()
+        public var limits = LoginQueue.Limits()
+        public var logger = Logger(label: "identity") { _ in SwiftLogNoOpLogHandler() }
 
-        package init(send: @escaping ProviderClient.Send) { self.send = send }
+        public init(send: @escaping ProviderClient.Send) { self.send = send }
     }
 
     private struct Entry {
@@ -47,7 +47,7 @@ public final class IdentityVerifier: IdentityProviders {
         self.init(sealer: sealer, surroundings)
     }
 
-    package init(sealer: Sealer, _ surroundings: Surroundings) {
+    public init(sealer: Sealer, _ surroundings: Surroundings) {
         self.sealer = sealer
         self.surroundings = surroundings
         self.queue = LoginQueue(surroundings.limits, logger: surroundings.logger)

@@ -4,22 +4,22 @@ import JSON
 import Units
 
 /// The public keys of an identity provider.
-package struct KeySet: Sendable, Equatable {
-    package struct Key: Sendable, Equatable {
+public struct KeySet: Sendable, Equatable {
+    public struct Key: Sendable, Equatable {
         var id: String?
         /// The only algorithm that the provider uses it with; nil for any that fits.
         var algorithm: TokenSignature?
-        package var key: PublicKey
+        public var key: PublicKey
     }
 
     /// A token without a key id is tried with each of them, so there must not be too many.
     static let most = 100
 
-    package private(set) var keys: [Key]
+    public private(set) var keys: [Key]
 
     /// A text that can't be read is left out, because earlier versions have stored such ones.
     /// - Parameter texts: public keys and certificates in PEM. They have no ids: a token may name any.
-    package init(pem texts: [String]) throws(IdentityError) {
+    public init(pem texts: [String]) throws(IdentityError) {
         self.keys = texts.flatMap { (try? Self.keys(pem: $0)) ?? [] }
         guard (1...Self.most).contains(self.keys.count) else {
             throw .settings("an auth method needs 1 to \(Self.most) readable public keys, and has \(self.keys.count)")
@@ -38,7 +38,7 @@ package struct KeySet: Sendable, Equatable {
     }
 
     /// A JSON Web Key Set (RFC 7517 §5). Keys of unknown kinds or for other purposes are left out.
-    package init(json bytes: [UInt8]) throws(IdentityError) {
+    public init(json bytes: [UInt8]) throws(IdentityError) {
         guard case .array(let all)? = JSONValue.strictObject(bytes)?["keys"] else {
             throw .provider("its keys are not a JSON Web Key Set")
         }

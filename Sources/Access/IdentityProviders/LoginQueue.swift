@@ -3,15 +3,15 @@ import Logging
 /// Limits the logins that ask their provider at the same time. The others wait in the order of their arrival.
 ///
 /// Each auth method has its own queue, so a slow provider delays only its own logins.
-package actor LoginQueue {
-    package struct Limits: Sendable {
+public actor LoginQueue {
+    public struct Limits: Sendable {
         /// Each needs a connection.
-        package var running = 100
-        package var waiting = 1000
+        public var running = 100
+        public var waiting = 1000
         /// Client agents wait for this time and that of the provider (`LoginHandlers.patience`).
-        package var patience = Duration.seconds(30)
+        public var patience = Duration.seconds(30)
 
-        package init() {}
+        public init() {}
     }
 
     private struct Line {
@@ -26,13 +26,13 @@ package actor LoginQueue {
     /// Only those with a running login.
     private var lines: [String: Line] = [:]
 
-    package init(_ limits: Limits, logger: Logger) {
+    public init(_ limits: Limits, logger: Logger) {
         self.limits = limits
         self.logger = logger
     }
 
     /// - Throws: `.busy` when the queue is full, the wait is too long, or the task is cancelled while it waits.
-    package func run<Value: Sendable>(
+    public func run<Value: Sendable>(
         for method: String, _ body: @Sendable () async throws(IdentityError) -> Value
     ) async throws(IdentityError) -> Value {
         try await self.enter(method)
@@ -40,7 +40,7 @@ package actor LoginQueue {
         return try await body()
     }
 
-    package func waiting(for method: String) -> Int { self.lines[method]?.waiting.count ?? 0 }
+    public func waiting(for method: String) -> Int { self.lines[method]?.waiting.count ?? 0 }
 
     private func enter(_ method: String) async throws(IdentityError) {
         if self.lines[method, default: Line()].running < self.limits.running {

@@ -8,30 +8,30 @@ import Synchronization
 import Units
 import WebClient
 
-package struct ProviderRequest: Sendable, Equatable {
-    package var method = "GET"
-    package var url: String
-    package var headers: [String: String] = [:]
-    package var body: [UInt8] = []
+public struct ProviderRequest: Sendable, Equatable {
+    public var method = "GET"
+    public var url: String
+    public var headers: [String: String] = [:]
+    public var body: [UInt8] = []
     /// Certificates in PEM that the server is checked with. "" for the system's.
-    package var authorities = ""
+    public var authorities = ""
     /// Only for requests without secrets. A redirect never changes the scheme.
-    package var followsRedirects = false
+    public var followsRedirects = false
 }
 
-package struct ProviderReply: Sendable, Equatable {
-    package var status: Int
-    package var body: [UInt8]
+public struct ProviderReply: Sendable, Equatable {
+    public var status: Int
+    public var body: [UInt8]
 
-    package init(status: Int, body: [UInt8]) {
+    public init(status: Int, body: [UInt8]) {
         self.status = status
         self.body = body
     }
 }
 
 /// Sends requests to identity providers, with limits for the time and the size of an answer.
-package final class ProviderClient: Sendable {
-    package typealias Send = @Sendable (ProviderRequest) async throws(IdentityError) -> ProviderReply
+public final class ProviderClient: Sendable {
+    public typealias Send = @Sendable (ProviderRequest) async throws(IdentityError) -> ProviderReply
 
     /// For a whole exchange, redirects included.
     private static let timeout = TimeAmount.seconds(10)
@@ -110,7 +110,7 @@ package final class ProviderClient: Sendable {
     }
 
     /// Like Go's client, this ignores other codings than gzip: some stores write a character set there.
-    package static func decoded(_ body: [UInt8], _ coding: String) throws(IdentityError) -> [UInt8] {
+    public static func decoded(_ body: [UInt8], _ coding: String) throws(IdentityError) -> [UInt8] {
         guard ["gzip", "x-gzip"].contains(coding.asciiLowercased) else { return body }
         let damaged = IdentityError.provider("its answer is damaged gzip")
         var (rest, plain) = (body, [UInt8]())

@@ -1,16 +1,16 @@
 /// Decides when a provider is asked again for its keys. Times are those of a clock that never goes back.
-package struct Renewal: Sendable {
-    package struct Settings: Sendable {
+public struct Renewal: Sendable {
+    public struct Settings: Sendable {
         /// Younger keys are not renewed.
-        package var fresh = Duration.seconds(5 * 60)
+        public var fresh = Duration.seconds(5 * 60)
         /// With older keys a login waits for new ones, so that a key that the provider withdraws is soon refused.
-        package var patient = Duration.seconds(3600)
+        public var patient = Duration.seconds(3600)
         /// How long keys are used when the provider does not answer.
-        package var usable = Duration.seconds(24 * 3600)
+        public var usable = Duration.seconds(24 * 3600)
         /// Between two requests to the provider, whatever is asked of us.
-        package var pause = Duration.seconds(5)
+        public var pause = Duration.seconds(5)
 
-        package init() {}
+        public init() {}
     }
 
     enum Step: Equatable {

@@ -1,10 +1,11 @@
 import AccessPolicy
 import Cryptography
+import Units
 import WebClient
 
 extension AuthMethodSettings {
     /// Reads the keys, certificates and addresses as a login does. It asks no provider. The texts begin like Consul's.
-    package func checkReadable() throws(IdentityError) {
+    public func checkReadable() throws(IdentityError) {
         for (place, text) in self.publicKeys.enumerated() {
             do throws(CryptographyError) { _ = try KeySet.keys(pem: text) } catch {
                 let reason = Self.reason(error, reading: text, wanted: "its public key")

@@ -4,19 +4,19 @@ import JSON
 import Units
 
 /// A JSON Web Token in its compact form (RFC 7515 §3.1, RFC 7519), parsed but not checked.
-package struct SignedToken: Sendable {
+public struct SignedToken: Sendable {
     /// Longer ones are refused before anything is decoded. Tokens with hundreds of groups have about 20 KB.
     static let maximumBytes = 64 * 1024
 
-    package let algorithm: TokenSignature
+    public let algorithm: TokenSignature
     /// `kid`: which of the provider's keys has signed.
     let keyID: String?
-    package let claims: [String: JSONValue]
+    public let claims: [String: JSONValue]
     private let signed: [UInt8]
     private let signature: [UInt8]
 
     /// Accepts only the given algorithms. The token's own choice must never decide how it is checked.
-    package init(_ text: String, accepting algorithms: [TokenSignature]) throws(IdentityError) {
+    public init(_ text: String, accepting algorithms: [TokenSignature]) throws(IdentityError) {
         guard text.utf8.count <= Self.maximumBytes else {
             throw .malformed("it is longer than \(Self.maximumBytes) bytes")
         }
@@ -44,7 +44,7 @@ package struct SignedToken: Sendable {
         self.signature = decoded[2]
     }
 
-    package func isSigned(by keys: KeySet) -> Bool {
+    public func isSigned(by keys: KeySet) -> Bool {
         keys.candidates(for: self).contains { $0.verifies(self.signature, of: self.signed, as: self.algorithm) }
     }
 }

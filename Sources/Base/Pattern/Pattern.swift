@@ -49,13 +49,13 @@ public struct Pattern: Sendable {
     }
 
     /// The number of instructions that a search evaluates.
-    package func steps(in text: String) -> Int {
+    public func steps(in text: String) -> Int {
         var search = Search(self.program)
         _ = search.finds(in: text)
         return search.steps
     }
 
-    package var instructionCount: Int { self.program.instructions.count }
+    public var instructionCount: Int { self.program.instructions.count }
 }
 
 extension Pattern {

@@ -5,15 +5,15 @@ import SwiftProtobuf
 // at once.
 
 extension Data {
-    package init(copying bytes: UnsafeRawBufferPointer) {
+    public init(copying bytes: UnsafeRawBufferPointer) {
         self = bytes.baseAddress.map { Data(bytes: $0, count: bytes.count) } ?? Data()
     }
 
-    package var array: [UInt8] { self.withUnsafeBytes { [UInt8](copying: $0) } }
+    public var array: [UInt8] { self.withUnsafeBytes { [UInt8](copying: $0) } }
 }
 
 extension [UInt8] {
-    package init(copying bytes: UnsafeRawBufferPointer) {
+    public init(copying bytes: UnsafeRawBufferPointer) {
         self.init(unsafeUninitializedCapacity: bytes.count) { memory, count in
             UnsafeMutableRawBufferPointer(memory).copyMemory(from: bytes)
             count = bytes.count

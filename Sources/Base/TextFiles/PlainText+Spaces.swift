@@ -71,7 +71,7 @@ extension PlainText {
 
 extension StringProtocol {
     /// Without white space at both ends. Files with a token often end with a line break.
-    package var trimmed: String {
+    public var trimmed: String {
         guard let last = self.lastIndex(where: { !$0.isWhitespace }) else { return "" }
         return String(self[...last].drop(while: \.isWhitespace))
     }

@@ -1,5 +1,5 @@
 /// Removes empty parts, `.` and `..`, like Go's `path.Clean`. The result begins with a slash, and keeps a final one.
-package func cleanedPath(_ path: [UInt8]) -> [UInt8] {
+public func cleanedPath(_ path: [UInt8]) -> [UInt8] {
     let slash: UInt8 = UInt8(ascii: "/")
     var isClean: Bool = path.first == slash
     for position in path.indices.dropFirst() where path[position - 1] == slash {

@@ -5,7 +5,7 @@ import Registry
 import Units
 
 /// A server, which has the key of its cluster.
-package protocol JoinTokenIssuer: Sendable {
+public protocol JoinTokenIssuer: Sendable {
     var clusterID: String { get }
     /// The hash of the CA that new tokens name.
     var tokenPin: [UInt8] { get }
@@ -13,14 +13,14 @@ package protocol JoinTokenIssuer: Sendable {
 }
 
 extension ServerAccess {
-    package func ledger(of registry: Registry) -> Ledger {
+    public func ledger(of registry: Registry) -> Ledger {
         Ledger(registry, pin: (self as? any JoinTokenIssuer)?.tokenPin)
     }
 }
 
 /// Carries out an operator's changes: makes and revokes join tokens, shuts nodes out and lets them in again. The caller has
 /// checked the rights.
-package struct AdmissionChanges: Sendable {
+public struct AdmissionChanges: Sendable {
     private let cluster: any ServerAccess
     /// Writes in the operator's name.
     private let documents: DocumentStore
@@ -29,7 +29,7 @@ package struct AdmissionChanges: Sendable {
     /// The names of a node's services, and the tokens that it has used, that a shut-out keeps.
     private static let namesMax = 100
 
-    package init(_ cluster: any ServerAccess, documents: DocumentStore) {
+    public init(_ cluster: any ServerAccess, documents: DocumentStore) {
         self.cluster = cluster
         self.documents = documents
     }
@@ -52,7 +52,7 @@ package struct AdmissionChanges: Sendable {
     // MARK: - Tokens
 
     /// - Parameter lifetime: in seconds. Nil for the default of the role.
-    package func makeToken(
+    public func makeToken(
         role: NodeRole, lifetime: Int64?, limits: JoinToken.Limits, secret: ClusterSecret
     ) async throws(ClusterError) -> ListedToken {
         try await self.cluster.compareClocks().demandOwn()
@@ -72,7 +72,7 @@ package struct AdmissionChanges: Sendable {
     /// - Parameters:
     ///   - text: an id, also of a token that the cluster has never seen, or at least 8 digits of a known one.
     ///   - role: of the token, if the operator knows it.
-    package func revoke(_ text: String, role: NodeRole?) async throws(ClusterError) -> ListedTokens {
+    public func revoke(_ text: String, role: NodeRole?) async throws(ClusterError) -> ListedTokens {
         // The text is not repeated before this check, because it may be the token itself.
         guard (8...32).contains(text.utf8.count),
             JoinToken.isID(text + String(repeating: "0", count: 32 - text.utf8.count))
@@ -95,7 +95,7 @@ package struct AdmissionChanges: Sendable {
         return try await self.ledger().tokens(withPrefix: id, now: .now())
     }
 
-    package func revokeAll() async throws(ClusterError) -> ListedTokens {
+    public func revokeAll() async throws(ClusterError) -> ListedTokens {
         try await self.cluster.compareClocks().demandOwn()
         try await self.prepareServers()
         let ledger = try await self.ledger()
@@ -112,7 +112,7 @@ package struct AdmissionChanges: Sendable {
     // MARK: - Nodes
 
     /// - Parameter text: a node's UUID, or its name. A name stands for each id that the cluster knows under it.
-    package func shutOut(_ text: String) async throws(ClusterError) -> [ListedShutOut] {
+    public func shutOut(_ text: String) async throws(ClusterError) -> [ListedShutOut] {
         let (ledger, status) = (try await self.ledger(), try await self.cluster.raftStatus())
         let servers = ServerHealth.all(status)
         let found = ledger.candidates(for: text, servers: servers.map(\.member), at: self.now, namesMax: Self.namesMax)
@@ -151,7 +151,7 @@ package struct AdmissionChanges: Sendable {
 
     /// - Parameter text: a node's UUID, or its name. A name stands for its latest shut-out, because an earlier machine of this
     ///   name may still be in the wrong hands.
-    package func letIn(_ text: String) async throws(ClusterError) -> [ListedShutOut] {
+    public func letIn(_ text: String) async throws(ClusterError) -> [ListedShutOut] {
         let ledger = try await self.ledger()
         let named = ledger.shutOuts.filter { [$0.id, $0.node.asciiLowercased].contains(text.asciiLowercased) }
         guard let latest = named.map(\.time).max() else {
@@ -181,7 +181,7 @@ package struct AdmissionChanges: Sendable {
 
 extension Ledger {
     /// Returns the records that would shut out the nodes with this name or UUID.
-    package func candidates(for text: String, servers: [PeerMember], at time: UInt64, namesMax: Int) -> [ShutOut] {
+    public func candidates(for text: String, servers: [PeerMember], at time: UInt64, namesMax: Int) -> [ShutOut] {
         let wanted = text.asciiLowercased
         let joins = self.all(Join.self)
         let entry = self.registry.node(named: text).value ?? self.registry.node(withID: wanted).value
@@ -217,9 +217,9 @@ extension Ledger {
     }
 }
 
-package enum ServerRemoval {
+public enum ServerRemoval {
     /// Why the cluster would stop without these nodes. Nil if it would go on.
-    package static func obstacle(to ids: [NodeID], among servers: [ServerHealth]) -> String? {
+    public static func obstacle(to ids: [NodeID], among servers: [ServerHealth]) -> String? {
         let voters = servers.filter(\.isVoter)
         let remaining = voters.filter { !ids.contains(NodeID($0.member.id)) }
         if remaining.count == voters.count { return nil }

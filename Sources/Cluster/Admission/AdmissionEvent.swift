@@ -1,14 +1,14 @@
 import Registry
 
 /// A changed record, as the journal shows it.
-package struct AdmissionEvent: Sendable {
-    package let action: JournalRow.Action
+public struct AdmissionEvent: Sendable {
+    public let action: JournalRow.Action
     /// The id of a token, `all`, `JWT`, or the id of a node that is shut out.
-    package let name: String
-    package let node: String
+    public let name: String
+    public let node: String
 
     /// Nil for other documents, and for changes that are nobody's decision.
-    package init?(_ before: Document?, _ after: Document?) {
+    public init?(_ before: Document?, _ after: Document?) {
         if let shutOut = ShutOut(after) {
             (self.action, self.name, self.node) = (shutOut.isLifted ? .letIn : .shutOut, shutOut.id, shutOut.node)
         } else if let join = Join(after) {

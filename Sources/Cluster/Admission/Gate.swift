@@ -5,12 +5,12 @@ import Registry
 import Units
 
 /// Why a node may not join.
-package struct JoinRefusal: Error, Sendable, Equatable {
+public struct JoinRefusal: Error, Sendable, Equatable {
     /// 403 if it is final. 503 if the node should ask again; the text then begins with `this server`.
-    package var status: UInt32
-    package var text: String
+    public var status: UInt32
+    public var text: String
 
-    package init(status: UInt32 = 403, _ text: String) {
+    public init(status: UInt32 = 403, _ text: String) {
         self.status = status
         self.text = text
     }
@@ -18,7 +18,7 @@ package struct JoinRefusal: Error, Sendable, Equatable {
 
 /// Carries out on a server what `Ledger` decides about a node that wants to join. It needs a leader, because no other server
 /// can be sure that a token is not revoked.
-package struct Gate: Sendable {
+public struct Gate: Sendable {
     private let cluster: any ServerAccess
     private let servers: [NodeID: String]
     private let logger: Logger
@@ -29,12 +29,12 @@ package struct Gate: Sendable {
     private static let stepsMax = 7
 
     /// - Parameter servers: the names of all members of Raft.
-    package init(_ cluster: any ServerAccess, servers: [NodeID: String], logger: Logger) {
+    public init(_ cluster: any ServerAccess, servers: [NodeID: String], logger: Logger) {
         (self.cluster, self.servers, self.logger) = (cluster, servers, logger)
     }
 
     /// Returns when the agent may join and the cluster has recorded that. The same agent may ask again.
-    package func admit(agent: NodeIdentity, key: KeyHash, with proof: Ledger.Proof, isCertified: Bool = false)
+    public func admit(agent: NodeIdentity, key: KeyHash, with proof: Ledger.Proof, isCertified: Bool = false)
         async throws(JoinRefusal)
     {
         let node: Newcomer = Newcomer(name: agent.name, id: agent.nodeID, role: .agent, key: key)
@@ -44,7 +44,7 @@ package struct Gate: Sendable {
     }
 
     /// The same for a server.
-    package func admit(server: Newcomer, with terms: JoinTerms) async throws(JoinRefusal) {
+    public func admit(server: Newcomer, with terms: JoinTerms) async throws(JoinRefusal) {
         try await self.admit(server, with: .token(terms)) { $0.step(forServer: server, with: .token(terms), at: $1) }
     }
 
@@ -76,7 +76,7 @@ package struct Gate: Sendable {
     }
 
     /// Records the token of a server that is a member already, such as one of those that have created the cluster.
-    package func record(_ node: Newcomer, with terms: JoinTerms) async throws(JoinRefusal) {
+    public func record(_ node: Newcomer, with terms: JoinTerms) async throws(JoinRefusal) {
         guard try await self.follow(node, { $0.record(node, with: .token(terms), at: $1) }) else {
             return await self.recordLater(node, with: .token(terms))
         }

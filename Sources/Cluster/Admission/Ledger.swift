@@ -3,7 +3,7 @@ import Registry
 import Units
 
 /// Reads the records of one state, and decides by them who may join.
-package struct Ledger: Sendable {
+public struct Ledger: Sendable {
     let registry: Registry
     let pin: String?
     let servers: [NodeID: String]
@@ -11,7 +11,7 @@ package struct Ledger: Sendable {
     /// - Parameters:
     ///   - pin: the hash of the present CA. With it, lists show the tokens of former keys as ended.
     ///   - servers: the names of all members of Raft. Admitting a client agent needs them.
-    package init(_ registry: Registry, pin: [UInt8]? = nil, servers: [NodeID: String] = [:]) {
+    public init(_ registry: Registry, pin: [UInt8]? = nil, servers: [NodeID: String] = [:]) {
         self.registry = registry
         self.servers = servers
         self.pin = pin.map(Hex.encode)
@@ -43,14 +43,14 @@ package struct Ledger: Sendable {
     // MARK: - Nodes that are shut out
 
     /// Without those that were undone.
-    package var shutOuts: [ShutOut] { self.all(ShutOut.self).filter { !$0.isLifted } }
+    public var shutOuts: [ShutOut] { self.all(ShutOut.self).filter { !$0.isLifted } }
 
-    package func shutOut(_ id: NodeID) -> ShutOut? {
+    public func shutOut(_ id: NodeID) -> ShutOut? {
         ShutOut(self.document(ShutOut.self, id.uuid)).flatMap { $0.isLifted ? nil : $0 }
     }
 
     /// Why the certificate of this node is refused. Nil if it is not. Both sides log the text.
-    package func refusal(ofNode name: String, id: NodeID) -> String? {
+    public func refusal(ofNode name: String, id: NodeID) -> String? {
         guard self.registry.isRevoked(id) else { return nil }
         guard self.shutOut(id) != nil else { return "node \(name) (\(id)) was removed from the cluster" }
         return
@@ -61,11 +61,11 @@ package struct Ledger: Sendable {
     // MARK: - Joining
 
     /// The credential of a joining node. Its signature has been checked.
-    package enum Proof: Sendable {
+    public enum Proof: Sendable {
         case token(JoinTerms)
         case jwt(fingerprint: String)
 
-        package var id: String {
+        public var id: String {
             switch self {
             case .token(let terms): terms.id
             case .jwt(let fingerprint): fingerprint
@@ -75,7 +75,7 @@ package struct Ledger: Sendable {
         var isForOneName: Bool { if case .token(let terms) = self { terms.node != nil } else { true } }
     }
 
-    package enum Step: Sendable, Equatable {
+    public enum Step: Sendable, Equatable {
         case admit
         case refuse(String)
         /// Write the document if it still has this modify index. Then decide again, whether it was written or not.
@@ -83,7 +83,7 @@ package struct Ledger: Sendable {
     }
 
     /// A node is admitted only by a state that has its record. So whoever revokes a token sees all nodes that came in by it.
-    package func step(forServer node: Newcomer, with proof: Proof, at time: UInt64) -> Step {
+    public func step(forServer node: Newcomer, with proof: Proof, at time: UInt64) -> Step {
         if let text = self.refusal(of: node, with: proof) ?? self.conflict(ofServer: node) { return .refuse(text) }
         return self.record(node, with: proof, at: time)
     }
@@ -92,7 +92,7 @@ package struct Ledger: Sendable {
     /// - Parameters:
     ///   - isCertified: the agent has shown an earlier certificate for this id and key.
     ///   - time: the same for all steps of one admission.
-    package func step(
+    public func step(
         forAgent agent: NodeIdentity, key: KeyHash, with proof: Proof, isCertified: Bool = false, at time: UInt64
     ) -> Step {
         let node: Newcomer = Newcomer(name: agent.name, id: agent.nodeID, role: .agent, key: key)
@@ -160,11 +160,11 @@ package struct Ledger: Sendable {
     // MARK: - Old records
 
     /// How many joins, how many bindings, and how many tokens are kept before old ones go.
-    package static let recordsMax = 50_000
+    public static let recordsMax = 50_000
 
     /// The oldest records beyond the limit, at most 1,000 of each sort. The first joins and the bindings of nodes in the catalog
     /// stay, and so do tokens that have not expired.
-    package func surplus(of kind: String, now: UnixSeconds, limit: Int = Self.recordsMax) -> [Document] {
+    public func surplus(of kind: String, now: UnixSeconds, limit: Int = Self.recordsMax) -> [Document] {
         let all: [Document] = self.registry.documents(kind).value
         return [false, true].flatMap { isBinding in
             self.surplus(in: all.filter { $0.name.hasPrefix(NodeBinding.prefix) == isBinding }, now: now, limit: limit)

@@ -6,25 +6,25 @@ import Units
 // The answers of the HTTP API. The command line reads them with the same types. Times are as in RFC 3339.
 
 /// An answer that can be sent as JSON.
-package protocol AdmissionAnswer: Codable, Sendable {}
+public protocol AdmissionAnswer: Codable, Sendable {}
 
 extension AdmissionAnswer {
-    package var jsonValue: JSONValue { (try? JSONValue.parse(self.json)) ?? .null }
+    public var jsonValue: JSONValue { (try? JSONValue.parse(self.json)) ?? .null }
 }
 
 extension Array: AdmissionAnswer where Element: AdmissionAnswer {}
 
-package struct ListedToken: AdmissionAnswer {
-    package enum State: String, Codable, Sendable {
+public struct ListedToken: AdmissionAnswer {
+    public enum State: String, Codable, Sendable {
         case valid, used, expired, revoked
         case keyReplaced = "key-replaced"
     }
 
-    package struct Use: Codable, Sendable {
-        package var node: String
-        package var id: String
-        package var time: String
-        package var isShutOut: Bool
+    public struct Use: Codable, Sendable {
+        public var node: String
+        public var id: String
+        public var time: String
+        public var isShutOut: Bool
 
         private enum CodingKeys: String, CodingKey {
             case node = "Node"
@@ -34,19 +34,19 @@ package struct ListedToken: AdmissionAnswer {
         }
     }
 
-    package var id: String
+    public var id: String
     /// Nil for a token that was revoked by its id before any use.
-    package var role: NodeRole?
-    package var state: State
-    package var node: String?
-    package var isForOneUse = false
-    package var created: String?
-    package var expires: String?
-    package var revoked: String?
+    public var role: NodeRole?
+    public var state: State
+    public var node: String?
+    public var isForOneUse = false
+    public var created: String?
+    public var expires: String?
+    public var revoked: String?
     /// The nodes that came in by it, the oldest first.
-    package var nodes: [Use] = []
+    public var nodes: [Use] = []
     /// The token itself. Only the answer that makes it has it.
-    package var secret: String?
+    public var secret: String?
 
     private enum CodingKeys: String, CodingKey {
         case id = "ID"
@@ -72,16 +72,16 @@ extension ListedToken {
     }
 
     /// A token that was just made.
-    package init(new token: JoinToken) {
+    public init(new token: JoinToken) {
         self.init(id: token.id, role: token.role, terms: JoinTerms(token))
         self.secret = token.text
     }
 }
 
-package struct ListedTokens: AdmissionAnswer {
-    package var tokens: [ListedToken]
+public struct ListedTokens: AdmissionAnswer {
+    public var tokens: [ListedToken]
     /// All tokens that were made until then are revoked, also those that are not listed.
-    package var allRevoked: String?
+    public var allRevoked: String?
 
     private enum CodingKeys: String, CodingKey {
         case tokens = "Tokens"
@@ -89,17 +89,17 @@ package struct ListedTokens: AdmissionAnswer {
     }
 }
 
-package struct ListedShutOut: AdmissionAnswer {
-    package var node: String
-    package var id: String
-    package var role: NodeRole
-    package var time: String
+public struct ListedShutOut: AdmissionAnswer {
+    public var node: String
+    public var id: String
+    public var role: NodeRole
+    public var time: String
     /// False for a server that the leader has not removed yet.
-    package var isRefused: Bool
-    package var services: [String]
+    public var isRefused: Bool
+    public var services: [String]
     /// The tokens that it has joined with, without their nodes. Empty if it joined with a JWT, or with an older version.
-    package var tokens: [ListedToken]
-    package var hasUsedJWT: Bool
+    public var tokens: [ListedToken]
+    public var hasUsedJWT: Bool
 
     private enum CodingKeys: String, CodingKey {
         case node = "Node"
@@ -121,7 +121,7 @@ private func timeText(_ milliseconds: UInt64) -> String {
 extension Ledger {
     /// The known and the revoked tokens, the oldest first.
     /// - Parameter prefix: the beginning of their ids.
-    package func tokens(withPrefix prefix: String = "", now: UnixSeconds) -> ListedTokens {
+    public func tokens(withPrefix prefix: String = "", now: UnixSeconds) -> ListedTokens {
         let cutoff = self.cutoff
         let names = [KnownToken.kind, Revocation.kind].flatMap { self.registry.documents($0, withPrefix: prefix) }
         let ids = Set(names.map(\.name).filter(JoinToken.isID))
@@ -159,7 +159,7 @@ extension Ledger {
     }
 
     /// The oldest first.
-    package func listed(_ shutOuts: [ShutOut], now: UnixSeconds) -> [ListedShutOut] {
+    public func listed(_ shutOuts: [ShutOut], now: UnixSeconds) -> [ListedShutOut] {
         let cutoff = self.cutoff
         return shutOuts.sorted { ($0.time, $0.id) < ($1.time, $1.id) }.map { shutOut in
             ListedShutOut(

@@ -6,14 +6,14 @@ import Units
 ///
 /// The document has the kind of joins, so that all servers of feature level 5 keep it through a restore. Its body is the hash of
 /// the key and then the name. That is no JSON: older servers skip it, and the check of a connection parses nothing.
-package struct NodeBinding: Sendable, Equatable {
-    package let id: NodeID
-    package let name: String
+public struct NodeBinding: Sendable, Equatable {
+    public let id: NodeID
+    public let name: String
     let key: [UInt8]
 
     static let prefix: String = Registry.bindingPrefix
 
-    package init(id: NodeID, name: String, key: KeyHash) { (self.id, self.name, self.key) = (id, name, key.bytes) }
+    public init(id: NodeID, name: String, key: KeyHash) { (self.id, self.name, self.key) = (id, name, key.bytes) }
 
     /// Nil for all other documents.
     init?(_ document: Document?) {
@@ -25,7 +25,7 @@ package struct NodeBinding: Sendable, Equatable {
         self.key = Array(document.body.prefix(KeyHash.byteCount))
     }
 
-    package var document: Document {
+    public var document: Document {
         Document(kind: Join.kind, name: Self.prefix + self.id.uuid, body: self.key + self.name.utf8)
     }
 }
@@ -37,10 +37,10 @@ extension Ledger {
 
     func bindingDocument(of id: NodeID) -> Document? { self.document(Join.self, NodeBinding.prefix + id.uuid) }
 
-    package func isBound(_ id: NodeID) -> Bool { self.bindingDocument(of: id) != nil }
+    public func isBound(_ id: NodeID) -> Bool { self.bindingDocument(of: id) != nil }
 
     /// Why a client agent can't use its certificate with this key. Nil if it can.
-    package func refusal(of key: KeyHash, for node: NodeIdentity) -> String? {
+    public func refusal(of key: KeyHash, for node: NodeIdentity) -> String? {
         guard node.role == .agent, self.registry.binds(node.nodeID, toOtherKeyThan: key.bytes) else { return nil }
         return Self.foreignID(node.nodeID)
     }

@@ -6,21 +6,21 @@ import Units
 // The records of joins and join tokens. No record contains a secret. Times are milliseconds since 1970.
 
 /// The body of a document.
-package protocol AdmissionRecord: Codable, Sendable {
+public protocol AdmissionRecord: Codable, Sendable {
     static var kind: String { get }
     var documentName: String { get }
 }
 
 extension AdmissionRecord {
     /// Nil for a document of another kind, and for a damaged one.
-    package init?(_ document: Document?) {
+    public init?(_ document: Document?) {
         guard let document, document.kind == Self.kind,
             let record = try? JSONDecoder().decode(Self.self, from: Data(document.body))
         else { return nil }
         self = record
     }
 
-    package var document: Document { Document(kind: Self.kind, name: self.documentName, body: self.json) }
+    public var document: Document { Document(kind: Self.kind, name: self.documentName, body: self.json) }
 }
 
 extension Encodable {
@@ -33,18 +33,18 @@ extension Encodable {
 }
 
 /// The fields of a join token, without its secrets.
-package struct JoinTerms: Codable, Sendable, Equatable {
-    package var id: String
-    package var role: NodeRole
+public struct JoinTerms: Codable, Sendable, Equatable {
+    public var id: String
+    public var role: NodeRole
     /// In seconds since 1970.
-    package var expiry: Int64
+    public var expiry: Int64
     /// The only name that may join. Nil for any.
-    package var node: String?
-    package var isForOneUse: Bool
+    public var node: String?
+    public var isForOneUse: Bool
     /// The hash of the CA in hexadecimal. It tells which key of the cluster has made the token.
-    package var pin: String
+    public var pin: String
 
-    package init(_ token: JoinToken) {
+    public init(_ token: JoinToken) {
         self.id = token.id
         self.role = token.role
         self.expiry = token.expiry.rawValue
@@ -54,17 +54,17 @@ package struct JoinTerms: Codable, Sendable, Equatable {
     }
 
     /// Nil for bytes that `bytes` has not made.
-    package init?(bytes: [UInt8]) {
+    public init?(bytes: [UInt8]) {
         guard let terms = try? JSONDecoder().decode(Self.self, from: Data(bytes)), JoinToken.isID(terms.id) else {
             return nil
         }
         self = terms
     }
 
-    package var bytes: [UInt8] { self.json }
+    public var bytes: [UInt8] { self.json }
 
     /// Why a node of this name may not use the token. Nil if it may.
-    package func refusal(ofName name: String) -> String? {
+    public func refusal(ofName name: String) -> String? {
         guard let node, node.asciiLowercased != name.asciiLowercased else { return nil }
         return
             "the join token is only for the node \(node), not for \(name): set node_name, or make a token for this node "
@@ -73,26 +73,26 @@ package struct JoinTerms: Codable, Sendable, Equatable {
 }
 
 /// A join token that was made through the API, or that a node has used.
-package struct KnownToken: AdmissionRecord {
-    package static let kind = Registry.joinTokenKind
-    package var terms: JoinTerms
-    package var isFromAPI = false
+public struct KnownToken: AdmissionRecord {
+    public static let kind = Registry.joinTokenKind
+    public var terms: JoinTerms
+    public var isFromAPI = false
     /// The node that has spent a token for one use.
-    package var spender: Newcomer?
+    public var spender: Newcomer?
 
-    package var documentName: String { self.terms.id }
+    public var documentName: String { self.terms.id }
 }
 
 /// A node that asks to join.
-package struct Newcomer: Codable, Sendable, Equatable {
-    package var name: String
+public struct Newcomer: Codable, Sendable, Equatable {
+    public var name: String
     /// A UUID.
-    package var id: String
-    package var role: NodeRole
+    public var id: String
+    public var role: NodeRole
     /// The beginning of the hash of a client agent's key. It tells a repeated request from that of another machine.
     var key: String?
 
-    package init(name: String, id: NodeID, role: NodeRole, key: KeyHash? = nil) {
+    public init(name: String, id: NodeID, role: NodeRole, key: KeyHash? = nil) {
         self.name = name
         self.id = id.uuid
         self.role = role
@@ -101,53 +101,53 @@ package struct Newcomer: Codable, Sendable, Equatable {
 }
 
 /// A node has come in by a join token or a JWT. Each has a document of its own, so that many nodes can join at once.
-package struct Join: AdmissionRecord {
-    package static let kind = Registry.joinKind
+public struct Join: AdmissionRecord {
+    public static let kind = Registry.joinKind
     /// The id of the token, or the fingerprint of the JWT.
-    package var token: String
-    package var node: Newcomer
-    package var time: UInt64
+    public var token: String
+    public var node: Newcomer
+    public var time: UInt64
     /// True if the node had come in by this token before.
     var isRepeated: Bool?
 
-    package var documentName: String {
+    public var documentName: String {
         "\(self.token)/\(self.node.name)/\(self.node.id)" + (self.isRepeated == true ? "/\(self.time)" : "")
     }
 
-    package var isByJWT: Bool { !JoinToken.isID(self.token) }
+    public var isByJWT: Bool { !JoinToken.isID(self.token) }
 }
 
 /// Ends one join token, or all that were made until its time.
-package struct Revocation: AdmissionRecord {
-    package static let kind = Registry.revocationKind
+public struct Revocation: AdmissionRecord {
+    public static let kind = Registry.revocationKind
     /// Nil for all.
-    package var token: String?
+    public var token: String?
     /// Nil if it is not known.
-    package var role: NodeRole?
-    package var time: UInt64
+    public var role: NodeRole?
+    public var time: UInt64
 
     static let allPrefix = "all/"
-    package var documentName: String { self.token ?? "\(Self.allPrefix)\(self.time)" }
+    public var documentName: String { self.token ?? "\(Self.allPrefix)\(self.time)" }
 }
 
 /// `Registry` reads the fields `node`, `role`, `address` and `isLifted`, too.
-package struct ShutOut: AdmissionRecord {
-    package static let kind = Registry.shutOutKind
+public struct ShutOut: AdmissionRecord {
+    public static let kind = Registry.shutOutKind
     /// Empty if only the id is known.
-    package var node: String
+    public var node: String
     /// A UUID.
-    package var id: String
-    package var role: NodeRole
+    public var id: String
+    public var role: NodeRole
     /// Where a server was a member. Nil for all other nodes.
-    package var address: String?
-    package var time: UInt64
+    public var address: String?
+    public var time: UInt64
     /// The ids of the tokens and the fingerprints of the JWTs with which the node has joined.
-    package var tokens: [String]
+    public var tokens: [String]
     /// The services that it ran.
-    package var services: [String]
+    public var services: [String]
     /// The document stays when the shut-out is undone. Otherwise a restore would bring it back.
-    package var isLifted = false
+    public var isLifted = false
 
-    package var documentName: String { self.id }
-    package var nodeID: NodeID { NodeID(uuid: self.id) ?? .none }
+    public var documentName: String { self.id }
+    public var nodeID: NodeID { NodeID(uuid: self.id) ?? .none }
 }

@@ -56,7 +56,7 @@ public struct AdmissionRules: Sendable, Equatable {
 
     /// Why the holder of a checked JWT can't have this name. Nil when all assertions hold.
     /// - Parameter node: must be valid for a `NodeIdentity`.
-    package func refusal(of identity: ProvenIdentity, as node: String) -> String? {
+    public func refusal(of identity: ProvenIdentity, as node: String) -> String? {
         for (place, text) in self.assertions.enumerated() {
             // An assertion that can't be read with this name does not hold.
             if (try? Self.filter(text, for: node))?.admits(identity) == true { continue }

@@ -20,12 +20,12 @@ public final class NodeAdmission: Sendable {
         var sign: @Sendable (PeerSignCertificate, NodeIdentity) -> PeerResponse
         var admit: Admit
 
-        package typealias Admit = @Sendable (NodeIdentity, KeyHash, Ledger.Proof) async throws(JoinRefusal) -> Void
+        public typealias Admit = @Sendable (NodeIdentity, KeyHash, Ledger.Proof) async throws(JoinRefusal) -> Void
 
         /// - Parameters:
         ///   - sign: answers the request as one of this node.
         ///   - admit: records the join, if the node may have its name and its id.
-        package init(
+        public init(
             clusterID: String, datacenter: String,
             sign: @escaping @Sendable (PeerSignCertificate, NodeIdentity) -> PeerResponse, admit: @escaping Admit
         ) {

@@ -51,7 +51,7 @@ public struct CertificateAuthority: Sendable {
     /// The SHA-256 of the CA's SubjectPublicKeyInfo, 32 bytes. It is the same on every server and in every join token.
     public let pin: [UInt8]
     public let policy: CertificatePolicy
-    package let secret: ClusterSecret
+    public let secret: ClusterSecret
     private let issuer: Issuer
     private let other: Issuer?
 

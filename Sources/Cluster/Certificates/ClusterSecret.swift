@@ -115,7 +115,7 @@ extension ClusterSecret {
     }
 
     /// Secret.
-    package var fileText: String {
+    public var fileText: String {
         var lines = [
             self.hasHistory ? Self.firstLineWithHistory : Self.firstLine, "cluster-id: \(self.clusterID)",
             "created: \(self.createdAt)", "secret: \(Hex.encode(self.secret))",
@@ -126,7 +126,7 @@ extension ClusterSecret {
     }
 
     /// Tells whether two servers have the same file. It reveals nothing of it.
-    package var digest: [UInt8] { SHA256.hash(self.fileText.utf8).bytes }
+    public var digest: [UInt8] { SHA256.hash(self.fileText.utf8).bytes }
 
     private var hasHistory: Bool { self.number > 1 || self.history != KeyHistory() }
 
@@ -137,7 +137,7 @@ extension ClusterSecret {
     }
 
     /// - Parameter path: for errors.
-    package init(fileText text: String, path: String) throws(CertificatesError) {
+    public init(fileText text: String, path: String) throws(CertificatesError) {
         let lines = text.split(separator: "\n", omittingEmptySubsequences: false).map(String.init)
         let hasHistory = lines.first == Self.firstLineWithHistory
         guard hasHistory || lines.first == Self.firstLine else {

@@ -1,3 +1,5 @@
+import Cryptography
+
 /// The CA of a mesh that another control plane has run so far.
 public struct FormerAuthority: Sendable {
     public var trustDomain: String = ""

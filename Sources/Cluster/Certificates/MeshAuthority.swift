@@ -260,7 +260,7 @@ public struct MeshAuthority: Sendable {
             + "\(reason)Set ForceWithoutCrossSigning to accept this"
     }
 
-    package static let unsignedRoot: String = "the current root can't sign the new one"
+    public static let unsignedRoot: String = "the current root can't sign the new one"
 
     // MARK: - A root in Vault
 

@@ -1,3 +1,5 @@
+import Cryptography
+
 extension MeshLeaf {
     /// The DNS names, which clients outside of the mesh check; empty when the certificate can't be read.
     public var hostNames: [String] {

@@ -42,7 +42,7 @@ public struct NodeKey: Sendable {
 
     /// Sets the file in `directory` aside if it holds no usable key, so that `loadOrCreate` makes another one. Blocks.
     /// - Returns: what was wrong with it.
-    package static func setAsideIfDamaged(in directory: String) throws(CertificatesError) -> CertificatesError? {
+    public static func setAsideIfDamaged(in directory: String) throws(CertificatesError) -> CertificatesError? {
         let path: String = "\(directory)/\(Self.fileName)"
         do throws(CertificatesError) {
             // The file has both halves of the key. Only a signature shows that they belong together.
@@ -98,7 +98,7 @@ public struct NodeCredentials: Sendable {
 
     public static let certificateFileName = "node.pem"
     public static let authorityFileName = "ca.pem"
-    package static let crossFileName: String = "cross-signed.pem"
+    public static let crossFileName: String = "cross-signed.pem"
 
     /// Throws `.malformedKey` when the certificate belongs to another key. Does not check the expiry, because an
     /// expired certificate still names the node.
@@ -145,7 +145,7 @@ public struct NodeCredentials: Sendable {
     }
 
     /// True if nodes with this time refuse the certificate for its age.
-    package func hasEnded(at now: UnixSeconds) -> Bool {
+    public func hasEnded(at now: UnixSeconds) -> Bool {
         self.expiry.adding(seconds: CertificatePolicy().clockSkew) <= now
     }
 
@@ -154,7 +154,7 @@ public struct NodeCredentials: Sendable {
 
     /// True if `secret` is a key of this cluster that was replaced before the CAs in `directory` were stored. Reads only `ca.pem`,
     /// so the node's own certificate and key may be damaged. Blocks.
-    package static func areNewer(in directory: String, than secret: ClusterSecret) -> Bool {
+    public static func areNewer(in directory: String, than secret: ClusterSecret) -> Bool {
         let authorities: [Certificate] = (try? Self.readPEM("\(directory)/\(Self.authorityFileName)")) ?? []
         // The first one has signed the node's certificate.
         guard let issuer = authorities.first, issuer.subject == CertificateAuthority.name(ofCluster: secret.clusterID)
@@ -224,7 +224,7 @@ public struct NodeCredentials: Sendable {
 
     /// Like `load`, for a node that can get another certificate. Damage is no error then. Blocks.
     /// - Returns: the credentials, or why there are none. Neither for a node that has never had any.
-    package static func loadUnlessDamaged(
+    public static func loadUnlessDamaged(
         from directory: String
     ) throws(CertificatesError) -> (credentials: NodeCredentials?, damage: String?) {
         let files: String =

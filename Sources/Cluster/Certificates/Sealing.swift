@@ -45,7 +45,7 @@ public final class Sealer: Sendable {
 
     public init(_ secret: ClusterSecret) { self.keys = Mutex(Keys(secret)) }
 
-    package init(key: SecretBytes) { self.keys = Mutex(Keys(key)) }
+    public init(key: SecretBytes) { self.keys = Mutex(Keys(key)) }
 
     /// Encrypts data on the node's own disk. The file alone is useless to a thief.
     public convenience init(_ nodeKey: NodeKey) {
@@ -54,7 +54,7 @@ public final class Sealer: Sendable {
     }
 
     /// Uses the keys of this secret from now on.
-    package func take(_ secret: ClusterSecret, now: UnixSeconds = .now()) {
+    public func take(_ secret: ClusterSecret, now: UnixSeconds = .now()) {
         var next = Keys(secret)
         self.keys.withLock { keys in
             next.changingUntil = max(next.changingUntil, min(keys.changingUntil, now))

@@ -4,12 +4,12 @@ import Synchronization
 import TextFiles
 
 /// Small files with keys and certificates. All calls block, so do not use them on an event loop or a cooperative thread.
-package enum SecretFile {
+public enum SecretFile {
     /// Larger files are rejected. A key file has only a few kilobytes.
-    static let bytesMax = 256 * 1024
+    public static let bytesMax = 256 * 1024
 
     /// Replaces the file atomically. After a crash, the file has either the old or the new content.
-    package static func write(_ bytes: [UInt8], to path: String, mode: mode_t = 0o600) throws(CertificatesError) {
+    public static func write(_ bytes: [UInt8], to path: String, mode: mode_t = 0o600) throws(CertificatesError) {
         do { try OpenFile.replace(path, by: bytes, via: "\(path).tmp", mode: mode) } catch {
             throw Self.failure(error, opening: "create")
         }
@@ -17,7 +17,7 @@ package enum SecretFile {
 
     /// Writes a file whose old content may allow what is denied now. If that fails, the old file is removed.
     /// - Returns: what has gone wrong, for the log.
-    package static func replaceOrRemove(_ path: String, by bytes: [UInt8]) -> String? {
+    public static func replaceOrRemove(_ path: String, by bytes: [UInt8]) -> String? {
         do throws(CertificatesError) {
             try Self.write(bytes, to: path)
             return nil
@@ -34,7 +34,7 @@ package enum SecretFile {
     /// The file and its name are durable when this returns, because the caller will request certificates or seal data
     /// with the key in it. A read alone does not guarantee this: the kernel may return data from a write that was
     /// interrupted before its last sync.
-    package static func read(
+    public static func read(
         _ path: String, secret: Bool, bytesMax: Int = Self.bytesMax
     ) throws(CertificatesError) -> [UInt8] {
         let file: OpenFile
@@ -65,7 +65,7 @@ package enum SecretFile {
     }
 
     /// Adds `.damaged` to the name, which replaces an earlier such file. Does nothing if the file is missing.
-    package static func setAside(_ path: String) throws(CertificatesError) {
+    public static func setAside(_ path: String) throws(CertificatesError) {
         if rename(path, path + ".damaged") != 0, errno != ENOENT { throw Self.failure(FileFailure("rename", path)) }
     }
 

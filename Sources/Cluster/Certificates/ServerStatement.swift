@@ -3,12 +3,12 @@ import Cryptography
 // A server signs a statement with the key of its certificate. Any node can then pass it on, and none can forge it. It counts as
 // long as that certificate does.
 extension NodeCredentials {
-    package func signature(of statement: [UInt8]) throws(CertificatesError) -> [UInt8] {
+    public func signature(of statement: [UInt8]) throws(CertificatesError) -> [UInt8] {
         try rethrowing({ .signingRefused($0) }) { try self.key.key.signature(of: Self.marked(statement)) }
     }
 
     /// True if a server of this node's cluster has signed the statement.
-    package func trusts(_ statement: [UInt8], signature: [UInt8], certificateDER: [UInt8]) -> Bool {
+    public func trusts(_ statement: [UInt8], signature: [UInt8], certificateDER: [UInt8]) -> Bool {
         guard (try? self.verifier().verify(chainDER: [certificateDER]))?.role == .server,
             let certificate = try? CertificateVerifier.parse(certificateDER)
         else { return false }

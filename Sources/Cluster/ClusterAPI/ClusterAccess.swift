@@ -132,7 +132,7 @@ extension RequestForwarder {
 
 /// Runs `body` in a task and passes its result to the completion.
 @discardableResult
-package func inTask<Value: Sendable>(
+public func inTask<Value: Sendable>(
     _ completion: @escaping @Sendable (Result<Value, ClusterError>) -> Void,
     _ body: @escaping @Sendable () async throws(ClusterError) -> Value
 ) -> Task<Void, Never> {

@@ -35,7 +35,7 @@ extension ClusterError: CustomStringConvertible {
 
 extension ClusterError {
     /// The status and text for an HTTP client. The text is Consul's if Consul has the same error.
-    package var httpAnswer: (status: Int, text: String) {
+    public var httpAnswer: (status: Int, text: String) {
         switch self {
         case .noLeader, .noServers, .notAccepted: (500, self.description)
         case .outcomeUnknown(let text): (500, "outcome unknown: \(text)")

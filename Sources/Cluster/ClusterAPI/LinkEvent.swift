@@ -2,7 +2,7 @@ import Registry
 import Units
 
 /// A change of a client agent's link to the servers.
-package enum LinkEvent: Sendable, Equatable {
+public enum LinkEvent: Sendable, Equatable {
     /// The server at this address is in use now. It has caught up with the leader. If there is no such server, it is one that
     /// has all which the agent had seen at its last lease.
     case using(String)
@@ -16,29 +16,29 @@ package enum LinkEvent: Sendable, Equatable {
 }
 
 /// A point in the past of a cluster.
-package struct HistoryPosition: Sendable, Equatable {
+public struct HistoryPosition: Sendable, Equatable {
     /// Nil if no server has told it.
-    package var history: HistoryID?
-    package var applied: LogIndex
+    public var history: HistoryID?
+    public var applied: LogIndex
 
-    package init(history: HistoryID? = nil, applied: LogIndex = .zero) {
+    public init(history: HistoryID? = nil, applied: LogIndex = .zero) {
         self.history = history
         self.applied = applied
     }
 }
 
 /// The server in use has renewed the lease.
-package struct LeaseRenewal: Sendable, Equatable {
+public struct LeaseRenewal: Sendable, Equatable {
     /// The time at which the request was sent. The answer may have been delayed.
-    package var sent: Instant
+    public var sent: Instant
     /// How old the server's own state may have been.
-    package var serverContact: Nanoseconds
+    public var serverContact: Nanoseconds
     /// Nil if the server has an older version, which does not say it.
-    package var position: HistoryPosition?
+    public var position: HistoryPosition?
     /// How much later the next renewal comes than in a small cluster.
-    package var extraTime: Nanoseconds
+    public var extraTime: Nanoseconds
 
-    package init(sent: Instant, serverContact: Nanoseconds, position: HistoryPosition?, extraTime: Nanoseconds = .zero)
+    public init(sent: Instant, serverContact: Nanoseconds, position: HistoryPosition?, extraTime: Nanoseconds = .zero)
     {
         self.extraTime = extraTime
         self.sent = sent

@@ -24,7 +24,7 @@ public struct ReadView: Sendable {
     }
 
     @inlinable
-    package init(_ state: SharedRegistry, lastContact: Nanoseconds, knownLeader: Bool) {
+    public init(_ state: SharedRegistry, lastContact: Nanoseconds, knownLeader: Bool) {
         self.state = state
         self.lastContact = lastContact
         self.knownLeader = knownLeader
@@ -39,8 +39,7 @@ public struct ReadView: Sendable {
 
 /// One registry object for all simultaneous readers. A registry consists of about thirty references, and counting each
 /// of them for every request would cost more than most answers.
-@usableFromInline
-package final class SharedRegistry: Sendable {
-    @usableFromInline package let registry: Registry
-    @inlinable package init(_ registry: Registry) { self.registry = registry }
+public final class SharedRegistry: Sendable {
+    public let registry: Registry
+    @inlinable public init(_ registry: Registry) { self.registry = registry }
 }

@@ -1,16 +1,15 @@
 /// A dictionary with a limit. A full one forgets what has not been used for the longest time.
 /// Each request with a token looks into one, so other modules can specialize the subscript.
-@usableFromInline
-package struct RecentTable<Key: Hashable & Sendable, Value: Sendable>: Sendable {
+public struct RecentTable<Key: Hashable & Sendable, Value: Sendable>: Sendable {
     @usableFromInline var recent: [Key: Value] = [:]
     /// A full `recent` replaces these.
     @usableFromInline var earlier: [Key: Value] = [:]
     @usableFromInline let half: Int
 
-    package init(limit: Int) { self.half = max(1, limit / 2) }
+    public init(limit: Int) { self.half = max(1, limit / 2) }
 
     @inlinable
-    package subscript(key: Key) -> Value? {
+    public subscript(key: Key) -> Value? {
         mutating get {
             if let value = self.recent[key] { return value }
             guard let value = self.earlier[key] else { return nil }
@@ -23,11 +22,11 @@ package struct RecentTable<Key: Hashable & Sendable, Value: Sendable>: Sendable 
         }
     }
 
-    package var values: [Value] {
+    public var values: [Value] {
         Array(self.recent.values) + self.earlier.filter { self.recent[$0.key] == nil }.values
     }
 
-    package mutating func removeAll(where isRemoved: (Value) -> Bool) {
+    public mutating func removeAll(where isRemoved: (Value) -> Bool) {
         // `earlier` may have an older value for the same key.
         self.earlier = self.earlier.filter { self.recent[$0.key] == nil && !isRemoved($0.value) }
         self.recent = self.recent.filter { !isRemoved($0.value) }

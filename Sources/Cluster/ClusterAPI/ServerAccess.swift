@@ -89,7 +89,7 @@ extension ServerAccess {
 
 extension ServerAccess {
     /// `propose` for a write whose rights the leader must check again.
-    package func propose(
+    public func propose(
         _ command: LogCommand, identity: String, timeout: Nanoseconds, number: RequestNumber?, by author: WriteAuthor
     ) async throws(ClusterError) -> LogResult {
         let result: Result<LogResult, ClusterError> = await withCheckedContinuation { continuation in

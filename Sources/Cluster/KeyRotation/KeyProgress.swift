@@ -5,38 +5,38 @@ import Registry
 import Units
 
 /// A member of the Raft configuration.
-package struct KeyServer: Sendable {
-    package var id: NodeID
-    package var name: String
-    package var isVoter: Bool
+public struct KeyServer: Sendable {
+    public var id: NodeID
+    public var name: String
+    public var isVoter: Bool
 
-    package init(id: NodeID, name: String, isVoter: Bool) { (self.id, self.name, self.isVoter) = (id, name, isVoter) }
+    public init(id: NodeID, name: String, isVoter: Bool) { (self.id, self.name, self.isVoter) = (id, name, isVoter) }
 }
 
 /// What the leader has heard from a server.
-package struct KeyReport: Sendable {
-    package enum Outcome: Sendable {
+public struct KeyReport: Sendable {
+    public enum Outcome: Sendable {
         case answered(PeerKeyAnswer)
         case silent
         case tooOld
         case failed(String)
     }
 
-    package var server: KeyServer
-    package var outcome: Outcome
+    public var server: KeyServer
+    public var outcome: Outcome
 
-    package init(_ server: KeyServer, _ outcome: Outcome) { (self.server, self.outcome) = (server, outcome) }
+    public init(_ server: KeyServer, _ outcome: Outcome) { (self.server, self.outcome) = (server, outcome) }
 }
 
 /// Decides whom a step of the replacement waits for. It does no I/O.
-package struct KeyProgress: Sendable {
-    package let secret: ClusterSecret
-    package private(set) var waiting: [KeyStatus.Wait] = []
+public struct KeyProgress: Sendable {
+    public let secret: ClusterSecret
+    public private(set) var waiting: [KeyStatus.Wait] = []
     /// The client agents that have connected with a certificate of the new CA.
-    package private(set) var certified: Set<String>
+    public private(set) var certified: Set<String>
 
     /// The lowest feature level of nodes that can take a new CA.
-    package static let level: UInt32 = 5
+    public static let level: UInt32 = 5
     private static let tooOld = "has a version that can't take a new CA: upgrade it"
 
     /// - Parameters:
@@ -44,7 +44,7 @@ package struct KeyProgress: Sendable {
     ///   - agents: the client agents in the catalog, and whether each is alive.
     ///   - certified: as in an earlier round. An agent with its new certificate may go off.
     ///   - without: is not obeyed for servers unless most voters have taken the step.
-    package init(
+    public init(
         _ secret: ClusterSecret, reports: [KeyReport], agents: [String: Bool], certified: Set<String> = [],
         without: Set<String> = []
     ) {
@@ -75,7 +75,7 @@ package struct KeyProgress: Sendable {
             .sorted { $0.isServer != $1.isServer ? $0.isServer : $0.node < $1.node }
     }
 
-    package var step: KeyStatus.Step {
+    public var step: KeyStatus.Step {
         switch self.secret.step {
         case .prepared: .prepared
         case .sharing: .sharing
@@ -85,7 +85,7 @@ package struct KeyProgress: Sendable {
         }
     }
 
-    package var mayAdvance: Bool { self.waiting.isEmpty && self.secret.step != nil && self.secret.step != .prepared }
+    public var mayAdvance: Bool { self.waiting.isEmpty && self.secret.step != nil && self.secret.step != .prepared }
 
     private static func wait(for report: KeyReport) -> KeyStatus.Wait {
         let (reason, isMissing): (String, Bool) =
@@ -127,7 +127,7 @@ package struct KeyProgress: Sendable {
     }
 
     /// The nodes with a lease that are no servers and may still connect, and whether each is alive.
-    package static func agents(in registry: Registry, servers: [KeyServer]) -> [String: Bool] {
+    public static func agents(in registry: Registry, servers: [KeyServer]) -> [String: Bool] {
         var agents: [String: Bool] = [:]
         for node in registry.allNodes().value where !servers.contains(where: { $0.name == node.name }) {
             guard let id = NodeID(uuid: node.id), !registry.isRevoked(id),

@@ -9,7 +9,7 @@ import Synchronization
 import Units
 
 /// What `KeyRotation` needs from its server.
-package protocol KeyRotationPorts: ServerAccess {
+public protocol KeyRotationPorts: ServerAccess {
     var nodeID: NodeID { get }
     var isLeader: Bool { get }
     var leaderID: NodeID? { get }
@@ -28,9 +28,9 @@ package protocol KeyRotationPorts: ServerAccess {
 
 /// Replaces the cluster's key. The leader exchanges its `cluster.key` with each other server, and takes the next step when
 /// nobody is left to wait for. All that must last is in these files, so any leader continues.
-package struct KeyRotation: Sendable {
+public struct KeyRotation: Sendable {
     /// What only the present leader knows. Another one finds it out again, or is told again.
-    package final class Memory: Sendable {
+    public final class Memory: Sendable {
         fileprivate struct Values {
             /// The `finalNumber` of the replacement that the next two belong to.
             var number: UInt32 = 0
@@ -50,7 +50,7 @@ package struct KeyRotation: Sendable {
 
         fileprivate let values = Mutex(Values())
 
-        package init() {}
+        public init() {}
     }
 
     private let ports: any KeyRotationPorts
@@ -64,12 +64,12 @@ package struct KeyRotation: Sendable {
     private static let holdTime = Nanoseconds.seconds(7)
     private static let withoutMax = 100_000
 
-    package init(_ ports: any KeyRotationPorts, logger: Logger) { (self.ports, self.logger) = (ports, logger) }
+    public init(_ ports: any KeyRotationPorts, logger: Logger) { (self.ports, self.logger) = (ports, logger) }
 
     // MARK: - The leader's work
 
     /// Runs until cancelled.
-    package func run() async {
+    public func run() async {
         while (try? await EverySecond.shared.next()) != nil {
             guard self.ports.isLeader else {
                 self.memory.values.withLock { $0 = Memory.Values() }
@@ -172,7 +172,7 @@ package struct KeyRotation: Sendable {
 
     // MARK: - Requests of other servers
 
-    package func answer(_ request: PeerKeyRequest, from server: NodeID) async -> PeerResponse {
+    public func answer(_ request: PeerKeyRequest, from server: NodeID) async -> PeerResponse {
         var response = PeerResponse()
         // A certificate alone is not enough: the old key can make one.
         guard request.receiver == self.ports.nodeID.rawValue, self.ports.keyServers.contains(where: { $0.id == server })
@@ -215,7 +215,7 @@ package struct KeyRotation: Sendable {
     // MARK: - Orders of the operator
 
     /// Asks the leader, and waits through an election.
-    package func status(after order: PeerKeyOrder) async throws(ClusterError) -> KeyStatus {
+    public func status(after order: PeerKeyOrder) async throws(ClusterError) -> KeyStatus {
         let end = SystemClock.now() + Self.holdTime
         repeat {
             if let status = try await self.attempt(order) { return status }

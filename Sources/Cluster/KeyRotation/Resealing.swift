@@ -10,13 +10,13 @@ import Registry
 import Units
 
 /// Writes the stored secrets that an older key has sealed again, under the key in use. What no key of this cluster opens stays.
-package struct Resealing {
+public struct Resealing {
     private let sealer: Sealer
     private let all: TokenSecrets
     private let present: TokenSecrets
 
     /// Each kind of document that has sealed values.
-    package static let kinds = [
+    public static let kinds = [
         MeshAuthorityState.kind, AccessToken.kind, AuthMethod.kind, PreparedQuery.kind,
         ConfigEntry.Kind.inlineCertificate.rawValue, Self.migrationKind,
     ]
@@ -26,14 +26,14 @@ package struct Resealing {
     private static let commandBytes = 128 * 1024
     private static let mostRounds = 8
 
-    package init(_ sealer: Sealer) {
+    public init(_ sealer: Sealer) {
         self.sealer = sealer
         self.all = TokenSecrets(sealer)
         self.present = TokenSecrets(sealer.withoutOtherKeys)
     }
 
     /// - Returns: the number of documents that were written.
-    package func run(on cluster: any ServerAccess) async throws(ClusterError) -> Int {
+    public func run(on cluster: any ServerAccess) async throws(ClusterError) -> Int {
         var count = 0
         // A document that somebody changes meanwhile is left out, and may still have its old seal.
         for _ in 0..<Self.mostRounds {
@@ -65,7 +65,7 @@ package struct Resealing {
     }
 
     /// Nil if the document needs no change.
-    package func sealedAgain(_ document: Document) -> Document? {
+    public func sealedAgain(_ document: Document) -> Document? {
         switch document.kind {
         case MeshAuthorityState.kind:
             guard let state = try? MeshAuthorityState(json: document.body),

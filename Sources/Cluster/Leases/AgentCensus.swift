@@ -2,7 +2,7 @@ import Units
 
 /// The leader's count of the agents at each server. It decides who moves to another server, and whose lease goes on although
 /// its server is lost.
-package struct AgentCensus: Sendable {
+public struct AgentCensus: Sendable {
     private struct Report {
         var names: [String]
         let number: UInt64
@@ -18,7 +18,7 @@ package struct AgentCensus: Sendable {
     /// When a server has last reported one of `lost`.
     private var lastReturn: Instant = .start
     /// False until `begin`.
-    package private(set) var hasBegun: Bool = false
+    public private(set) var hasBegun: Bool = false
 
     /// Servers report once a second.
     private static let silence: Nanoseconds = .milliseconds(2500)
@@ -26,16 +26,16 @@ package struct AgentCensus: Sendable {
     private static let steadyTime: Nanoseconds = .seconds(30)
     private static let mostServers: Int = 64
 
-    package init() {}
+    public init() {}
 
     /// A new leader does not know where the agents are. Those that no server has reported count as stranded.
-    package mutating func begin(with agents: [String], at now: Instant) {
+    public mutating func begin(with agents: [String], at now: Instant) {
         self.hasBegun = true
         for name in Set(agents).subtracting(self.reports.values.flatMap(\.names)) { self.lost[name] = now }
     }
 
     /// - Parameter server: empty for a learner or an older server. No agent moves from or to these.
-    package mutating func note(_ names: [String], at server: String, number: UInt64 = 0, now: Instant) {
+    public mutating func note(_ names: [String], at server: String, number: UInt64 = 0, now: Instant) {
         guard self.reports[server] != nil || self.reports.count < Self.mostServers else { return }
         // The server has started again before its silence was noticed. Reports can also overtake each other, but only few.
         if let earlier = self.reports[server], number < earlier.number, earlier.number - number > 5 {
@@ -51,13 +51,13 @@ package struct AgentCensus: Sendable {
     }
 
     /// The grace for agents whose usual one is this. It covers their longest pause between two searches, too.
-    package static func grace(atLeast usual: Nanoseconds) -> Nanoseconds {
+    public static func grace(atLeast usual: Nanoseconds) -> Nanoseconds {
         max(usual, min(Nanoseconds(6 * usual.rawValue), .seconds(30)))
     }
 
     /// The agents whose server is lost. They stay so until none has come back for `grace`, and at most four times as long.
     /// Call it once a second.
-    package mutating func stranded(at now: Instant, grace: Nanoseconds) -> [String] {
+    public mutating func stranded(at now: Instant, grace: Nanoseconds) -> [String] {
         for (server, report) in self.reports where now.since(report.last) > Self.silence {
             self.reports[server] = nil
             self.lose(report)
@@ -74,7 +74,7 @@ package struct AgentCensus: Sendable {
 
     /// Nil while the servers have about as many agents, or if this one has too few.
     /// - Returns: the server with the fewest, and how many agents go there in a second.
-    package func surplus(of server: String, at now: Instant) -> (target: String, rate: Double)? {
+    public func surplus(of server: String, at now: Instant) -> (target: String, rate: Double)? {
         guard let own = self.reports[server]?.names.count,
             self.reports.values.allSatisfy({ now.since($0.first) >= Self.steadyTime }),
             let least = self.reports.min(by: { ($0.value.names.count, $0.key) < ($1.value.names.count, $1.key) })

@@ -2,7 +2,7 @@ import Registry
 import Units
 
 /// The agents that keep their lease at one server.
-package struct AgentLeases: Sendable {
+public struct AgentLeases: Sendable {
     private struct Lease {
         /// The time of the last message.
         var seen: Instant
@@ -16,28 +16,28 @@ package struct AgentLeases: Sendable {
     /// The agents whose network coordinates may differ from those in the registry.
     private var moved: Set<String> = []
     /// True when this server is about to stop. Agents are then sent to other servers.
-    package var isDismissing: Bool = false
-    package var reports: LeaseReports = LeaseReports()
+    public var isDismissing: Bool = false
+    public var reports: LeaseReports = LeaseReports()
     /// The last call of `alive`.
-    package private(set) var reportedAt: Instant = .start
-    package private(set) var reportCount: UInt64 = 0
+    public private(set) var reportedAt: Instant = .start
+    public private(set) var reportCount: UInt64 = 0
     /// True if a server has a version that grants no grace as a leader. Agents must then keep the times of a small cluster.
-    package var hasOlderServer: Bool = false
+    public var hasOlderServer: Bool = false
     /// Empty unless this server leads.
-    package var census: AgentCensus = AgentCensus()
+    public var census: AgentCensus = AgentCensus()
     /// The next agents that renew their lease are sent to this server.
-    package var moves: (target: String, count: UInt32) = ("", 0)
+    public var moves: (target: String, count: UInt32) = ("", 0)
 
     /// For this long after its last message, an agent counts as alive. With the lease of 10 s, a dead one is critical within 15 s.
     private static let memory: Nanoseconds = .milliseconds(4500)
 
-    package init() {}
+    public init() {}
 
     /// False if an agent may not know yet that this server stops.
-    package var hasDismissedAll: Bool { self.leases.values.allSatisfy(\.isDismissed) }
+    public var hasDismissedAll: Bool { self.leases.values.allSatisfy(\.isDismissed) }
 
     /// - Parameter isOwner: false while the name belongs to an earlier incarnation of the node, whose lease must expire.
-    package mutating func note(_ name: String, isOwner: Bool, _ coordinate: Coordinate, at now: Instant) {
+    public mutating func note(_ name: String, isOwner: Bool, _ coordinate: Coordinate, at now: Instant) {
         guard isOwner else { return }
         var lease: Lease = self.leases[name] ?? Lease(seen: now)
         (lease.seen, lease.isDismissed) = (now, self.isDismissing)
@@ -49,7 +49,7 @@ package struct AgentLeases: Sendable {
     }
 
     /// The names of the agents that are alive, in order. The others are forgotten.
-    package mutating func alive(at now: Instant) -> [String] {
+    public mutating func alive(at now: Instant) -> [String] {
         (self.reportedAt, self.reportCount) = (now, self.reportCount + 1)
         for name in self.leases.filter({ now.since($0.value.seen) >= Self.memory }).keys {
             self.leases[name] = nil
@@ -59,12 +59,12 @@ package struct AgentLeases: Sendable {
     }
 
     /// - Parameter ofAll: true to include the agents whose coordinates were found in the registry.
-    package func coordinates(ofAll: Bool) -> [String: Coordinate] {
+    public func coordinates(ofAll: Bool) -> [String: Coordinate] {
         self.leases.filter { ofAll || self.moved.contains($0.key) }.compactMapValues(\.coordinate)
     }
 
     /// Notes which of these coordinates the registry has.
-    package mutating func compared(_ coordinates: [String: Coordinate], missing: Set<String>) {
+    public mutating func compared(_ coordinates: [String: Coordinate], missing: Set<String>) {
         for (name, coordinate) in coordinates where self.leases[name]?.coordinate == coordinate {
             if missing.contains(name) { self.moved.insert(name) } else { self.moved.remove(name) }
         }

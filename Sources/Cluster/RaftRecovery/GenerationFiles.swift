@@ -10,8 +10,8 @@ import Units
 /// | `generation` | the newest one that this node has heard of |
 /// | `raft/generation` | that of the log |
 /// | `raft/generation.next` | that of a recovery which is under way |
-package struct GenerationFiles: Sendable {
-    package enum File: String, Sendable {
+public struct GenerationFiles: Sendable {
+    public enum File: String, Sendable {
         case newest = "generation"
         case log = "raft/generation"
         case next = "raft/generation.next"
@@ -21,7 +21,7 @@ package struct GenerationFiles: Sendable {
     private let fileSystem: any FileSystem
     private static let bytesMax = 64 * 1024
 
-    package init(in directory: String, fileSystem: any FileSystem = PosixFileSystem()) {
+    public init(in directory: String, fileSystem: any FileSystem = PosixFileSystem()) {
         self.directory = directory
         self.fileSystem = fileSystem
     }
@@ -30,7 +30,7 @@ package struct GenerationFiles: Sendable {
     private func folder(_ file: File) -> String { file == .newest ? self.directory : "\(self.directory)/raft" }
 
     /// Nil if the file is missing, or was left by another cluster.
-    package func read(_ file: File, of cluster: String) throws(StorageError) -> Generation? {
+    public func read(_ file: File, of cluster: String) throws(StorageError) -> Generation? {
         let path = self.path(file)
         guard try self.fileSystem.size(path) != nil else { return nil }
         let bytes = try self.fileSystem.read(path, at: 0, count: Self.bytesMax)
@@ -44,7 +44,7 @@ package struct GenerationFiles: Sendable {
 
     /// Like `read`, for a start. A damaged file is set aside: a node hears of the newest generation again from its peers.
     /// - Returns: also what was wrong.
-    package func readNewest(of cluster: String) throws(StorageError) -> (generation: Generation?, damage: String?) {
+    public func readNewest(of cluster: String) throws(StorageError) -> (generation: Generation?, damage: String?) {
         do throws(StorageError) {
             return (try self.read(.newest, of: cluster), nil)
         } catch {
@@ -55,7 +55,7 @@ package struct GenerationFiles: Sendable {
     }
 
     /// Durable when it returns. After a crash, the file has the old or the new content.
-    package func write(_ generation: Generation, to file: File) throws(StorageError) {
+    public func write(_ generation: Generation, to file: File) throws(StorageError) {
         let (temporary, body) = (self.path(file) + ".tmp", generation.bytes)
         try self.fileSystem.remove(temporary)
         try self.fileSystem.write(temporary, at: 0, Self.checksum(body) + body)
@@ -64,7 +64,7 @@ package struct GenerationFiles: Sendable {
         try self.fileSystem.syncDirectory(self.folder(file))
     }
 
-    package func remove(_ file: File) throws(StorageError) {
+    public func remove(_ file: File) throws(StorageError) {
         guard try self.fileSystem.size(self.path(file)) != nil else { return }
         try self.fileSystem.remove(self.path(file))
         try self.fileSystem.syncDirectory(self.folder(file))

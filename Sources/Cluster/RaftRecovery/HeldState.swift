@@ -6,7 +6,7 @@ import Storage
 import Units
 
 /// All that a server holds: a state, and the entries after it.
-package struct HeldState: Sendable {
+public struct HeldState: Sendable {
     private let registry: Registry
     private let entries: [Entry]
     /// Nil if nothing of the log can be read.
@@ -23,7 +23,7 @@ package struct HeldState: Sendable {
     }
 
     /// From the memory of a server, which no damage of its files has reached. Nil if some entries are only on disk.
-    package init?(_ replica: Replica) {
+    public init?(_ replica: Replica) {
         guard let entries = replica.raft.entries(after: replica.registry.appliedIndex) else { return nil }
         (self.registry, self.entries) = (replica.registry, entries)
         self.configuration = replica.raft.configuration.isEmpty ? nil : replica.raft.configuration

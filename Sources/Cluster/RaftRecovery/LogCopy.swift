@@ -1,8 +1,8 @@
 import Storage
 
 /// Keeps a server's log and snapshots as they are before a recovery, in `raft.before-recovery-N`. All calls block.
-package struct LogCopy: Sendable {
-    package static let namePrefix: String = "raft.before-recovery-"
+public struct LogCopy: Sendable {
+    public static let namePrefix: String = "raft.before-recovery-"
     /// This file exists until all others are durable. The next copy takes the place of such a one.
     private static let mark: String = "incomplete"
     /// The folder may be the root of a disk of its own, so the names are listed.
@@ -14,14 +14,14 @@ package struct LogCopy: Sendable {
     private let fileSystem: any FileSystem
 
     /// - Parameter directory: the data directory.
-    package init(in directory: String, fileSystem: any FileSystem = PosixFileSystem()) {
+    public init(in directory: String, fileSystem: any FileSystem = PosixFileSystem()) {
         self.directory = directory
         self.fileSystem = fileSystem
     }
 
     /// The log must be closed.
     /// - Returns: the path of the copy, which is durable.
-    package func make() throws(StorageError) -> String {
+    public func make() throws(StorageError) -> String {
         let lock: any FileLock = try self.fileSystem.lock("\(self.directory)/raft/lock")
         defer { withExtendedLifetime(lock) {} }
         let copy: String = try self.freePath()

@@ -3,33 +3,33 @@ import Units
 /// Decides whether a server may be recovered, and what may be lost by that.
 ///
 /// The lost majority may have held acknowledged writes that no survivor has. The survivors alone can't show whether that is so.
-package struct RecoveryPlan: Sendable {
-    package let chosen: Survivor
+public struct RecoveryPlan: Sendable {
+    public let chosen: Survivor
     /// The other servers that run and answer.
-    package let answering: [Survivor]
+    public let answering: [Survivor]
     /// The data directories that the operator has named.
-    package let named: [Survivor]
+    public let named: [Survivor]
 
-    package init(chosen: Survivor, answering: [Survivor], named: [Survivor]) {
+    public init(chosen: Survivor, answering: [Survivor], named: [Survivor]) {
         self.chosen = chosen
         self.answering = answering
         self.named = named
     }
 
     /// Each server once, unless the operator has named it twice.
-    package var others: [Survivor] {
+    public var others: [Survivor] {
         self.named + self.answering.filter { other in !self.named.contains { $0.id == other.id } }
     }
 
     /// The name of a leader that some server knows. A server forgets a lost leader only after an election timeout.
-    package var leader: String? {
+    public var leader: String? {
         guard let server = ([self.chosen] + self.answering).first(where: { $0.leader != 0 }) else { return nil }
         return server.members.first { $0.id == server.leader }?.name ?? "another server"
     }
 
     /// The servers that can elect a leader together; nil if they are no majority. The chosen one counts also while it is stopped.
     /// Alone it never does: that is how the only server of a cluster gets over a damaged log.
-    package var majority: [String]? {
+    public var majority: [String]? {
         let able = ([self.chosen] + self.answering).filter { $0.damage == nil }
         let isEnough = self.chosen.quorums.allSatisfy { voters in
             able.count { voters.contains($0.id) } > voters.count / 2
@@ -37,13 +37,13 @@ package struct RecoveryPlan: Sendable {
         return isEnough && !self.answering.isEmpty ? able.map(\.name) : nil
     }
 
-    package var foreign: Survivor? { self.others.first { $0.cluster != self.chosen.cluster } }
+    public var foreign: Survivor? { self.others.first { $0.cluster != self.chosen.cluster } }
 
     /// The server with the longest log, if that is not the chosen one.
-    package var better: Survivor? { self.others.filter(self.chosen.isBehind).max { $0.isBehind($1) } }
+    public var better: Survivor? { self.others.filter(self.chosen.isBehind).max { $0.isBehind($1) } }
 
     /// The reasons why acknowledged writes may be lost. Empty when none can be lost.
-    package var risks: [String] {
+    public var risks: [String] {
         var risks: [String] = []
         // A damaged log may lack acknowledged writes, and a non-voter does not count for a majority.
         let whole = Set(([self.chosen] + self.others.filter { $0.damage == nil && $0.lastTerm != nil }).map(\.id))
@@ -71,7 +71,7 @@ package struct RecoveryPlan: Sendable {
     }
 
     /// The servers of the configuration that do not answer.
-    package var lost: [String] {
+    public var lost: [String] {
         let present = ([self.chosen] + self.answering).map(\.id)
         return self.chosen.members.filter { !present.contains($0.id) }.map(\.name).sorted()
     }

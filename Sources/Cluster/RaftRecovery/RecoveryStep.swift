@@ -10,17 +10,17 @@ import Units
 /// The step first keeps a `LogCopy`. It then applies the whole log, and writes the result as a snapshot with this server as the only voter. The snapshot's
 /// description decides: before it is durable, the server has its old state. After that, the next start drops the log as it does
 /// for any snapshot beyond the log's end, and calls `finish`.
-package struct RecoveryStep: Sendable {
+public struct RecoveryStep: Sendable {
     private let directory: String
     private let fileSystem: any FileSystem
     private let files: GenerationFiles
 
     /// Clients may have seen indexes of lost writes. The new history begins far above them, so that none of them gets a second
     /// meaning, and no compare-and-set with one succeeds.
-    package static let indexGap: UInt64 = 100_000_000
+    public static let indexGap: UInt64 = 100_000_000
 
     /// - Parameter directory: the data directory.
-    package init(in directory: String, fileSystem: any FileSystem = PosixFileSystem()) {
+    public init(in directory: String, fileSystem: any FileSystem = PosixFileSystem()) {
         self.directory = directory
         self.fileSystem = fileSystem
         self.files = GenerationFiles(in: directory, fileSystem: fileSystem)
@@ -41,7 +41,7 @@ package struct RecoveryStep: Sendable {
     ///   - memory: the state of a server that ran until now. Nil to take that of the disk.
     ///   - shown: the last entry that the operator was told of. The step fails if it would keep less.
     /// - Returns: the last entry that is kept, and the path of the copy.
-    package func run(
+    public func run(
         as credentials: NodeCredentials, inviting invited: [NodeID], now: UInt64, from memory: HeldState? = nil,
         keeping shown: LogIndex = .zero
     ) throws -> (kept: LogIndex, copy: String) {
@@ -120,7 +120,7 @@ package struct RecoveryStep: Sendable {
     /// Completes a step whose snapshot is durable, and forgets any other. Call it after each opening of the log.
     /// - Returns: true if `found` is out of date.
     @discardableResult
-    package func finish(_ log: LogStorage, _ found: Recovery) throws(StorageError) -> Bool {
+    public func finish(_ log: LogStorage, _ found: Recovery) throws(StorageError) -> Bool {
         guard let cluster = log.identity?.cluster, let next = try self.files.read(.next, of: cluster) else {
             return false
         }
@@ -137,7 +137,7 @@ package struct RecoveryStep: Sendable {
     /// Renames the folder of the log, so that the next start makes a new server.
     /// - Returns: its new path.
     @discardableResult
-    package func putLogAside(of id: NodeID) throws(StorageError) -> String {
+    public func putLogAside(of id: NodeID) throws(StorageError) -> String {
         let path = "\(self.directory)/raft.left-\(id)"
         try self.fileSystem.rename(self.logDirectory, to: path)
         try self.fileSystem.syncDirectory(self.directory)

@@ -4,14 +4,14 @@ import Glibc
 import Storage
 
 /// What a command asks of the server that runs on a data directory.
-package enum OperatorRequest: Codable, Sendable {
+public enum OperatorRequest: Codable, Sendable {
     case look
     /// `ticket` is that of the last look. So a request that was left behind can't take effect later.
     case recover(ticket: UInt64, invited: [UInt64])
     case rejoin(ticket: UInt64)
 }
 
-package enum OperatorAnswer: Codable, Sendable {
+public enum OperatorAnswer: Codable, Sendable {
     case situation(Situation, ticket: UInt64)
     /// Older versions keep no copy of the log.
     case recovered(kept: UInt64, copy: String?)
@@ -25,7 +25,7 @@ package enum OperatorAnswer: Codable, Sendable {
 /// The command creates the file `raft/request`. The server locks it, removes its name, and replaces its content by the answer.
 /// Both keep it open. So the command sees by the name whether the request was taken, and by the lock whether the server still
 /// works on it.
-package final class RequestFile: Sendable {
+public final class RequestFile: Sendable {
     private let descriptor: Int32
     private let path: String
     private static let bytesMax = 1 << 20
@@ -41,7 +41,7 @@ package final class RequestFile: Sendable {
 
     // MARK: - The command
 
-    package static func post(_ request: OperatorRequest, in directory: String) throws(StorageError) -> RequestFile {
+    public static func post(_ request: OperatorRequest, in directory: String) throws(StorageError) -> RequestFile {
         let path = Self.path(in: directory)
         let temporary = "\(path).tmp"
         unlink(temporary)
@@ -60,23 +60,23 @@ package final class RequestFile: Sendable {
         return file
     }
 
-    package var isTaken: Bool {
+    public var isTaken: Bool {
         var status = stat()
         return fstat(self.descriptor, &status) == 0 && status.st_nlink == 0
     }
 
     /// False if the server has taken the request meanwhile.
-    package func withdraw() -> Bool { !self.isTaken && unlink(self.path) == 0 }
+    public func withdraw() -> Bool { !self.isTaken && unlink(self.path) == 0 }
 
     /// True when the server has answered or has ended.
-    package var isReleased: Bool { self.isTaken && flock(self.descriptor, LOCK_EX | LOCK_NB) == 0 }
+    public var isReleased: Bool { self.isTaken && flock(self.descriptor, LOCK_EX | LOCK_NB) == 0 }
 
-    package var answer: OperatorAnswer? { self.read() }
+    public var answer: OperatorAnswer? { self.read() }
 
     // MARK: - The server
 
     /// Nil if nobody asks. The lock lasts as long as the result.
-    package static func take(in directory: String) -> RequestFile? {
+    public static func take(in directory: String) -> RequestFile? {
         let path = Self.path(in: directory)
         let descriptor = open(path, O_RDWR | O_NOFOLLOW | O_NONBLOCK | O_CLOEXEC)
         guard descriptor >= 0 else { return nil }
@@ -84,9 +84,9 @@ package final class RequestFile: Sendable {
         return flock(descriptor, LOCK_EX | LOCK_NB) == 0 && unlink(path) == 0 && file.isTaken ? file : nil
     }
 
-    package var request: OperatorRequest? { self.read() }
+    public var request: OperatorRequest? { self.read() }
 
-    package func give(_ answer: OperatorAnswer) {
+    public func give(_ answer: OperatorAnswer) {
         _ = self.write(answer)
         flock(self.descriptor, LOCK_UN)
     }

@@ -1,37 +1,39 @@
+import Certificates
 import Protocol
 import Raft
 import Replica
 import Storage
+import SwiftProtobuf
 import Transport
 import Units
 
 /// What a remaining server holds, as far as that can be trusted.
-package struct Survivor: Codable, Sendable {
-    package struct Peer: Codable, Sendable {
-        package var id: UInt64
-        package var name: String
-        package var address: String
+public struct Survivor: Codable, Sendable {
+    public struct Peer: Codable, Sendable {
+        public var id: UInt64
+        public var name: String
+        public var address: String
     }
 
-    package var id: UInt64
-    package var name: String
+    public var id: UInt64
+    public var name: String
     /// Its data directory, or the address at which it has answered.
-    package var place: String
-    package var cluster: String
+    public var place: String
+    public var cluster: String
     /// Nil if the server has an older version, which does not say it.
-    package var lastTerm: UInt64?
-    package var lastIndex: UInt64
+    public var lastTerm: UInt64?
+    public var lastIndex: UInt64
     /// What is wrong with its log; nil if nothing is.
-    package var damage: String?
+    public var damage: String?
     /// Set if a missing or damaged snapshot costs the entries up to this one.
-    package var lostWithSnapshot: UInt64?
+    public var lostWithSnapshot: UInt64?
     /// The leader that it knows; 0 for none.
-    package var leader: UInt64 = 0
+    public var leader: UInt64 = 0
     /// Its configuration. `quorums` has the voters, and during a change also the former voters.
-    package var members: [Peer]
-    package var quorums: [[UInt64]]
+    public var members: [Peer]
+    public var quorums: [[UInt64]]
 
-    package init(
+    public init(
         id: NodeID, place: String, cluster: String, configuration: Configuration, lastTerm: Term?, lastIndex: LogIndex,
         damage: String?
     ) {
@@ -46,7 +48,7 @@ package struct Survivor: Codable, Sendable {
         self.quorums = [configuration.voters, configuration.outgoing].compactMap { $0?.map(\.id.rawValue) }
     }
 
-    package init(_ status: PeerRaftStatus, id: NodeID, place: String, cluster: String) {
+    public init(_ status: PeerRaftStatus, id: NodeID, place: String, cluster: String) {
         self.init(
             id: id, place: place, cluster: cluster, configuration: status.configuration.configuration,
             lastTerm: status.lastTerm == 0 && status.lastIndex > 0 ? nil : Term(status.lastTerm),
@@ -56,7 +58,7 @@ package struct Survivor: Codable, Sendable {
     }
 
     /// A stopped server, as its next start would find it.
-    package init(_ found: Recovery, id: NodeID, place: String, cluster: String) {
+    public init(_ found: Recovery, id: NodeID, place: String, cluster: String) {
         let restored: RestoredState = found.restored
         self.init(
             id: id, place: place, cluster: cluster, configuration: restored.newestConfiguration ?? .empty,
@@ -68,27 +70,27 @@ package struct Survivor: Codable, Sendable {
     }
 
     /// Compares logs by Raft's election rule (Raft dissertation §3.6.1).
-    package func isBehind(_ other: Survivor) -> Bool {
+    public func isBehind(_ other: Survivor) -> Bool {
         guard let term = self.lastTerm, let otherTerm = other.lastTerm else { return self.lastIndex < other.lastIndex }
         return (term, self.lastIndex) < (otherTerm, other.lastIndex)
     }
 }
 
 /// What the other servers say of themselves.
-package struct Survey: Codable, Sendable {
+public struct Survey: Codable, Sendable {
     /// Those that answer and have a log of the same generation.
-    package var servers: [Survivor] = []
+    public var servers: [Survivor] = []
     /// True if a server says that the one who asks was removed from the cluster.
-    package var isRemoved = false
+    public var isRemoved = false
     /// The addresses at which a server runs, but refuses the one who asks, is refused by it, or is too busy.
-    package var refusing: [String] = []
+    public var refusing: [String] = []
     /// The addresses at which a server is from before a recovery, or has a key that was replaced.
-    package var outdated: [String] = []
+    public var outdated: [String] = []
 
-    package init() {}
+    public init() {}
 
     /// Asks all addresses at the same time, for at most 3 s. The connections stay in the pool.
-    package init(of addresses: [String], through pool: PeerPool) async {
+    public init(of addresses: [String], through pool: PeerPool) async {
         let answers = await withTaskGroup(of: Survey.self) { group in
             for address in Set(addresses) { group.addTask { await Self.ask(address, pool) } }
             return await group.reduce(into: [Survey]()) { $0.append($1) }
@@ -136,14 +138,14 @@ package struct Survey: Codable, Sendable {
 }
 
 /// A server's own log, and what it has heard of the others.
-package struct Situation: Codable, Sendable {
+public struct Situation: Codable, Sendable {
     /// Nil for a running server that has no log, or is superseded.
-    package var own: Survivor?
-    package var survey = Survey()
+    public var own: Survivor?
+    public var survey = Survey()
     /// The recovery that has superseded this server, in words.
-    package var successor: String?
+    public var successor: String?
 
-    package init(own: Survivor?, survey: Survey = Survey(), successor: String? = nil) {
+    public init(own: Survivor?, survey: Survey = Survey(), successor: String? = nil) {
         self.own = own
         self.survey = survey
         self.successor = successor

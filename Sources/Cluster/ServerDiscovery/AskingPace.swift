@@ -2,7 +2,7 @@ import Units
 
 /// When an item may be asked again. A cloud limits the requests of a whole account, and all agents lose their servers at
 /// the same time. So the pause doubles from one second on, and is longer by a random part of up to a half.
-package struct AskingPace: Sendable {
+public struct AskingPace: Sendable {
     private static let shortest = Duration.seconds(1)
     /// If nobody has asked for so long, the last search has had success, and the next one begins with short pauses.
     private static let rest = Duration.seconds(120)
@@ -12,17 +12,17 @@ package struct AskingPace: Sendable {
     private var next: ContinuousClock.Instant?
 
     /// - Parameter longest: counts as at least a second, and at most an hour.
-    package init(longest: Nanoseconds) {
+    public init(longest: Nanoseconds) {
         self.longest = max(Self.shortest, .nanoseconds(min(longest, .seconds(3600)).rawValue))
     }
 
-    package func isDue(at now: ContinuousClock.Instant) -> Bool { self.next.map { now >= $0 } ?? true }
+    public func isDue(at now: ContinuousClock.Instant) -> Bool { self.next.map { now >= $0 } ?? true }
 
     /// Call it at the end of a question.
     /// - Parameters:
     ///   - jitter: from 0 to 1.
     ///   - isThrottled: the account has sent too many requests. The next pause is 1 to 5 times the longest one.
-    package mutating func asked(at now: ContinuousClock.Instant, jitter: Double, isThrottled: Bool = false) {
+    public mutating func asked(at now: ContinuousClock.Instant, jitter: Double, isThrottled: Bool = false) {
         if isThrottled {
             (self.pause, self.next) = (self.longest, now + self.longest * (1 + 4 * jitter))
             return

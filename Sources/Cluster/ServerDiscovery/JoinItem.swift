@@ -44,7 +44,7 @@ public struct JoinItem: Sendable {
     }
 
     /// Asks once. Returns `host:port` of each server.
-    package func addresses(_ ports: JoinPorts, _ surroundings: Surroundings) async throws -> [String] {
+    public func addresses(_ ports: JoinPorts, _ surroundings: Surroundings) async throws -> [String] {
         switch self.source {
         case .aws(let query):
             try await query.hosts(surroundings).flatMap { ports.addresses(host: $0, port: nil) }

@@ -37,7 +37,7 @@ public final class ServerFinder: Sendable {
         self.init(items, spare: spare, ports: ports, interval: interval, surroundings: .ofProcess())
     }
 
-    package init(
+    public init(
         _ items: [JoinItem], spare: [String], ports: JoinPorts, interval: Nanoseconds, surroundings: Surroundings
     ) {
         self.items = items

@@ -3,11 +3,11 @@ import Protocol
 import SwiftProtobuf
 
 /// Why a byte stream does not contain valid frames. The connection is closed with this text.
-package enum FrameError: Error, Equatable, CustomStringConvertible {
+public enum FrameError: Error, Equatable, CustomStringConvertible {
     case tooLarge(bytes: Int, limit: Int)
     case malformed
 
-    package var description: String {
+    public var description: String {
         switch self {
         case .tooLarge(let bytes, let limit): "a frame of \(bytes) bytes exceeds the limit of \(limit)"
         case .malformed: "a frame is not a valid message"
@@ -17,13 +17,13 @@ package enum FrameError: Error, Equatable, CustomStringConvertible {
 
 /// Splits a byte stream into frames: a length of four bytes, big-endian, then that many bytes of `PeerFrame`. A frame of length
 /// zero is a keep-alive. The memory use depends on the bytes that have arrived, never on the announced length.
-package struct FrameReader: Sendable {
+public struct FrameReader: Sendable {
     private var buffer = ByteBuffer()
-    package var limit: Int
+    public var limit: Int
 
-    package init(limit: Int) { self.limit = limit }
+    public init(limit: Int) { self.limit = limit }
 
-    package mutating func append(_ bytes: ByteBuffer) {
+    public mutating func append(_ bytes: ByteBuffer) {
         if self.buffer.readableBytes == 0 {
             self.buffer = bytes
         } else {
@@ -32,13 +32,13 @@ package struct FrameReader: Sendable {
         }
     }
 
-    package enum Frame: Equatable, Sendable {
+    public enum Frame: Equatable, Sendable {
         case keepAlive
         case message(PeerFrame)
     }
 
     /// The next complete frame; nil when more bytes are needed.
-    package mutating func next() throws(FrameError) -> Frame? {
+    public mutating func next() throws(FrameError) -> Frame? {
         // The TLS handler uses its buffer again. It would first copy all of it if this still referred to it.
         if self.buffer.readableBytes == 0 { self.buffer = ByteBuffer() }
         guard let length = self.buffer.getInteger(at: self.buffer.readerIndex, as: UInt32.self) else { return nil }
@@ -61,9 +61,9 @@ package struct FrameReader: Sendable {
 
 /// Writes frames into a buffer. The payload is encoded already. Only the few bytes of `Frame` around it are written
 /// here, which avoids a second copy.
-package enum FrameWriter {
+public enum FrameWriter {
     /// The tags of the fields of `Frame` in the schema: field number << 3 | 2 (length-delimited).
-    package enum Kind: UInt8, Sendable {
+    public enum Kind: UInt8, Sendable {
         case hello = 0x12
         case raft = 0x1A
         case request = 0x22
@@ -71,10 +71,10 @@ package enum FrameWriter {
         case cancel = 0x32
     }
 
-    package static func writeKeepAlive(into buffer: inout ByteBuffer) { buffer.writeInteger(UInt32(0)) }
+    public static func writeKeepAlive(into buffer: inout ByteBuffer) { buffer.writeInteger(UInt32(0)) }
 
     /// `call` is 0 for one-way frames.
-    package static func write(_ kind: Kind, call: UInt64, payload: [UInt8], into buffer: inout ByteBuffer) {
+    public static func write(_ kind: Kind, call: UInt64, payload: [UInt8], into buffer: inout ByteBuffer) {
         let count = payload.count
         buffer.writeWithUnsafeMutableBytes(minimumWritableBytes: Self.overhead + count) { room in
             var end = 4
@@ -87,7 +87,7 @@ package enum FrameWriter {
     }
 
     /// The largest number of bytes that a frame adds to its payload: length 4, call 1 + 10, tag 1, payload length 10.
-    package static let overhead = 26
+    public static let overhead = 26
     /// The size at which a buffer for several frames begins. From 1 KiB on, malloc would first merge all small free blocks.
     static let firstCapacity = 512
 

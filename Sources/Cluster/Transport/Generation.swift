@@ -1,4 +1,5 @@
 import Certificates
+import FoundationEssentials
 import Protocol
 import Raft
 import SwiftProtobuf
@@ -19,7 +20,7 @@ public struct Generation: Sendable, Comparable, CustomStringConvertible {
     /// - Parameters:
     ///   - credentials: those of the survivor.
     ///   - time: nanoseconds since 1970. It must be later than that of each generation which the survivor knows.
-    package init(
+    public init(
         signedWith credentials: NodeCredentials, address: String, time: UInt64, index: LogIndex, former: [Member],
         invited: [NodeID]
     ) throws(CertificatesError) {
@@ -48,12 +49,12 @@ public struct Generation: Sendable, Comparable, CustomStringConvertible {
         (self.wire, self.content) = (wire, content)
     }
 
-    package init?(bytes: [UInt8]) {
+    public init?(bytes: [UInt8]) {
         guard let wire = try? PeerGeneration(serializedBytes: bytes) else { return nil }
         self.init(wire)
     }
 
-    package var bytes: [UInt8] { self.wire.encoded() ?? [] }
+    public var bytes: [UInt8] { self.wire.encoded() ?? [] }
 
     public var clusterID: String { self.content.clusterID }
     /// In nanoseconds since 1970, by the survivor's clock.

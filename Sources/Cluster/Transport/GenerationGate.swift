@@ -1,5 +1,6 @@
 import Certificates
 import Protocol
+import Raft
 import Synchronization
 import Units
 

@@ -3,7 +3,7 @@ import NIOCore
 
 /// Remembers the recent log lines for each address, to avoid repetition. An agent that looks for a server tries many
 /// times a minute, usually with the same result.
-package final class LogThrottle: Sendable {
+public final class LogThrottle: Sendable {
     private static let interval = TimeAmount.minutes(10)
     private static let addressesMax = 8192
     /// Limits the texts for each address, because they may contain data from a stranger that differs each time.
@@ -11,11 +11,11 @@ package final class LogThrottle: Sendable {
 
     private let logged = NIOLockedValueBox<[String: [String: NIODeadline]]>([:])
 
-    package init() {}
+    public init() {}
 
     /// True when `text` should be logged: it was not logged for this address within ten minutes, and there were not too
     /// many other texts.
-    package func isNew(_ text: String, of address: String, now: NIODeadline = .now()) -> Bool {
+    public func isNew(_ text: String, of address: String, now: NIODeadline = .now()) -> Bool {
         self.logged.withLockedValue { logged in
             if logged.count >= Self.addressesMax, logged[address] == nil { logged.removeAll() }
             var texts = (logged[address] ?? [:]).filter { now - $0.value < Self.interval }

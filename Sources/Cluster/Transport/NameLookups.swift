@@ -7,12 +7,12 @@ import Units
 
 /// Resolves host names, without a cache. The system's function blocks while name servers do not answer, so it runs on
 /// separate threads. Simultaneous lookups of the same name share one call.
-package final class NameLookups: Sendable {
-    package typealias Answer = Result<[SocketAddress], NameLookupError>
+public final class NameLookups: Sendable {
+    public typealias Answer = Result<[SocketAddress], NameLookupError>
     /// Blocks. The port in the results is ignored.
-    package typealias Function = @Sendable (_ host: String) -> Answer
+    public typealias Function = @Sendable (_ host: String) -> Answer
 
-    package static let shared = NameLookups(NameLookups.ask)
+    public static let shared = NameLookups(NameLookups.ask)
 
     private static let threadsMax = 8
     /// The largest number of callers that may wait for one name.
@@ -22,7 +22,7 @@ package final class NameLookups: Sendable {
     private let waiters = NIOLockedValueBox<[String: [@Sendable (Answer) -> Void]]>([:])
     private let threads = NIOThreadPool(numberOfThreads: NameLookups.threadsMax)
 
-    package init(_ function: @escaping Function) {
+    public init(_ function: @escaping Function) {
         self.function = function
         self.threads.start()
     }
@@ -51,7 +51,7 @@ package final class NameLookups: Sendable {
 
     /// Resolves a `host:port` to a list of `address:port`, in the system's order. An IP address gives itself. One name
     /// may stand for many servers.
-    package func places(of text: String, within time: Nanoseconds) async throws(TransportError) -> [String] {
+    public func places(of text: String, within time: Nanoseconds) async throws(TransportError) -> [String] {
         let address = try PeerAddress(text)
         if address.socketAddress != nil { return [address.description] }
         switch await self.answer(address.host, within: time) {

@@ -45,7 +45,7 @@ public enum RefusalCode: UInt32, Sendable {
     }
 
     /// Servers of older versions send only a text. No other place may read one.
-    package init(ofOlderServer text: String, caller: String) {
+    public init(ofOlderServer text: String, caller: String) {
         let signs: [(text: String, code: RefusalCode)] = [
             ("server \(caller) is from before", .beforeRecovery), ("is from before", .serverBeforeRecovery),
             ("was shut out", .shutOut), ("was removed from the cluster", .removed),

@@ -5,7 +5,7 @@ import Units
 /// The Raft messages that wait to be written to one peer, limited in number and bytes. When the queue is full, the
 /// oldest message that is not a snapshot chunk is dropped. Raft repeats unacknowledged messages, and newer messages are
 /// more useful. A dropped chunk would delay the whole transfer by a timeout.
-package struct RaftQueue: Sendable {
+public struct RaftQueue: Sendable {
     private struct Item: Sendable {
         let message: Raft.Message
         let bytes: Int
@@ -13,20 +13,20 @@ package struct RaftQueue: Sendable {
     }
 
     private var items: CircularBuffer<Item> = []
-    package private(set) var bytes = 0
-    package private(set) var dropped: UInt64 = 0
+    public private(set) var bytes = 0
+    public private(set) var dropped: UInt64 = 0
     private let messagesMax: Int
     private let bytesMax: Int
 
-    package init(_ settings: TransportSettings) {
+    public init(_ settings: TransportSettings) {
         self.messagesMax = settings.raftQueueMessages
         self.bytesMax = settings.raftQueueBytes.rawValue
     }
 
-    package var count: Int { self.items.count }
-    package var isEmpty: Bool { self.items.isEmpty }
+    public var count: Int { self.items.count }
+    public var isEmpty: Bool { self.items.isEmpty }
 
-    package mutating func append(_ message: Raft.Message) {
+    public mutating func append(_ message: Raft.Message) {
         let item = Item(message: message, bytes: Self.size(message), isChunk: Self.isChunk(message))
         while self.items.count >= self.messagesMax || self.bytes + item.bytes > self.bytesMax {
             guard let victim = self.items.firstIndex(where: { !$0.isChunk }) else {
@@ -42,13 +42,13 @@ package struct RaftQueue: Sendable {
         self.bytes += item.bytes
     }
 
-    package mutating func popFirst() -> Raft.Message? {
+    public mutating func popFirst() -> Raft.Message? {
         guard let item = self.items.popFirst() else { return nil }
         self.bytes -= item.bytes
         return item.message
     }
 
-    package mutating func removeAll() {
+    public mutating func removeAll() {
         self.dropped += UInt64(self.items.count)
         self.items.removeAll()
         self.bytes = 0

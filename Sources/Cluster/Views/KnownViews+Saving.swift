@@ -4,7 +4,7 @@ import Registry
 import Units
 
 /// An agent's views at one moment. With them, an agent that starts while no server answers goes on with what it knew.
-package struct SavedViews: Sendable {
+public struct SavedViews: Sendable {
     struct View {
         let topic: ViewTopic
         let rows: PartialRegistry
@@ -34,13 +34,13 @@ package struct SavedViews: Sendable {
     /// The maximum size of all rows. Views that don't fit are left out.
     private static let rowBytesMax: Int = 16 << 20
     /// The rows are in Base64, and each of 4,096 views may have a key of 4 KiB.
-    package static let fileBytesMax: Int = 64 << 20
+    public static let fileBytesMax: Int = 64 << 20
 
-    package let position: HistoryPosition
+    public let position: HistoryPosition
     /// The most important ones first.
     let views: [View]
     /// How many views of the file were left out. A newer version may have written them.
-    package let unreadable: Int
+    public let unreadable: Int
 
     init(position: HistoryPosition, views: [View]) {
         self.position = position
@@ -49,7 +49,7 @@ package struct SavedViews: Sendable {
     }
 
     /// - Parameter wallTime: in nanoseconds since 1970.
-    package init(bytes: [UInt8], at wallTime: UInt64) throws {
+    public init(bytes: [UInt8], at wallTime: UInt64) throws {
         let file: File = try JSONDecoder().decode(File.self, from: Data(bytes))
         // It counts in both directions, so that a clock that was set back does not make the views young.
         let passed: UInt64 = max(wallTime, file.savedAt) - min(wallTime, file.savedAt)
@@ -69,7 +69,7 @@ package struct SavedViews: Sendable {
 
     /// - Parameter wallTime: when this value was made, in nanoseconds since 1970.
     /// - Returns: the bytes, and the topics that did not fit.
-    package func encoded(at wallTime: UInt64) throws -> (bytes: [UInt8], omitted: [ViewTopic]) {
+    public func encoded(at wallTime: UInt64) throws -> (bytes: [UInt8], omitted: [ViewTopic]) {
         var file: File = File(
             history: self.position.history?.rawValue ?? 0, applied: self.position.applied.rawValue, savedAt: wallTime)
         var room: Int = Self.rowBytesMax
@@ -99,7 +99,7 @@ extension KnownViews {
     /// Without changes, the file is written only to keep the ages right.
     private static let quietSaveTime: Nanoseconds = .seconds(300)
 
-    package init(_ settings: ViewSettings, restoring saved: SavedViews, at now: Instant) {
+    public init(_ settings: ViewSettings, restoring saved: SavedViews, at now: Instant) {
         self.init(settings)
         (self.position, self.savedAt) = (saved.position, now)
         for view in saved.views.prefix(settings.viewsMax) {
@@ -112,10 +112,10 @@ extension KnownViews {
     }
 
     /// True if the file lacks something, if only the newest ages.
-    package var hasUnsaved: Bool { self.saveDue != nil || !self.views.isEmpty }
+    public var hasUnsaved: Bool { self.saveDue != nil || !self.views.isEmpty }
 
     /// What must be written now. The values of keys may be secrets, so they never reach the disk.
-    package mutating func save(at now: Instant) -> SavedViews {
+    public mutating func save(at now: Instant) -> SavedViews {
         (self.saveDue, self.savedAt) = (nil, now)
         let ranked: [(view: SavedViews.View, rank: (Int, Nanoseconds, UInt64))] = self.views.compactMap { topic, view in
             guard !topic.isOfKeys, let age = self.age(of: view) else { return nil }
@@ -153,6 +153,6 @@ extension KnownViews {
 }
 
 extension ViewTopic {
-    package var isOfKeys: Bool { if case .keys = self { true } else { false } }
+    public var isOfKeys: Bool { if case .keys = self { true } else { false } }
     fileprivate var isOfDocuments: Bool { if case .documents = self { true } else { false } }
 }

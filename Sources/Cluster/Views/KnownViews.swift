@@ -1,12 +1,13 @@
 import ClusterAPI
+import FoundationEssentials
 import Protocol
 import Registry
 import Units
 
 /// Keeps a client agent's views, one for each requested topic. It decides what a server is asked, how old each view is, and
 /// which ones stay. This value has no clock and no network, so the simulator runs it, too.
-package struct KnownViews: Sendable {
-    package enum Directive: Sendable {
+public struct KnownViews: Sendable {
+    public enum Directive: Sendable {
         /// Send this to the server in use, and call `answered`.
         case ask(ViewQuestion)
         /// The question with this number needs no answer.
@@ -21,7 +22,7 @@ package struct KnownViews: Sendable {
         case save(after: Nanoseconds)
     }
 
-    package enum Finding: Sendable {
+    public enum Finding: Sendable {
         case found(TopicView)
         case failed(ClusterError)
         /// The rows may arrive soon.
@@ -75,18 +76,18 @@ package struct KnownViews: Sendable {
     private var lastNumber: UInt64 = 0
     private var sweptAt: Instant = .start
 
-    package init(_ settings: ViewSettings) { self.settings = settings }
+    public init(_ settings: ViewSettings) { self.settings = settings }
 
     /// The number of views, and the size of their rows in bytes.
-    package var size: (views: Int, bytes: Int) {
+    public var size: (views: Int, bytes: Int) {
         (self.views.count, self.views.values.reduce(0) { $0 + $1.rows.bytes })
     }
 
     /// The index of the newest state that any view has shown in this history.
-    package var shownIndex: LogIndex { self.position.applied }
+    public var shownIndex: LogIndex { self.position.applied }
 
     /// Returns what the shell must do after the calls since the last time.
-    package mutating func takeDirectives() -> [Directive] {
+    public mutating func takeDirectives() -> [Directive] {
         defer { self.directives = [] }
         return self.directives
     }
@@ -95,7 +96,7 @@ package struct KnownViews: Sendable {
 
     /// The topic's newest state. The agent follows the topic from now on.
     /// - Parameter canWait: false if the caller needs an answer now.
-    package mutating func look(at topic: ViewTopic, canWait: Bool, at now: Instant) -> Finding {
+    public mutating func look(at topic: ViewTopic, canWait: Bool, at now: Instant) -> Finding {
         guard let place = self.views.index(forKey: topic) else {
             self.views[topic] = View(number: self.nextNumber(), asked: topic, lastUse: now)
             self.ask(about: topic, at: now)
@@ -120,7 +121,7 @@ package struct KnownViews: Sendable {
     }
 
     /// True if the topic still has the state with this applied index. After a change of the history, the index may be lower.
-    package mutating func isUnchanged(_ topic: ViewTopic, since index: LogIndex, at now: Instant) -> Bool {
+    public mutating func isUnchanged(_ topic: ViewTopic, since index: LogIndex, at now: Instant) -> Bool {
         guard case .found(let found) = self.look(at: topic, canWait: true, at: now) else { return false }
         return found.view.reading { $0.appliedIndex } == index
     }
@@ -137,7 +138,7 @@ package struct KnownViews: Sendable {
 
     // MARK: - Following
 
-    package mutating func take(_ event: LinkEvent, at now: Instant) {
+    public mutating func take(_ event: LinkEvent, at now: Instant) {
         switch event {
         case .renewed(let renewal):
             self.renewal = renewal
@@ -168,7 +169,7 @@ package struct KnownViews: Sendable {
         }
     }
 
-    package mutating func answered(_ question: ViewQuestion, _ reply: ViewQuestion.Reply, at now: Instant) {
+    public mutating func answered(_ question: ViewQuestion, _ reply: ViewQuestion.Reply, at now: Instant) {
         let topic: ViewTopic = question.topic
         guard var view = self.views[topic], let open = view.question, open.number == question.number else { return }
         // A renewal may have overtaken the answer. An older server does not say when it has answered.

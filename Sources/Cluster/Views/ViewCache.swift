@@ -4,23 +4,23 @@ import Units
 
 /// What a server keeps for the views of its agents: the newest rows of each topic, and the differences from earlier
 /// versions. Many agents follow the same topics, so the server reads each topic and computes each difference only once.
-package actor ViewCache {
-    package struct Settings: Sendable {
+public actor ViewCache {
+    public struct Settings: Sendable {
         /// The maximum numbers of topics, and of rows in all versions.
-        package var topicsMax = 65_536
-        package var rowsMax = 4_000_000
+        public var topicsMax = 65_536
+        public var rowsMax = 4_000_000
         /// The number of earlier versions that a difference can start from. An agent with an even older version gets all rows.
-        package var versionsMax = 4
+        public var versionsMax = 4
         /// The same for a busy topic.
-        package var busyVersionsMax: Int = 64
+        public var busyVersionsMax: Int = 64
         /// The maximum size of an encoded difference. It must fit into one frame.
-        package var differenceBytesMax = 12 << 20
-        package init() {}
+        public var differenceBytesMax = 12 << 20
+        public init() {}
     }
 
-    package struct Version: Sendable {
-        package var part: RegistryPart
-        package var digest: [UInt8]
+    public struct Version: Sendable {
+        public var part: RegistryPart
+        public var digest: [UInt8]
     }
 
     private struct Entry {
@@ -42,7 +42,7 @@ package actor ViewCache {
 
     private let settings: Settings
     private var entries: [ViewTopic: Entry] = [:]
-    package private(set) var rows = 0
+    public private(set) var rows = 0
     private var uses: UInt64 = 0
     private var presentRound: UInt64 = 0
     /// The state from which busy topics are answered in this round.
@@ -51,11 +51,11 @@ package actor ViewCache {
     /// In nanoseconds.
     private static let round: UInt64 = 250_000_000
 
-    package init(settings: Settings = Settings()) { self.settings = settings }
+    public init(settings: Settings = Settings()) { self.settings = settings }
 
     /// The followers of a busy topic get its changes in rounds. One difference then serves them all, and has many changes.
     /// - Returns: the time until the next round. Nil if the topic is not busy.
-    package func pause(of topic: ViewTopic, at now: Instant) -> Nanoseconds? {
+    public func pause(of topic: ViewTopic, at now: Instant) -> Nanoseconds? {
         self.advance(to: now)
         guard self.presentRound < self.entries[topic]?.quietRound ?? 0 else { return nil }
         return Nanoseconds(Self.round - now.rawValue % Self.round)
@@ -63,7 +63,7 @@ package actor ViewCache {
 
     /// The first state that was offered in this round. With the newest one, each change would make a version, and slow
     /// followers would soon need all rows.
-    package func stateOfRound(offering view: ReadView, at now: Instant) -> ReadView {
+    public func stateOfRound(offering view: ReadView, at now: Instant) -> ReadView {
         self.advance(to: now)
         var (first, taken): (ReadView, Instant) = self.shared ?? (view, now)
         self.shared = (first, taken)
@@ -77,7 +77,7 @@ package actor ViewCache {
     }
 
     /// The topic's version in this state or in a later one.
-    package func version(of topic: ViewTopic, in registry: Registry) -> Version {
+    public func version(of topic: ViewTopic, in registry: Registry) -> Version {
         self.uses += 1
         let mark = registry.mark(of: topic)
         if var entry = self.entries[topic] {
@@ -114,7 +114,7 @@ package actor ViewCache {
 
     /// The difference from the rows with this digest to `version`. It contains all rows if the digest is no longer
     /// known. Nil if it is too large for an agent.
-    package func difference(to version: Version, of topic: ViewTopic, from digest: [UInt8], at now: Instant = .start)
+    public func difference(to version: Version, of topic: ViewTopic, from digest: [UInt8], at now: Instant = .start)
         -> [UInt8]?
     {
         // A new index alone does not count. In the pause there would be another one, and the topic would stay busy.

@@ -4,19 +4,19 @@ import Registry
 import Units
 
 /// A request for the changes of one view.
-package struct ViewQuestion: Sendable {
-    package let number: UInt64
-    package let topic: ViewTopic
-    package let request: PeerRequest
+public struct ViewQuestion: Sendable {
+    public let number: UInt64
+    public let topic: ViewTopic
+    public let request: PeerRequest
     /// How long to wait before it is sent.
-    package let pause: Nanoseconds
-    package let timeout: Nanoseconds
+    public let pause: Nanoseconds
+    public let timeout: Nanoseconds
     /// What the agent has.
-    package let rows: PartialRegistry
+    public let rows: PartialRegistry
 
     /// What a server has said.
-    package struct Reply: Sendable {
-        package enum Content {
+    public struct Reply: Sendable {
+        public enum Content: Sendable {
             /// With the new rows, or with nil if nothing has changed.
             case state(PeerViewAnswer, PartialRegistry?)
             /// The difference does not lead to the server's state.
@@ -28,8 +28,8 @@ package struct ViewQuestion: Sendable {
             case failed(ClusterError)
         }
 
-        package let content: Content
+        public let content: Content
 
-        package init(content: Content) { self.content = content }
+        public init(content: Content) { self.content = content }
     }
 }

@@ -5,19 +5,19 @@ import Registry
 import Units
 
 /// Keeps `SavedViews` in the data directory of a client agent, encrypted with the node's key. All calls block.
-package struct ViewsFile: Sendable {
-    package let path: String
+public struct ViewsFile: Sendable {
+    public let path: String
     private let sealer: Sealer
 
     private static let context: String = "views/1"
 
-    package init(in directory: String, key: NodeKey) {
+    public init(in directory: String, key: NodeKey) {
         self.path = "\(directory)/views"
         self.sealer = Sealer(key)
     }
 
     /// Nil if there is no file, or none that can be used.
-    package func read(_ logger: Logger) -> SavedViews? {
+    public func read(_ logger: Logger) -> SavedViews? {
         do {
             let sealed: [UInt8] = try SecretFile.read(self.path, secret: true, bytesMax: SavedViews.fileBytesMax)
             let saved: SavedViews = try SavedViews(
@@ -39,7 +39,7 @@ package struct ViewsFile: Sendable {
     }
 
     /// - Returns: what has gone wrong.
-    package func write(_ bytes: [UInt8]) -> String? {
+    public func write(_ bytes: [UInt8]) -> String? {
         do throws(CertificatesError) {
             return SecretFile.replaceOrRemove(self.path, by: try self.sealer.seal(bytes, context: Self.context))
         } catch {

@@ -3,17 +3,17 @@ import ClusterAPI
 import HTTPAPI
 
 /// The routes of access control (see Consul's API documentation, "ACL").
-package struct ACLRoutes {
+public struct ACLRoutes {
     private let login: LoginHandlers
     private let authMethods: AuthMethodHandlers
 
-    package init(identities: any IdentityProviders) {
+    public init(identities: any IdentityProviders) {
         let logins = Logins(identities)
         self.login = LoginHandlers(logins: logins)
         self.authMethods = AuthMethodHandlers(logins: logins)
     }
 
-    package var all: [Route] {
+    public var all: [Route] {
         [self.tokenRoutes, self.policyRoutes, self.loginRoutes, self.callerRoutes, Self.removed].flatMap { $0 }
     }
 
@@ -127,7 +127,7 @@ package struct ACLRoutes {
     }
 
     /// Consul has removed these, but older clients still use them.
-    package static let removed: [Route] = [
+    public static let removed: [Route] = [
         Route(.get, "/v1/acl/list", AccessHandlers.removed, of: .acl, needs: .free),
         Route(.get, "/v1/acl/info/*", AccessHandlers.removed, of: .acl, needs: .free, traits: .secretInPath),
         Route(.get, "/v1/acl/rules/translate/*", AccessHandlers.removed, of: .acl, needs: .free, traits: .secretInPath),

@@ -105,7 +105,7 @@ struct AccessRoleDraft {
 
 extension AccessGrants {
     /// The identities and templates of a token or role.
-    package init(_ fields: JSONFields) throws(JSONError) {
+    public init(_ fields: JSONFields) throws(JSONError) {
         self.init()
         for service in try fields.objects("ServiceIdentities", type: "structs.ACLServiceIdentity") ?? [] {
             try service.refuseOthers(than: ["ServiceName", "Datacenters"])

@@ -4,6 +4,8 @@ import ClusterAPI
 import HTTPAPI
 import JSON
 import LocalAgent
+import NIOCore
+import Registry
 import Units
 
 /// The routes for access control as a whole: its beginning, its replication, and questions about rights.

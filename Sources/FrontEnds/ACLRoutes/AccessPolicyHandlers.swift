@@ -1,6 +1,8 @@
 import AccessPolicy
 import Authentication
+import ClusterAPI
 import HTTPAPI
+import Logging
 import Registry
 import Units
 

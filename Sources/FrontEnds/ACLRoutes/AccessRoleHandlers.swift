@@ -1,5 +1,6 @@
 import AccessPolicy
 import Authentication
+import ClusterAPI
 import HTTPAPI
 import Registry
 import Units

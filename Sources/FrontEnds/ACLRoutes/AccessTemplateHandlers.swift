@@ -1,6 +1,7 @@
 import AccessPolicy
 import HTTPAPI
 import JSON
+import NIOCore
 import Units
 
 /// `/v1/acl/templated-polic…` (see Consul's API documentation, "Templated Policies"). The templates are part of the program.

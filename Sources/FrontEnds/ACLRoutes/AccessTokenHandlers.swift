@@ -2,6 +2,7 @@ import AccessPolicy
 import Authentication
 import ClusterAPI
 import HTTPAPI
+import NIOCore
 import Registry
 import Units
 

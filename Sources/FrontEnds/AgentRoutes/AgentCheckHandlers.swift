@@ -1,5 +1,7 @@
 import APIModel
 import AccessPolicy
+import CatalogFilters
+import ClusterAPI
 import Filter
 import HTTPAPI
 import JSON

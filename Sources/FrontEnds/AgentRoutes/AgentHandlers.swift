@@ -1,8 +1,10 @@
 import AccessPolicy
+import Certificates
 import ClusterAPI
 import HTTPAPI
 import JSON
 import LocalAgent
+import Protocol
 import Registry
 import Units
 

@@ -1,5 +1,6 @@
 import APIModel
 import Filter
+import HTTPAPI
 import JSON
 import LocalAgent
 import Protocol

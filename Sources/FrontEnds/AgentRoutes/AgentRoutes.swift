@@ -4,7 +4,7 @@ import HTTPAPI
 import LocalAgent
 
 /// The routes of a node for itself, its services and its checks, and the events that reach it.
-package struct AgentRoutes {
+public struct AgentRoutes {
     private let node: AgentHandlers
     private let accessStatus: AccessStatusHandlers
     private let metrics: MetricsHandlers
@@ -13,7 +13,7 @@ package struct AgentRoutes {
     private let checks: AgentCheckHandlers
     private let events: EventHandlers
 
-    package init(agent: any LocalAgentAccess, process: any ProcessAccess) {
+    public init(agent: any LocalAgentAccess, process: any ProcessAccess) {
         self.node = AgentHandlers(agent: agent)
         self.accessStatus = AccessStatusHandlers(agent: agent)
         self.metrics = MetricsHandlers(agent: agent)
@@ -23,7 +23,7 @@ package struct AgentRoutes {
         self.events = EventHandlers(agent: agent)
     }
 
-    package var all: [Route] {
+    public var all: [Route] {
         [self.nodeRoutes, self.serviceRoutes, self.checkRoutes, self.eventRoutes].flatMap { $0 }
     }
 

@@ -1,5 +1,6 @@
 import APIModel
 import AccessPolicy
+import CatalogFilters
 import ClusterAPI
 import HTTPAPI
 import JSON

@@ -12,7 +12,7 @@ import UIRoutes
 
 extension RouteTable {
     /// All routes of a node. Each module gets only the parts that its handlers use.
-    package static func complete(
+    public static func complete(
         agent: any LocalAgentAccess, snapshot: any SnapshotAccess, debug: any DebugAccess = NoDebugAccess(),
         process: any ProcessAccess = NoProcessAccess(), identities: any IdentityProviders = NoIdentityProviders(),
         mesh: MeshParts = MeshParts(), doctor: any DoctorAccess = NoDoctor(), migration: ServerMigration? = nil

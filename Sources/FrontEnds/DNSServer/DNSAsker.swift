@@ -1,7 +1,7 @@
 import AccessPolicy
+import CNIOLinux  // The compiler finds the socket addresses of C there first.
 import ClusterAPI
 import DNSCodec
-import Glibc
 import NIOCore
 import Units
 

@@ -1,6 +1,7 @@
 import AccessPolicy
 import ClusterAPI
 import DNSCodec
+import Logging
 import Registry
 import Units
 

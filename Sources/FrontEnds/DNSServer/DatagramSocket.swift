@@ -1,15 +1,16 @@
+import CNIOLinux  // The compiler finds the socket addresses of C there first.
 import Glibc
 import NIOCore
 import NIOPosix
 
 /// A bound UDP socket. SwiftNIO reads from it, but can't choose the source address of an answer. The system would choose the
 /// address that is closest to the client. But clients drop answers that don't come from the address that they asked.
-package struct DatagramSocket: Sendable {
+public struct DatagramSocket: Sendable {
     let descriptor: CInt
     /// True if the socket is bound to all addresses. Incoming packets then say which address they were sent to.
     let isForAllAddresses: Bool
 
-    package init(boundTo address: SocketAddress) throws {
+    public init(boundTo address: SocketAddress) throws {
         let descriptor = socket(address.protocol.rawValue, CInt(SOCK_DGRAM.rawValue | SOCK_CLOEXEC.rawValue), 0)
         if descriptor < 0 { throw IOError(errnoCode: errno, reason: "socket") }
         let bound = address.withSockAddr { bind(descriptor, $0, socklen_t($1)) }
@@ -24,7 +25,7 @@ package struct DatagramSocket: Sendable {
 
     /// Creates a channel that reads from this socket. The socket is closed together with the channel, or if this throws.
     /// - Parameter prepare: sets the options and handlers of the channel, on its event loop.
-    package func channel(
+    public func channel(
         on group: any EventLoopGroup, prepare: @escaping @Sendable (any Channel) throws -> Void
     ) async throws -> any Channel {
         try await DatagramBootstrap(group: group)

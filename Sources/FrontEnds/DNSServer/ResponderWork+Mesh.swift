@@ -1,3 +1,4 @@
+import DNSCodec
 import MeshPolicy
 import Registry
 import Units

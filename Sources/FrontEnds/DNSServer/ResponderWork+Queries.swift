@@ -1,5 +1,7 @@
 import AccessPolicy
 import Authentication
+import ClusterAPI
+import DNSCodec
 import PreparedQueries
 import Registry
 import Units

@@ -1,3 +1,4 @@
+import APIModel
 import DNSCodec
 import Registry
 import Units

@@ -1,4 +1,6 @@
 import AccessPolicy
+import ClusterAPI
+import MeshPolicy
 import PreparedQueries
 import Registry
 import Units

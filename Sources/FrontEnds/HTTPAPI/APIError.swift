@@ -2,15 +2,16 @@ import ClusterAPI
 import LocalAgent
 import Protocol
 import Registry
+import Units
 
 /// A refused request, with the status and the text that Consul's clients expect.
-package struct APIError: Error, Sendable, Equatable {
-    package var status: Int
-    package var text: String
+public struct APIError: Error, Sendable, Equatable {
+    public var status: Int
+    public var text: String
     /// The value of `Retry-After` in seconds.
     var retryAfter: Int?
     /// True to send `Connection: close`, because the request's body was not read.
-    package var closes = false
+    public var closes = false
     /// True when no command of this request was added to the log.
     var isNotPlaced = false
     /// False when the request was refused before its route was determined.
@@ -18,14 +19,14 @@ package struct APIError: Error, Sendable, Equatable {
     /// True to add the headers of a read without a leader. Consul does that for refused reads of the catalog and of sessions.
     var isMarked = false
 
-    package init(_ status: Int, _ text: String, retryAfter: Int? = nil) {
+    public init(_ status: Int, _ text: String, retryAfter: Int? = nil) {
         self.status = status
         self.text = text
         self.retryAfter = retryAfter
     }
 
     /// The same error with the headers that Consul sends even with refused reads.
-    package var marked: APIError {
+    public var marked: APIError {
         var error = self
         error.isMarked = true
         return error
@@ -45,7 +46,7 @@ package struct APIError: Error, Sendable, Equatable {
 // Converts the errors of the modules below to statuses and texts. This is the only place for that. The texts are those
 // of Consul's HTTP API.
 extension APIError {
-    package init(_ error: ClusterError) {
+    public init(_ error: ClusterError) {
         let (status, text) = error.httpAnswer
         switch error {
         case .overloaded, .shuttingDown: self.init(status, text, retryAfter: 1)
@@ -58,7 +59,7 @@ extension APIError {
         }
     }
 
-    package init(_ failure: LogFailure) {
+    public init(_ failure: LogFailure) {
         switch failure.kind {
         // The leader gives this status when it refuses the same write before the log.
         case .failureInvalid where failure.text == CheckCopies.refusal: self.init(400, failure.text)
@@ -69,7 +70,7 @@ extension APIError {
         }
     }
 
-    package init(_ error: LocalAgentError) {
+    public init(_ error: LocalAgentError) {
         switch error {
         case .invalid(let text): self.init(400, text)
         case .denied(let text): self.init(403, text)
@@ -91,5 +92,5 @@ extension APIError {
         error.isRouted = false
         return error
     }()
-    package static let clientGone = APIError(499, "client closed the connection")
+    public static let clientGone = APIError(499, "client closed the connection")
 }

@@ -24,7 +24,7 @@ public enum APIMethod: Sendable, Equatable {
     /// True for GET and HEAD.
     var isRead: Bool { self == .get || self == .head }
 
-    package var name: String {
+    public var name: String {
         switch self {
         case .get: "GET"
         case .put: "PUT"
@@ -44,34 +44,34 @@ public struct BodyStream: Sendable {
 }
 
 /// A request as the routes get it. It came over a socket or was forwarded by a client agent.
-package struct APIRequest: Sendable {
+public struct APIRequest: Sendable {
     private(set) var received: ReceivedRequest
-    package var body: ByteBuffer
+    public var body: ByteBuffer
     /// Used instead of `body` on routes that accept a stream.
-    package var stream: BodyStream?
+    public var stream: BodyStream?
     /// Reports when the client disconnects. Nil for forwarded requests, because their tasks are cancelled instead.
-    package let connection: ConnectionSignal?
+    public let connection: ConnectionSignal?
     /// The sender of the request, with its rights. It has none until `authorize` has identified it.
-    package var caller = Caller.nobody
+    public var caller = Caller.nobody
     /// The record of used rights; nil if nothing is recorded. Not counted, because requests are copied often: the API
     /// that handles the request owns it.
     var uses: Unmanaged<AccessUses>?
     /// The caller that a server has just named. `authorize` uses it once, even if access rights change again meanwhile.
     var identified: Caller?
     /// True when the connection itself can store the request while it waits for a change, so that no task is needed.
-    package var mayPark = false
+    public var mayPark = false
     /// True when the request is processed on its connection's event loop. It can only be parked there or remain undecided.
-    package var onlyParks = false
+    public var onlyParks = false
     /// Not nil after the request has waited. Then something has changed or the time is over.
-    package var pause: BlockingWait?
+    public var pause: BlockingWait?
     /// A state that satisfies the request's options, if the fast path has got one before it left the answer to the handler.
     var foundView: ReadView?
     /// The number that the client, or the agent that forwarded this write, has given it.
-    package var number: RequestNumber?
+    public var number: RequestNumber?
     /// Collects what the audit file says about this request. Nil if it says nothing.
-    package var auditNote: AuditNote?
+    public var auditNote: AuditNote?
     /// On a client agent: the view from which this request is answered.
-    package var topic: ViewTopic?
+    public var topic: ViewTopic?
     /// True when that view existed before this request.
     var topicWasThere = true
     /// True when the relay has left the request to its handler.
@@ -88,7 +88,7 @@ package struct APIRequest: Sendable {
 
     /// The same caller's request for another target. Its answer is used here and never compressed.
     /// - Parameter asAgent: true to treat it like the request of a client agent.
-    package func asking(for target: String, method: APIMethod = .get, asAgent: Bool = false) throws(APIError)
+    public func asking(for target: String, method: APIMethod = .get, asAgent: Bool = false) throws(APIError)
         -> APIRequest
     {
         guard let parts = try? RequestTarget(target) else { throw APIError(400, "400 Bad Request") }
@@ -104,37 +104,37 @@ package struct APIRequest: Sendable {
     }
 
     /// The public name of the caller's token, for the log.
-    package var identity: String { self.caller.accessor }
+    public var identity: String { self.caller.accessor }
 
     /// The bytes of the path after the route's pattern.
-    package var rest: ArraySlice<UInt8> { self.path[self.received.match.length...] }
+    public var rest: ArraySlice<UInt8> { self.path[self.received.match.length...] }
 
     /// The path after the route's pattern as text: a name or an id.
-    package var restText: String { String(decoding: self.rest, as: UTF8.self) }
+    public var restText: String { String(decoding: self.rest, as: UTF8.self) }
 
     /// The client's address as text. It is the address that a proxy or agent reports in `X-Forwarded-For`, or else the
     /// address of the connection. Empty when unknown.
-    package var clientAddress: String {
+    public var clientAddress: String {
         let said = self.forwardedFor.prefix { $0 != "," }.filter { $0 != " " }
         return IPAddress(said) == nil ? self.client.address : said
     }
 
     /// The client that has sent the token.
-    package var tokenSender: TokenSender {
+    public var tokenSender: TokenSender {
         TokenSender(address: self.client.address, agent: self.isFromAgent ? self.origin ?? "" : "")
     }
 
     /// True for a read that may wait for a change. An index has no effect on a write.
-    package var isBlocking: Bool {
+    public var isBlocking: Bool {
         !self.query.isEmpty && self.query.has("index") && (self.method.isRead || self.has(.blocksWithBody))
     }
 
-    package var acceptsText: Bool { self.accept.hasPrefix("text/plain") }
+    public var acceptsText: Bool { self.accept.hasPrefix("text/plain") }
 
     var isPretty: Bool { self.received.isAlwaysPretty || (!self.query.isEmpty && self.query.has("pretty")) }
 
     /// Parses the body as JSON. An error's text begins with `what`.
-    package func json(_ what: String = "Request decode failed: ") throws(APIError) -> JSONValue {
+    public func json(_ what: String = "Request decode failed: ") throws(APIError) -> JSONValue {
         let json: JSONValue
         do throws(JSONError) {
             json = try JSONValue.parse(Array(self.body.readableBytesView))
@@ -149,7 +149,7 @@ package struct APIRequest: Sendable {
     }
 
     /// Decodes the JSON body with `read`. Errors have status 400.
-    package func decode<Value>(
+    public func decode<Value>(
         _ what: String = "Request decode failed: ", _ read: (JSONValue) throws(JSONError) -> Value
     ) throws(APIError) -> Value {
         let json = try self.json(what)
@@ -161,7 +161,7 @@ package struct APIRequest: Sendable {
     }
 
     /// A boolean parameter without a value, or with a value that Go accepts. Nil when the parameter is missing.
-    package func flag(_ name: String) throws(APIError) -> Bool? {
+    public func flag(_ name: String) throws(APIError) -> Bool? {
         guard let value = self.query.first(name) else { return nil }
         if value.isEmpty { return true }
         guard let flag = goBool(value) else { throw APIError(400, "Invalid value for ?\(name)") }
@@ -170,7 +170,7 @@ package struct APIRequest: Sendable {
 }
 
 /// Like Go's `strconv.ParseBool`.
-package func goBool(_ text: String) -> Bool? {
+public func goBool(_ text: String) -> Bool? {
     switch text {
     case "1", "t", "T", "true", "TRUE", "True": true
     case "0", "f", "F", "false", "FALSE", "False": false
@@ -179,7 +179,7 @@ package func goBool(_ text: String) -> Bool? {
 }
 
 /// Like Go's `strconv.ParseUint` in base 10, with the same error text.
-package func goUInt(_ text: String) throws(APIError) -> UInt64 {
+public func goUInt(_ text: String) throws(APIError) -> UInt64 {
     let isDigits = !text.isEmpty && text.utf8.allSatisfy { $0 >= UInt8(ascii: "0") && $0 <= UInt8(ascii: "9") }
     guard isDigits else { throw APIError(500, "strconv.ParseUint: parsing \"\(text)\": invalid syntax") }
     guard let value = UInt64(text) else {

@@ -4,69 +4,69 @@ import Protocol
 import Units
 
 /// The headers of a read that describe the state from which it was answered.
-package struct ReadHeaders: Sendable, Equatable {
+public struct ReadHeaders: Sendable, Equatable {
     /// `X-Consul-Index`. Nil for reads that don't support blocking queries.
-    package var index: UInt64?
-    package var knownLeader: Bool
-    package var lastContact: Nanoseconds
+    public var index: UInt64?
+    public var knownLeader: Bool
+    public var lastContact: Nanoseconds
     /// `X-Consul-Effective-Consistency`. Only reads of the catalog and of health have it.
-    package var consistency: StaticString?
+    public var consistency: StaticString?
     /// True if the caller may not see everything.
-    package var isFiltered = false
+    public var isFiltered = false
     /// The cache result of a read with `?cached`. Nil for other reads.
-    package var cache: Cache?
+    public var cache: Cache?
 
-    package struct Cache: Sendable, Equatable {
+    public struct Cache: Sendable, Equatable {
         var isHit: Bool
         var age: Nanoseconds
 
-        package init(isHit: Bool, age: Nanoseconds) {
+        public init(isHit: Bool, age: Nanoseconds) {
             self.isHit = isHit
             self.age = age
         }
     }
 
-    package init(index: UInt64?, knownLeader: Bool, lastContact: Nanoseconds) {
+    public init(index: UInt64?, knownLeader: Bool, lastContact: Nanoseconds) {
         self.index = index
         self.knownLeader = knownLeader
         self.lastContact = lastContact
     }
 
-    package static func == (left: ReadHeaders, right: ReadHeaders) -> Bool {
+    public static func == (left: ReadHeaders, right: ReadHeaders) -> Bool {
         left.index == right.index && left.knownLeader == right.knownLeader && left.lastContact == right.lastContact
             && left.consistency?.description == right.consistency?.description
     }
 }
 
 extension ReadHeaders {
-    package init(_ view: ReadView, index: UInt64) {
+    public init(_ view: ReadView, index: UInt64) {
         self.init(index: index, knownLeader: view.knownLeader, lastContact: view.lastContact)
     }
 }
 
-package struct APIResponse: Sendable {
-    package enum Content: Sendable, Equatable {
+public struct APIResponse: Sendable {
+    public enum Content: Sendable, Equatable {
         case none, json, text, plain, prometheus, gzip
         /// The type that a client agent's server has given its answer.
         case forwarded(String)
     }
 
-    package var status: Int
-    package var content: Content
-    package var body: ByteBuffer
+    public var status: Int
+    public var content: Content
+    public var body: ByteBuffer
     /// The same body, if it is cached for further answers.
-    package var cached: CachedBody?
+    public var cached: CachedBody?
     /// Used instead of `body` when the body is too large for memory. It is sent in chunks.
-    package var stream: BodyStream?
+    public var stream: BodyStream?
     /// Not nil when there is no answer yet. The connection stores this until there is one.
     var parked: ParkedRead?
     /// True when this call could not produce an answer, see `APIRequest.onlyParks`.
     var isUndecided = false
-    package var mark: ReadHeaders?
+    public var mark: ReadHeaders?
     /// Further headers, with their names exactly as they are sent.
-    package var headers: [(name: String, value: String)] = []
+    public var headers: [(name: String, value: String)] = []
     /// True when the connection must be closed, because the request's body was not read completely.
-    package var closes = false
+    public var closes = false
     /// True when no command of this request was added to the log. A client agent is told that.
     var isNotPlaced = false
     /// For the audit file of the agent that forwarded the request.
@@ -74,7 +74,7 @@ package struct APIResponse: Sendable {
     /// True for answers of a route. They may be compressed, so they have the header `Vary`. Other answers are never compressed.
     var isRouted = true
 
-    package init(status: Int = 200, content: Content = .none, body: ByteBuffer = ByteBuffer(), mark: ReadHeaders? = nil)
+    public init(status: Int = 200, content: Content = .none, body: ByteBuffer = ByteBuffer(), mark: ReadHeaders? = nil)
     {
         self.status = status
         self.content = content
@@ -92,16 +92,16 @@ package struct APIResponse: Sendable {
         self.parked = parked
     }
 
-    package static var undecided: APIResponse {
+    public static var undecided: APIResponse {
         var response = APIResponse()
         response.isUndecided = true
         return response
     }
 
     /// Status 200 without a body.
-    package static var empty: APIResponse { APIResponse() }
+    public static var empty: APIResponse { APIResponse() }
 
-    package static func json(
+    public static func json(
         _ request: APIRequest, status: Int = 200, mark: ReadHeaders? = nil, capacity: Int = 256,
         _ write: (inout JSONWriter) -> Void
     ) -> APIResponse {
@@ -114,15 +114,15 @@ package struct APIResponse: Sendable {
     }
 
     /// The body `true` or `false`.
-    package static func bool(_ request: APIRequest, _ value: Bool) -> APIResponse {
+    public static func bool(_ request: APIRequest, _ value: Bool) -> APIResponse {
         self.json(request, capacity: 8) { $0.bool(value) }
     }
 
-    package static func text(_ status: Int, _ text: String) -> APIResponse {
+    public static func text(_ status: Int, _ text: String) -> APIResponse {
         APIResponse(status: status, content: text.isEmpty ? .none : .text, body: ByteBuffer(string: text))
     }
 
-    package func with(_ name: String, _ value: String) -> APIResponse {
+    public func with(_ name: String, _ value: String) -> APIResponse {
         var response = self
         response.headers.append((name, value))
         return response

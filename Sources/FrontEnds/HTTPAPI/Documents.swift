@@ -8,7 +8,7 @@ extension HTTPAPI {
     ///   - needs: the right that the documents' kind demands. Nil if the route has checked it.
     ///   - write: one write. It gets the request's number.
     /// - Returns: false if the document has changed since it was read.
-    package func write(
+    public func write(
         _ request: APIRequest, needs: AccessQuestion?,
         _ write: (DocumentStore) async throws(ClusterError) -> DocumentStore.Outcome
     ) async throws(APIError) -> Bool {
@@ -29,7 +29,7 @@ extension HTTPAPI {
 
     /// Returns once every server of the cluster supports documents. Other log entries that came with the same version
     /// need this, too.
-    package func prepareServers(_ request: APIRequest, for level: UInt32 = Registry.documentsLevel)
+    public func prepareServers(_ request: APIRequest, for level: UInt32 = Registry.documentsLevel)
         async throws(APIError)
     {
         let documents = try self.documents(for: request)
@@ -40,7 +40,7 @@ extension HTTPAPI {
         }
     }
 
-    package func documents(for request: APIRequest) throws(APIError) -> DocumentStore {
+    public func documents(for request: APIRequest) throws(APIError) -> DocumentStore {
         var documents = DocumentStore(
             try self.server, by: request.identity, number: request.number, readTimeout: self.settings.readTimeout,
             writeTimeout: self.settings.writeTimeout, now: self.surroundings.now)

@@ -10,31 +10,32 @@ import NIOPosix
 import Protocol
 import Sockets
 import Synchronization
+import Threads
 import Units
 
 /// Serves a table of routes. Each request is parsed, answered by one handler, and forgotten. This class has only what all
 /// routes share. The state of a feature belongs to that feature's handlers.
 public final class HTTPAPI: Sendable {
-    package let cluster: any ClusterAccess
+    public let cluster: any ClusterAccess
     /// Answers the routes of the cluster.
     let answerer: ClusterAnswerer
     /// The newest outputs of checks. They replace the outputs in the rows that are shown. Nil if this process keeps none.
     let outputs: OutputStore?
     public let settings: HTTPAPISettings
-    package let callers: any CallerDirectory
+    public let callers: any CallerDirectory
     /// The tokens of the requests that wait or stream.
     let watches: CallerWatches
     /// Nil without an audit file.
     let audit: AuditTrail?
     let relay: (any Relay)?
     /// The record of the rights that are used here, which belongs to `callers`.
-    package let uses: AccessUses?
-    package let logger: Logger
-    package let surroundings: ClusterSurroundings
-    package let startedAt: Instant
+    public let uses: AccessUses?
+    public let logger: Logger
+    public let surroundings: ClusterSurroundings
+    public let startedAt: Instant
     let routes: RouteTable
     public let counters = RequestCounters()
-    package let requestTimes: RequestTimes
+    public let requestTimes: RequestTimes
     let answerCache: AnswerCache
     let receivedBodies: ReceivedBodies
     let heldAnswers: HeldAnswers = HeldAnswers()
@@ -44,7 +45,7 @@ public final class HTTPAPI: Sendable {
     private let waiting = Atomic<Int>(0)
 
     /// `settings` must be valid.
-    package init(
+    public init(
         cluster: any ClusterAccess, routes: RouteTable, settings: HTTPAPISettings = HTTPAPISettings(),
         callers: any CallerDirectory = NoAccessControl(), audit: AuditTrail? = nil, relay: (any Relay)? = nil,
         logger: Logger, surroundings: ClusterSurroundings = .process
@@ -105,7 +106,7 @@ public final class HTTPAPI: Sendable {
     }
 
     /// The server in this process, for handlers of the cluster's routes. Without one, they are never called.
-    package var server: any ServerAccess {
+    public var server: any ServerAccess {
         get throws(APIError) {
             guard case .here(let server) = self.answerer else { throw APIError(ClusterError.notAServer) }
             return server
@@ -113,7 +114,7 @@ public final class HTTPAPI: Sendable {
     }
 
     /// The metrics of the API itself.
-    package var metrics: [Metric] {
+    public var metrics: [Metric] {
         let counts: [Metric] = self.counters.snapshot().flatMap { part, count in
             [("reads", count.reads), ("writes", count.writes), ("refused", count.refused)].map {
                 Metric(kind: .counter, name: "serai.http.\(part.name).\($0)", value: Double($1))
@@ -127,7 +128,7 @@ public final class HTTPAPI: Sendable {
     public var waitingCount: Int { self.waiting.load(ordering: .relaxed) }
 
     /// - Parameter wasAdmitted: true when the request was already waiting and only checked whether the change concerns it.
-    package func startWaiting(wasAdmitted: Bool = false) throws(APIError) {
+    public func startWaiting(wasAdmitted: Bool = false) throws(APIError) {
         let others = self.waiting.wrappingAdd(1, ordering: .relaxed).oldValue
         if others >= self.settings.maximumWaiting, !wasAdmitted {
             self.waiting.wrappingSubtract(1, ordering: .relaxed)
@@ -135,7 +136,7 @@ public final class HTTPAPI: Sendable {
         }
     }
 
-    package func endWaiting() { self.waiting.wrappingSubtract(1, ordering: .relaxed) }
+    public func endWaiting() { self.waiting.wrappingSubtract(1, ordering: .relaxed) }
 
     /// Nil if this process answers the route itself.
     func forwarder(for route: Route) -> (any RequestForwarder)? {
@@ -151,7 +152,7 @@ public final class HTTPAPI: Sendable {
 
     /// Replicates a command, at most once for each request. If the state machine refuses it, this throws the error that
     /// clients expect.
-    package func propose(_ command: LogCommand, _ request: APIRequest) async throws(APIError) -> LogResult {
+    public func propose(_ command: LogCommand, _ request: APIRequest) async throws(APIError) -> LogResult {
         try await self.checkWhenReady(command, request)
         let command = request.caller.confined(command)
         let author = request.caller.needsNewestState(for: command) ? self.author(of: request) : nil

@@ -71,12 +71,12 @@ public struct HTTPAPISettings: Sendable {
     public var bootstrapReset: BootstrapReset?
 
     /// The maximum number of rows in one stream. For more, clients must follow a part of the list.
-    package var maximumStreamRows = 200_000
-    package var connectionLimits = ConnectionLimits()
+    public var maximumStreamRows = 200_000
+    public var connectionLimits = ConnectionLimits()
     /// False to answer every request on the general path. Tests compare the answers of both paths.
-    package var takesFastPaths = true
+    public var takesFastPaths = true
     /// Nil except in tests.
-    package var fastPathCounts: FastPathCounts?
+    public var fastPathCounts: FastPathCounts?
 
     public init() {}
 

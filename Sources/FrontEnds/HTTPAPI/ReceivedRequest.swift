@@ -115,16 +115,16 @@ struct RequestHeaders: Sendable {
 }
 
 extension APIRequest {
-    package var method: APIMethod { self.received.method }
-    package var target: String { self.received.target }
-    package var path: [UInt8] { self.received.path }
-    package var query: Query { self.received.query }
-    package var token: String { self.received.token }
-    package var client: ClientInfo { self.received.client }
+    public var method: APIMethod { self.received.method }
+    public var target: String { self.received.target }
+    public var path: [UInt8] { self.received.path }
+    public var query: Query { self.received.query }
+    public var token: String { self.received.token }
+    public var client: ClientInfo { self.received.client }
     var began: Instant { self.received.began }
-    package var host: String { self.received.headers.host }
+    public var host: String { self.received.headers.host }
     var pageOrigin: String { self.received.headers.pageOrigin }
-    package var accept: String { self.received.headers.accept }
+    public var accept: String { self.received.headers.accept }
     var acceptsGzip: Bool { self.received.headers.acceptsGzip }
     var cacheControl: String { self.received.headers.cacheControl }
     var forwardedFor: String { self.received.headers.forwardedFor }
@@ -133,10 +133,10 @@ extension APIRequest {
     var lastEventID: String { self.received.headers.lastEventID }
     var idempotencyKey: String { self.received.headers.idempotencyKey }
     /// The node name of the agent that forwarded this request. Nil when the client sent it directly.
-    package var origin: String? { self.received.agent.node }
-    package var originID: String { self.received.agent.id }
-    package var patience: Nanoseconds? { self.received.agent.patience }
-    package var isFromAgent: Bool { self.received.agent.isAgent }
+    public var origin: String? { self.received.agent.node }
+    public var originID: String { self.received.agent.id }
+    public var patience: Nanoseconds? { self.received.agent.patience }
+    public var isFromAgent: Bool { self.received.agent.isAgent }
     var isAuditedByAgent: Bool { self.received.agent.isAudited }
 }
 

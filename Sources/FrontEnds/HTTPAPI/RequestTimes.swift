@@ -4,7 +4,7 @@ import Synchronization
 import Units
 
 /// The durations of requests by method and route, for Consul's metric `consul.api.http`.
-package final class RequestTimes: Sendable {
+public final class RequestTimes: Sendable {
     /// By the route's number. Each is created at the route's first request, because quantiles need some memory.
     private let times: Mutex<[TimeSamples?]>
     private let labels: [[Metric.Label]]
@@ -24,7 +24,7 @@ package final class RequestTimes: Sendable {
         samples.add(since: began, until: now)
     }
 
-    package var metrics: [Metric] {
+    public var metrics: [Metric] {
         let times = self.times.withLock { $0 }
         return zip(self.labels, times).compactMap { labels, samples in
             samples.map { Metric(name: "consul.api.http", $0.summary, labels: labels) }

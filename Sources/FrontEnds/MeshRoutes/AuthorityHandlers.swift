@@ -4,6 +4,7 @@ import ClusterAPI
 import HTTPAPI
 import JSON
 import LocalAgent
+import Logging
 import MeshCA
 import NIOCore
 import Protocol

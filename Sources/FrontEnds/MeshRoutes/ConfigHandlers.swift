@@ -3,6 +3,7 @@ import ClusterAPI
 import Filter
 import HCL
 import HTTPAPI
+import Logging
 import MeshPolicy
 import Registry
 import Units

@@ -1,3 +1,4 @@
+import HTTPAPI
 import JSON
 import MeshPolicy
 import Units

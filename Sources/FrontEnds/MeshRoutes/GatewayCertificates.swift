@@ -10,7 +10,7 @@ import Registry
 import Units
 
 /// The certificates that API gateways show to their clients (`inline-certificate`). The keys are sealed in the replicated state.
-package enum GatewayCertificates {
+public enum GatewayCertificates {
     /// The entry as it is stored.
     static func sealed(_ entry: ConfigEntry, _ api: HTTPAPI) throws(APIError) -> ConfigEntry {
         guard entry.kind == .inlineCertificate, !entry.privateKey.isEmpty else { return entry }
@@ -39,7 +39,7 @@ package enum GatewayCertificates {
     }
 
     /// Envoy would refuse a certificate whose key does not fit.
-    package static func check(_ entry: ConfigEntry) throws(APIError) {
+    public static func check(_ entry: ConfigEntry) throws(APIError) {
         let chain: [NIOSSLCertificate]
         do {
             chain = try NIOSSLCertificate.fromPEMBytes(Array(entry.certificateChain.utf8))

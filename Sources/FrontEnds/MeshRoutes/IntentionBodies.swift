@@ -1,5 +1,6 @@
 import Filter
 import HCL
+import HTTPAPI
 import JSON
 import MeshPolicy
 import Registry

@@ -1,4 +1,5 @@
 import AccessPolicy
+import HTTPAPI
 import JSON
 import MeshPolicy
 import Registry

@@ -3,6 +3,7 @@ import Certificates
 import ClusterAPI
 import HTTPAPI
 import JSON
+import MeshCA
 import Protocol
 import Units
 

@@ -9,7 +9,7 @@ import VaultCA
 public struct MeshAccess: Sendable {
     /// Both are only set on servers.
     public var authority: MeshAuthorityService?
-    package var vault: VaultAuthority?
+    public var vault: VaultAuthority?
     public var credentials: (any MeshCredentials)?
     /// The validity of further certificates, such as this node's own.
     public var otherCertificates: @Sendable () async -> [CertificateTimes]
@@ -46,9 +46,9 @@ public final class MeshParts: Sendable {
         self.state.withLock { $0.proxies = proxies }
     }
 
-    package var access: MeshAccess { self.state.withLock { $0.access } }
+    public var access: MeshAccess { self.state.withLock { $0.access } }
     var traffic: TrafficStore? { self.state.withLock { $0.traffic } }
-    package var proxies: @Sendable () async -> [ProxyStream] { self.state.withLock { $0.proxies } }
+    public var proxies: @Sendable () async -> [ProxyStream] { self.state.withLock { $0.proxies } }
 
     /// Throws with Consul's text when there is no mesh.
     func authority() throws(APIError) -> MeshAuthorityService {

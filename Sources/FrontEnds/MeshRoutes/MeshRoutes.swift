@@ -2,10 +2,11 @@ import AccessPolicy
 import ClusterAPI
 import HTTPAPI
 import LocalAgent
+import MeshPolicy
 import Registry
 
 /// The routes of the service mesh: config entries, intentions, certificates and proxies.
-package struct MeshRoutes {
+public struct MeshRoutes {
     private let chains: DiscoveryChainHandlers
     private let authority: AuthorityHandlers
     private let issued: IssuedCertificates
@@ -13,7 +14,7 @@ package struct MeshRoutes {
     private let proxies: ProxyHandlers
     private let traffic: TrafficHandlers
 
-    package init(agent: any LocalAgentAccess, mesh: MeshParts) {
+    public init(agent: any LocalAgentAccess, mesh: MeshParts) {
         self.chains = DiscoveryChainHandlers(mesh: mesh)
         self.authority = AuthorityHandlers(mesh: mesh)
         self.issued = IssuedCertificates(mesh: mesh)
@@ -22,7 +23,7 @@ package struct MeshRoutes {
         self.traffic = TrafficHandlers(mesh: mesh)
     }
 
-    package var all: [Route] {
+    public var all: [Route] {
         [self.policyRoutes, self.certificateRoutes, self.proxyRoutes].flatMap { $0 }
     }
 

@@ -2,6 +2,7 @@ import AccessPolicy
 import HTTPAPI
 import JSON
 import LocalAgent
+import Protocol
 import Synchronization
 
 extension ProxyStream {

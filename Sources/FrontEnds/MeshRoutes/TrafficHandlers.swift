@@ -3,16 +3,17 @@ import ClusterAPI
 import HTTPAPI
 import JSON
 import LocalAgent
+import NIOCore
 import Protocol
 import Registry
 import Synchronization
 import Units
 
 /// `/v1/internal/traffic`, a route of our own: who calls whom in the mesh, how often, and how much of it fails.
-package struct TrafficHandlers: Sendable {
+public struct TrafficHandlers: Sendable {
     private let mesh: MeshParts
 
-    package init(mesh: MeshParts) { self.mesh = mesh }
+    public init(mesh: MeshParts) { self.mesh = mesh }
 
     private static let day: UInt64 = 86_400
 
@@ -71,7 +72,7 @@ package struct TrafficHandlers: Sendable {
     }
 
     /// Each server knows the traffic of the agents that use it. Servers that do not answer are `missing`.
-    package func everywhere(
+    public func everywhere(
         _ api: HTTPAPI, _ request: APIRequest, seconds: UInt64
     ) async throws(APIError) -> (traffic: Traffic, missing: [String]) {
         let question = api.question("\(NodePath.traffic)?here&subsets&since=\(seconds)s", for: request)
@@ -89,7 +90,7 @@ package struct TrafficHandlers: Sendable {
 }
 
 extension JSONWriter {
-    package mutating func traffic(_ counts: TrafficCounts) {
+    public mutating func traffic(_ counts: TrafficCounts) {
         let numbers: [(StaticString, UInt64)] = [
             ("Requests", counts.requests), ("Failures", counts.failures), ("Refusals", counts.refusals),
             ("Connections", counts.connections),

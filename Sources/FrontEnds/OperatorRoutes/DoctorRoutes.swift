@@ -8,12 +8,12 @@ import NIOCore
 import Units
 
 /// `/v1/operator/doctor`, a route of our own, and the route by which nodes collect its facts.
-package struct DoctorRoutes: Sendable {
+public struct DoctorRoutes: Sendable {
     private let doctor: any DoctorAccess
 
-    package init(_ doctor: any DoctorAccess) { self.doctor = doctor }
+    public init(_ doctor: any DoctorAccess) { self.doctor = doctor }
 
-    package var all: [Route] {
+    public var all: [Route] {
         [
             Route(.get, "/v1/operator/doctor", self.report, of: .operator, needs: .free, answeredBy: .thisNode),
             Route(

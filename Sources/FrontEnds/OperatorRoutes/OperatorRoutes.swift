@@ -1,17 +1,18 @@
 import AccessPolicy
+import ClusterAPI
 import HTTPAPI
 import JSON
 import LocalAgent
 import MeshCA
 
 /// The routes with which operators look after the servers and their data.
-package struct OperatorRoutes {
+public struct OperatorRoutes {
     private let health: ServerHealthHandlers
     private let figures: ServersHandlers
     private let snapshots: SnapshotHandlers
     private let debug: DebugHandlers
 
-    package init(
+    public init(
         agent: any LocalAgentAccess, snapshot: any SnapshotAccess, debug: any DebugAccess,
         host: @escaping @Sendable () async -> JSONValue, authority: @escaping @Sendable () -> MeshAuthorityService?
     ) {
@@ -21,7 +22,7 @@ package struct OperatorRoutes {
         self.debug = DebugHandlers(debug: debug)
     }
 
-    package var all: [Route] {
+    public var all: [Route] {
         [self.serverRoutes, AdmissionHandlers.routes, self.dataRoutes].flatMap { $0 }
     }
 

@@ -17,20 +17,20 @@ public struct SavedSnapshot: Sendable {
 }
 
 /// The state that a restore of a backup would bring.
-package struct ReadBackup: Sendable {
-    package var state: Registry
+public struct ReadBackup: Sendable {
+    public var state: Registry
     /// When it was saved, in nanoseconds since 1970.
-    package var made: UInt64?
+    public var made: UInt64?
     /// Only for a backup of Consul.
-    package var imported: ImportReport?
+    public var imported: ImportReport?
 
-    package init(state: Registry, made: UInt64?, imported: ImportReport? = nil) {
+    public init(state: Registry, made: UInt64?, imported: ImportReport? = nil) {
         (self.state, self.made, self.imported) = (state, made, imported)
     }
 }
 
 /// Creates and restores backups of the complete state. On a client agent, all functions throw `ClusterError.notAServer`.
-package protocol SnapshotAccess: Sendable {
+public protocol SnapshotAccess: Sendable {
     var scheduled: BackupStatus { get }
     /// `stale` means this server's own state, without asking the leader.
     func save(stale: Bool) async throws(ClusterError) -> SavedSnapshot
@@ -41,13 +41,13 @@ package protocol SnapshotAccess: Sendable {
     func read(_ archive: BodyStream) async throws(ClusterError) -> ReadBackup
 }
 
-package struct NoSnapshots: SnapshotAccess {
-    package init() {}
+public struct NoSnapshots: SnapshotAccess {
+    public init() {}
 
-    package var scheduled: BackupStatus { BackupStatus() }
-    package func save(stale: Bool) async throws(ClusterError) -> SavedSnapshot { throw .notAServer }
-    package func restore(_ archive: BodyStream) async throws(ClusterError) -> String { throw .notAServer }
-    package func read(_ archive: BodyStream) async throws(ClusterError) -> ReadBackup {
+    public var scheduled: BackupStatus { BackupStatus() }
+    public func save(stale: Bool) async throws(ClusterError) -> SavedSnapshot { throw .notAServer }
+    public func restore(_ archive: BodyStream) async throws(ClusterError) -> String { throw .notAServer }
+    public func read(_ archive: BodyStream) async throws(ClusterError) -> ReadBackup {
         throw .notAServer
     }
 }

@@ -5,6 +5,7 @@ import ClusterAPI
 import FoundationEssentials
 import HTTPAPI
 import JSON
+import Logging
 import MeshCA
 import NIOCore
 import NIOPosix

@@ -1,6 +1,7 @@
 import AccessPolicy
 import Authentication
 import ClusterAPI
+import HTTPAPI
 import JSON
 import LocalAgent
 import PreparedQueries
@@ -11,7 +12,7 @@ import Units
 
 extension PreparedQuery {
     /// Like Consul, this refuses unknown fields.
-    package init(_ json: JSONValue) throws(JSONError) {
+    public init(_ json: JSONValue) throws(JSONError) {
         self.init()
         let fields = try JSONFields(json, type: "structs.PreparedQuery")
         try fields.refuseOthers(than: [

@@ -3,6 +3,7 @@ import Authentication
 import ClusterAPI
 import HTTPAPI
 import JSON
+import NIOCore
 import PreparedQueries
 import Registry
 import Units

@@ -1,8 +1,10 @@
+import AccessPolicy
+import ClusterAPI
 import HTTPAPI
 
 /// The routes of prepared queries, and of the coordinates by which they find the nearest instance.
-package enum QueryRoutes {
-    package static let all = queries + coordinates
+public enum QueryRoutes {
+    public static let all = queries + coordinates
 
     private static let queries: [Route] = [
         Route(.get, "/v1/query", QueryHandlers.list, of: .query, needs: .byContent, lists: .all(.query)),

@@ -1,3 +1,4 @@
+import ClusterAPI
 import Gzip
 import HTTPAPI
 import NIOCore

@@ -1,4 +1,5 @@
 import AccessPolicy
+import ClusterAPI
 import HTTPAPI
 import JSON
 import LocalAgent

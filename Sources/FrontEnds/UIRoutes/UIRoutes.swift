@@ -4,19 +4,19 @@ import MeshRoutes
 import Units
 
 /// The summaries that the web interface shows.
-package struct UIRoutes {
+public struct UIRoutes {
     private let health: HealthSummaries
     private let topology: TopologyHandlers
 
-    package init(mesh: MeshParts) {
+    public init(mesh: MeshParts) {
         self.health = HealthSummaries()
         self.topology = TopologyHandlers(traffic: TrafficHandlers(mesh: mesh))
     }
 
     /// The files of the web interface.
-    package static let pages: RouteTable.Pages = { api, request throws(APIError) in try api.webPage(request) }
+    public static let pages: RouteTable.Pages = { api, request throws(APIError) in try api.webPage(request) }
 
-    package var all: [Route] {
+    public var all: [Route] {
         [
             Route(
                 .get, "/v1/health/nodes", self.health.nodes, of: .node, needs: .byContent, lists: .all(.node, .service),

@@ -1,4 +1,5 @@
 import AccessPolicy
+import MeshPolicy
 import Registry
 import Units
 

@@ -1,4 +1,5 @@
 import AccessPolicy
+import CatalogFilters
 import Filter
 import HTTPAPI
 import Registry

@@ -1,3 +1,5 @@
+import HCL
+
 extension ConfigEntry {
     public static let noMeshGateways = "there are no mesh gateways, and services are called directly"
 

@@ -1,5 +1,5 @@
 /// The type of a field in a config entry.
-package indirect enum EntryShape: Sendable {
+public indirect enum EntryShape: Sendable {
     case text
     case flag
     case integer
@@ -22,7 +22,7 @@ package indirect enum EntryShape: Sendable {
     case map([EntryField])
 
     /// The fields of the objects that the value consists of. Nil for other values.
-    package var fields: [EntryField]? {
+    public var fields: [EntryField]? {
         switch self {
         case .object(let fields), .list(let fields), .map(let fields): fields
         case .text, .flag, .integer, .decimal, .duration, .signedDuration, .texts, .integers, .textMap, .anything,
@@ -33,22 +33,22 @@ package indirect enum EntryShape: Sendable {
 }
 
 /// A field of a config entry. The folder `Fields` lists those of each kind.
-package struct EntryField: Sendable {
+public struct EntryField: Sendable {
     /// The name in the API.
-    package var name: String
-    package var shape: EntryShape
+    public var name: String
+    public var shape: EntryShape
     /// True when Consul shows the field even if it is empty.
     var isAlwaysShown: Bool
     /// True when an empty object has another effect than a missing one.
-    package var isKeptEmpty = false
+    public var isKeptEmpty = false
     /// True when `false` or 0 has another effect than a missing value.
-    package var isKeptZero = false
+    public var isKeptZero = false
     /// True for a duration that Consul's Go client reads as text.
     var isShownAsText = false
     var rules: [FieldRule] = []
     var ignoredBy: IgnoringGateways?
     /// Its rules, for the reference.
-    package var ruleWords: [String] { self.rules.map(\.words).filter { !$0.isEmpty } }
+    public var ruleWords: [String] { self.rules.map(\.words).filter { !$0.isEmpty } }
 
     init(_ name: String, _ shape: EntryShape, isAlwaysShown: Bool = false) {
         self.name = name

@@ -4,10 +4,10 @@ import Units
 // The files in `Fields` list the fields of each kind in the API's order (see Consul's reference pages for configuration entries).
 
 extension ConfigEntry.Kind {
-    package var shape: [EntryField] { Self.shapes[self] ?? [] }
+    public var shape: [EntryField] { Self.shapes[self] ?? [] }
 
     /// The paths of all fields that an entry of this kind can have, such as `Routes.Match.HTTP.PathExact`.
-    package var fieldPaths: [String] { self.shape.paths }
+    public var fieldPaths: [String] { self.shape.paths }
 
     /// Created once.
     private static let shapes: [ConfigEntry.Kind: [EntryField]] = Dictionary(

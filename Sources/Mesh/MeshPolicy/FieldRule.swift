@@ -1,3 +1,4 @@
+import HCL
 import Pattern
 
 /// What one field of a config entry may contain, whatever the other fields say. It stands in the field's line:

@@ -85,7 +85,7 @@ public struct ProxyConfig: Sendable, Equatable {
     }
 
     /// The paths of all settings that have an effect in such a block, such as `limits.max_connections`.
-    package static func fieldPaths(of owner: Owner) -> [String] {
+    public static func fieldPaths(of owner: Owner) -> [String] {
         self.keys.filter { $0.owners.contains(owner) }.map(\.field).paths
     }
 }
@@ -212,7 +212,7 @@ extension ProxyConfig {
     }
 
     /// `serai connect envoy` writes these into Envoy's bootstrap configuration, and checks their values.
-    package static let bootstrapKeys = [
+    public static let bootstrapKeys = [
         "envoy_dogstatsd_url", "envoy_extra_static_clusters_json", "envoy_extra_static_listeners_json",
         "envoy_extra_stats_sinks_json", "envoy_prometheus_bind_addr", "envoy_stats_bind_addr",
         "envoy_stats_flush_interval", "envoy_stats_tags", "envoy_statsd_url",

@@ -2,62 +2,62 @@ import Units
 
 /// A response of `/v1/discovery-chain/…`: the way of connections and requests to a service. The keys of nodes and targets
 /// have no meaning of their own.
-package struct AgentChain: Decodable, Sendable {
+public struct AgentChain: Decodable, Sendable {
     /// The whole response.
-    package struct Reply: Decodable, Sendable { package var Chain: AgentChain }
+    public struct Reply: Decodable, Sendable { public var Chain: AgentChain }
 
     /// Has exactly one of `Routes`, `Splits` and `Resolver`.
-    package struct Node: Decodable, Sendable {
-        package var Routes: [Route]?
-        package var Splits: [Split]?
-        package var Resolver: Resolver?
+    public struct Node: Decodable, Sendable {
+        public var Routes: [Route]?
+        public var Splits: [Split]?
+        public var Resolver: Resolver?
     }
 
-    package struct Route: Decodable, Sendable {
-        package var Definition: RouteDefinition?
-        package var NextNode: String
+    public struct Route: Decodable, Sendable {
+        public var Definition: RouteDefinition?
+        public var NextNode: String
     }
 
-    package struct Split: Decodable, Sendable {
+    public struct Split: Decodable, Sendable {
         /// In percent. Nil means 0.
-        package var Weight: Double?
+        public var Weight: Double?
         /// Nil from older agents.
-        package var Definition: RouteDefinition.Destination?
-        package var NextNode: String
+        public var Definition: RouteDefinition.Destination?
+        public var NextNode: String
     }
 
-    package struct Resolver: Decodable, Sendable {
-        package struct Failover: Decodable, Sendable { package var Targets: [String]? }
+    public struct Resolver: Decodable, Sendable {
+        public struct Failover: Decodable, Sendable { public var Targets: [String]? }
 
-        package var ConnectTimeout: String?
-        package var Target: String
-        package var Failover: Failover?
+        public var ConnectTimeout: String?
+        public var Target: String
+        public var Failover: Failover?
 
         /// The keys of all targets, in the order in which they are used.
-        package var targets: [String] { [self.Target] + (self.Failover?.Targets ?? []) }
+        public var targets: [String] { [self.Target] + (self.Failover?.Targets ?? []) }
     }
 
-    package struct Target: Decodable, Sendable {
-        package struct Subset: Decodable, Sendable {
-            package var Filter: String?
-            package var OnlyPassing: Bool?
+    public struct Target: Decodable, Sendable {
+        public struct Subset: Decodable, Sendable {
+            public var Filter: String?
+            public var OnlyPassing: Bool?
         }
 
-        package var Service: String
-        package var ServiceSubset: String?
-        package var Datacenter: String
-        package var Subset: Subset?
-        package var External: Bool?
-        package var ConnectTimeout: String?
-        package var SNI: String?
+        public var Service: String
+        public var ServiceSubset: String?
+        public var Datacenter: String
+        public var Subset: Subset?
+        public var External: Bool?
+        public var ConnectTimeout: String?
+        public var SNI: String?
     }
 
-    package var ServiceName: String
-    package var Datacenter: String
-    package var `Protocol`: String
-    package var StartNode: String
-    package var Nodes: [String: Node]
-    package var Targets: [String: Target]
+    public var ServiceName: String
+    public var Datacenter: String
+    public var `Protocol`: String
+    public var StartNode: String
+    public var Nodes: [String: Node]
+    public var Targets: [String: Target]
 }
 
 /// The instances that connections to an upstream may reach.

@@ -1,3 +1,5 @@
+import Logging
+import MeshPolicy
 import NIOCore
 import NIOPosix
 import NIOSSL

@@ -1,10 +1,10 @@
 import MeshPolicy
 
 /// A route as `/v1/discovery-chain/…` shows it.
-package struct RouteDefinition: Decodable, Sendable {
-    package struct Match: Decodable, Sendable { package var HTTP: HTTPMatch? }
+public struct RouteDefinition: Decodable, Sendable {
+    public struct Match: Decodable, Sendable { public var HTTP: HTTPMatch? }
 
-    package struct HTTPMatch: Decodable, Sendable {
+    public struct HTTPMatch: Decodable, Sendable {
         var PathExact: String?
         var PathPrefix: String?
         var PathRegex: String?
@@ -24,23 +24,23 @@ package struct RouteDefinition: Decodable, Sendable {
         var Invert: Bool?
     }
 
-    package struct Destination: Decodable, Sendable {
-        package struct Headers: Decodable, Sendable {
+    public struct Destination: Decodable, Sendable {
+        public struct Headers: Decodable, Sendable {
             var Add: [String: String]?
             var Set: [String: String]?
             var Remove: [String]?
         }
 
-        package var PrefixRewrite: String?
-        package var RequestHeaders: Headers?
+        public var PrefixRewrite: String?
+        public var RequestHeaders: Headers?
     }
 
-    package var Match: Match?
-    package var Destination: Destination?
+    public var Match: Match?
+    public var Destination: Destination?
 }
 
 extension RouteDefinition {
-    package var match: RouteMatch {
+    public var match: RouteMatch {
         var match = RouteMatch()
         guard let http = self.Match?.HTTP else { return match }
         if let text = http.PathExact, !text.isEmpty {
@@ -58,7 +58,7 @@ extension RouteDefinition {
     }
 
     /// Only the parts that change a request.
-    package var action: RouteAction {
+    public var action: RouteAction {
         var action = RouteAction()
         action.prefixRewrite = self.Destination?.PrefixRewrite ?? ""
         if let headers = self.Destination?.RequestHeaders { action.requestHeaders = headers.changes }
@@ -78,7 +78,7 @@ extension RouteDefinition.Test {
 }
 
 extension RouteDefinition.Destination.Headers {
-    package var changes: HeaderChanges {
+    public var changes: HeaderChanges {
         var changes = HeaderChanges()
         changes.add = self.Add ?? [:]
         changes.set = self.Set ?? [:]

@@ -1,3 +1,4 @@
+import Logging
 import MeshPolicy
 import NIOCore
 import NIOPosix

@@ -4,7 +4,7 @@ import Units
 
 /// Keeps a wrong secret from locking its AppRole. By default, Vault locks a role after five refusals, and forgets them after 15
 /// minutes without a login (developer.hashicorp.com/vault/docs/concepts/user-lockout).
-package struct RefusedLogin: Sendable {
+public struct RefusedLogin: Sendable {
     private let parameters: [String: JSONValue]
     private let complaint: String
     private let count: Int
@@ -13,13 +13,13 @@ package struct RefusedLogin: Sendable {
     /// The pauses before the same secret is sent again. Three attempts leave one for a mended file or another leader.
     private static let pauses: [Nanoseconds] = [.seconds(5), .seconds(60), .seconds(16 * 60)]
 
-    package init(_ parameters: [String: JSONValue], _ complaint: String, after last: RefusedLogin?, at now: Instant) {
+    public init(_ parameters: [String: JSONValue], _ complaint: String, after last: RefusedLogin?, at now: Instant) {
         (self.parameters, self.complaint, self.time) = (parameters, complaint, now)
         self.count = last.flatMap { $0.parameters == parameters ? $0.count + 1 : nil } ?? 1
     }
 
     /// Throws Vault's refusal again while the same parameters must wait.
-    package func demandTurn(for parameters: [String: JSONValue], at now: Instant) throws(ClusterError) {
+    public func demandTurn(for parameters: [String: JSONValue], at now: Instant) throws(ClusterError) {
         let pause: Nanoseconds = Self.pauses[min(self.count, Self.pauses.count) - 1]
         if parameters == self.parameters, now < self.time + pause { throw .vault(self.complaint) }
     }

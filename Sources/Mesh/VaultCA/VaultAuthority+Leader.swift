@@ -19,13 +19,13 @@ extension VaultAuthority {
     }
 
     /// Whether the leader's last look at Vault has succeeded, according to this server's state. Nil without Vault.
-    package var isUp: Bool? {
+    public var isUp: Bool? {
         if let view = self.service.cluster.currentView, VaultTrouble(in: view.registry) != nil { return false }
         return self.service.current?.state.isInVault == true ? true : nil
     }
 
     /// Runs until cancelled.
-    package func run() async {
+    public func run() async {
         let surroundings = self.service.surroundings
         var watch = Watch()
         var seen: Document?

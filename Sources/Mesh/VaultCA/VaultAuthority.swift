@@ -11,15 +11,15 @@ import Units
 /// leaves from the stored state as with the built-in CA, so no request waits for Vault.
 ///
 /// A change reads the CA, asks Vault, and stores the result only if nobody has changed the CA meanwhile.
-package final class VaultAuthority: Sendable {
+public final class VaultAuthority: Sendable {
     /// Settings, and the API's `Config` that they come from.
-    package struct Wish: Sendable {
-        package var settings: VaultSettings
-        package var written: JSONValue
+    public struct Wish: Sendable {
+        public var settings: VaultSettings
+        public var written: JSONValue
         /// False only if a request has brought the secrets. Those of a server's files never leave over the API.
         var hidesSecrets: Bool
 
-        package init(_ written: JSONValue, hidesSecrets: Bool = true) throws(JSONError) {
+        public init(_ written: JSONValue, hidesSecrets: Bool = true) throws(JSONError) {
             self.hidesSecrets = hidesSecrets
             self.settings = try VaultSettings(written)
             self.written = written
@@ -35,13 +35,13 @@ package final class VaultAuthority: Sendable {
     /// The latest ones, newest last.
     private let sessions = Mutex<[VaultSession]>([])
 
-    package init(_ service: MeshAuthorityService, own: Wish?) {
+    public init(_ service: MeshAuthorityService, own: Wish?) {
         self.service = service
         self.files = Mutex(own)
     }
 
     /// Takes the token or the login of reloaded files. Those for another Vault wait for a restart, as its address does.
-    package func takeLogin(of new: Wish?) {
+    public func takeLogin(of new: Wish?) {
         guard let own = self.own, let new, new.settings.address == own.settings.address else { return }
         var fields = own.written.fields
         for name in ["Token", "AuthMethod"] { fields[name] = new.written.fields[name] }
@@ -51,7 +51,7 @@ package final class VaultAuthority: Sendable {
     // MARK: - Requests of operators
 
     /// Moves the root into Vault, to another mount, or changes other settings.
-    package func configure(
+    public func configure(
         _ settings: MeshAuthoritySettings, _ wish: Wish, withoutCrossSigning: Bool
     ) async throws(ClusterError) {
         if let complaint = settings.complaint { throw .refused(status: 400, text: complaint) }
@@ -76,7 +76,7 @@ package final class VaultAuthority: Sendable {
     }
 
     /// Moves the root from Vault to the built-in CA.
-    package func leave(
+    public func leave(
         for settings: MeshAuthoritySettings, _ material: MeshAuthorityMaterial, written: JSONValue,
         withoutCrossSigning: Bool
     ) async throws(ClusterError) {

@@ -1,6 +1,7 @@
 import Certificates
 import ClusterAPI
 import JSON
+import MeshCA
 import Units
 
 /// The PKI mount of Vault that has the mesh's root.

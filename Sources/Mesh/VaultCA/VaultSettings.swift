@@ -5,7 +5,7 @@ import WebClient
 
 /// Where the mesh's root is in Vault, and how servers get in (see Consul's documentation, "Vault as a service mesh
 /// certificate authority"). The API and the configuration files have the same keys.
-package struct VaultSettings: Sendable, Equatable {
+public struct VaultSettings: Sendable, Equatable {
     struct TLS: Sendable, Equatable {
         var authorityFile = ""
         var authorityFolder = ""
@@ -25,7 +25,7 @@ package struct VaultSettings: Sendable, Equatable {
     }
 
     /// Without a slash at its end.
-    package private(set) var address: String
+    public private(set) var address: String
     /// For logins and for the token.
     var namespace: String
     var root = Mount()
@@ -35,19 +35,19 @@ package struct VaultSettings: Sendable, Equatable {
     var login: VaultLogin?
 
     /// The API's names of the keys that only Vault has.
-    package static let keys = [
+    public static let keys = [
         "Address", "Token", "AuthMethod", "Namespace", "RootPKIPath", "RootPKINamespace", "CAFile", "CAPath",
         "CertFile", "KeyFile", "TLSServerName", "TLSSkipVerify",
     ]
     /// Why `IntermediatePKIPath` and `IntermediatePKINamespace` have no effect.
-    package static let noIntermediateMount =
+    public static let noIntermediateMount =
         "the servers keep the intermediate themselves, so Vault needs no mount for it"
 
     /// The files whose content is sent to Vault.
-    package var credentialFiles: [String] { self.login?.files.values.sorted() ?? [] }
+    public var credentialFiles: [String] { self.login?.files.values.sorted() ?? [] }
 
     /// Decides who gets the secrets. Whoever runs another namespace or auth mount of the same Vault can read a login there.
-    package var receiver: [String] {
+    public var receiver: [String] {
         [
             self.address, self.namespace, self.login?.mount ?? "", self.tls.serverName, self.tls.authorityFile,
             self.tls.authorityFolder, "\(self.tls.skipsVerification)",
@@ -56,7 +56,7 @@ package struct VaultSettings: Sendable, Equatable {
 
     /// An error begins with the API's name of the key.
     /// - Parameter config: the API's `Config`.
-    package init(_ config: JSONValue) throws(JSONError) {
+    public init(_ config: JSONValue) throws(JSONError) {
         let fields = try JSONFields(config, type: "map[string]interface {}", snake: true)
         self.address = try fields.string("Address")
         while self.address.hasSuffix("/") { self.address.removeLast() }
@@ -97,9 +97,9 @@ package struct VaultSettings: Sendable, Equatable {
 }
 
 extension VaultSettings: CustomStringConvertible, CustomReflectable {
-    package var description: String { "\(self.address), mount \(self.root.path)" }
+    public var description: String { "\(self.address), mount \(self.root.path)" }
     /// Hides the secrets from `dump`.
-    package var customMirror: Mirror { Mirror(self, children: ["vault": self.description]) }
+    public var customMirror: Mirror { Mirror(self, children: ["vault": self.description]) }
 }
 
 /// An auth method of Vault.
@@ -146,13 +146,13 @@ struct VaultLogin: Sendable, Equatable {
 
 extension JSONFields {
     /// Terraform's `config` has only text, so Consul takes numbers and flags as text, too.
-    package func loose(_ name: String) -> JSONFields {
+    public func loose(_ name: String) -> JSONFields {
         guard let text = self[name]?.text, let value = try? JSONValue.parseWhole(Array(text.utf8)) else { return self }
         return JSONFields([JSONValue.Field(name: name, value: value)])
     }
 
-    package func looseBool(_ name: String) throws(JSONError) -> Bool { try self.loose(name).bool(name) }
-    package func looseCount(_ name: String) throws(JSONError) -> UInt32 { try self.loose(name).count(name) }
+    public func looseBool(_ name: String) throws(JSONError) -> Bool { try self.loose(name).bool(name) }
+    public func looseCount(_ name: String) throws(JSONError) -> UInt32 { try self.loose(name).count(name) }
 
     /// Nil for an empty block. HCL may write a block as a list with one item.
     fileprivate func block(_ name: String) throws(JSONError) -> [JSONValue.Field]? {

@@ -5,9 +5,9 @@ import MeshPolicy
 ///
 /// Envoy can't close one caller's connections. It closes all of a filter chain when that chain changes. So the rules are a resource
 /// of their own, and the chain has only its name. The name stays while the rules only allow more.
-package struct ConnectionGate: Sendable, Equatable, Codable {
+public struct ConnectionGate: Sendable, Equatable, Codable {
     /// A part of the resource's name.
-    package private(set) var mark: String = ""
+    public private(set) var mark: String = ""
     /// True if callers are allowed that no intention names.
     private var allowsOthers: Bool = false
     /// The callers for which the opposite holds.
@@ -17,7 +17,7 @@ package struct ConnectionGate: Sendable, Equatable, Codable {
     ///   - last: nil if it is not known.
     ///   - origin: stands in for a history that is not known. It must be new whenever one was forgotten, because an Envoy may still
     ///     have connections that were allowed under an earlier mark.
-    package init(_ rules: DestinationRules, after last: ConnectionGate?, origin: String = "") {
+    public init(_ rules: DestinationRules, after last: ConnectionGate?, origin: String = "") {
         let isAllowed = { (rule: Intention.Rule) -> Bool in
             if case .everything = rules.admission(by: rule) { true } else { false }
         }
@@ -47,7 +47,7 @@ package struct ConnectionGate: Sendable, Equatable, Codable {
 
 extension ProxySnapshot {
     /// The gates of the services whose connections this proxy checks, by service.
-    package func gates(after last: [String: ConnectionGate], origin: String) -> [String: ConnectionGate] {
+    public func gates(after last: [String: ConnectionGate], origin: String) -> [String: ConnectionGate] {
         let guarded: [(String, DestinationRules)] =
             switch self.role {
             case .sidecar(let rules):

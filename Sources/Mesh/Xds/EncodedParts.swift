@@ -2,7 +2,7 @@ import MeshPolicy
 
 /// The resources of a proxy in parts. After a change, only what differs is encoded again. Proxies of the same service share their
 /// equal parts, too.
-package struct EncodedParts: Sendable {
+public struct EncodedParts: Sendable {
     /// The listener and the routes of one upstream.
     private struct UpstreamPart {
         var upstream: ProxySnapshot.Upstream
@@ -22,7 +22,7 @@ package struct EncodedParts: Sendable {
     private var upstreams: [UpstreamPart] = []
 
     /// - Parameter known: parts of the same proxy or of others. The first that fits is taken.
-    package init(_ snapshot: ProxySnapshot, after known: [EncodedParts]) throws {
+    public init(_ snapshot: ProxySnapshot, after known: [EncodedParts]) throws {
         self.snapshot = snapshot
         // Everything else follows from the rest of the snapshot.
         guard case .sidecar = snapshot.role, snapshot.redirected == nil else {
@@ -51,7 +51,7 @@ package struct EncodedParts: Sendable {
         }
     }
 
-    package var all: ResourceSet {
+    public var all: ResourceSet {
         var set = self.frame
         for cluster in self.clusters.values { set.insert(.cluster, cluster.resource) }
         for part in self.upstreams {

@@ -1,3 +1,4 @@
+import JSON
 import LocalAgent
 import MeshPolicy
 import Units

@@ -19,9 +19,9 @@ public struct ProxySnapshot: Sendable, Equatable {
     /// The clusters of services that the proxy's token may not read. They have no endpoints.
     var hiddenClusters: Set<String> = []
     /// The marks of its `ConnectionGate`s, by service.
-    package var gateMarks: [String: String] = [:]
+    public var gateMarks: [String: String] = [:]
     /// True if the proxy's node advertises an IPv6 address.
-    package var isOnIPv6: Bool = false
+    public var isOnIPv6: Bool = false
     /// What the proxy was told to do and does not do.
     public var problems: [Problem] = []
 

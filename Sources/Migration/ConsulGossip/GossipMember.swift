@@ -2,17 +2,17 @@ import MessagePack
 import Units
 
 /// An address in Consul's gossip, for UDP and TCP.
-package struct GossipAddress: Sendable, Hashable, Codable, CustomStringConvertible {
+public struct GossipAddress: Sendable, Hashable, Codable, CustomStringConvertible {
     /// 4 or 16 bytes.
-    package var host: [UInt8]
-    package var port: Int
+    public var host: [UInt8]
+    public var port: Int
 
-    package init?(host: [UInt8], port: UInt64) {
+    public init?(host: [UInt8], port: UInt64) {
         guard let address = IPAddress(bytes: host), (1...65_535).contains(port) else { return nil }
         (self.host, self.port) = (address.unmapped.bytes, Int(port))
     }
 
-    package var description: String {
+    public var description: String {
         if self.host.count == 4 { return self.host.map { "\($0)" }.joined(separator: ".") + ":\(self.port)" }
         let groups: [String] = stride(from: 0, to: self.host.count - 1, by: 2).map {
             String(Int(self.host[$0]) << 8 | Int(self.host[$0 + 1]), radix: 16)
@@ -22,18 +22,18 @@ package struct GossipAddress: Sendable, Hashable, Codable, CustomStringConvertib
 }
 
 /// What the gossip knows of one member.
-package struct GossipState: Sendable, Equatable, Codable {
-    package var name: String
-    package var address: GossipAddress
+public struct GossipState: Sendable, Equatable, Codable {
+    public var name: String
+    public var address: GossipAddress
     /// The byte 255, and the member's tags in MessagePack.
-    package var meta: [UInt8]
+    public var meta: [UInt8]
     /// The versions of the protocols that it speaks.
-    package var versions: [UInt8]
+    public var versions: [UInt8]
     /// Of two rumors about a member, the one with the higher number counts.
-    package var incarnation: UInt32
+    public var incarnation: UInt32
 
     /// A member with this tag is a machine that has moved to Serai.
-    package static let movedTag: String = "serai"
+    public static let movedTag: String = "serai"
 
     /// From an `alive` message, or a row of a full exchange.
     init?(_ value: PackedValue) {
@@ -48,7 +48,7 @@ package struct GossipState: Sendable, Equatable, Codable {
         return (self.meta.first == 255 ? try? reader.next() : nil) ?? .null
     }
 
-    package var isServer: Bool { self.tags["role"].text == "consul" }
+    public var isServer: Bool { self.tags["role"].text == "consul" }
     var hasMoved: Bool { self.tags[Self.movedTag] != .null }
 
     /// - Parameter nameField: `Node` in a rumor, `Name` in a full exchange.
@@ -63,15 +63,15 @@ package struct GossipState: Sendable, Equatable, Codable {
 
 /// A member of Consul's gossip that only says that it is alive. It answers probes, denies rumors of its death, and hands
 /// other rumors on to Consul's own members. It probes nobody, so it never accuses anybody.
-package struct GossipMember: Sendable {
-    package typealias Outgoing = (to: GossipAddress, message: [UInt8])
+public struct GossipMember: Sendable {
+    public typealias Outgoing = (to: GossipAddress, message: [UInt8])
 
-    package private(set) var own: GossipState
+    public private(set) var own: GossipState
     /// The living members of the last full exchange.
     private var others: [String: GossipState] = [:]
     /// Those of them that run Consul.
     private var active: [GossipState] = []
-    package private(set) var servers: [GossipAddress]
+    public private(set) var servers: [GossipAddress]
     private var rumors: Set<[UInt8]> = []
     /// The probes for other members, by this member's own numbers.
     private var probes: [UInt32: (asker: GossipAddress, number: PackedValue)] = [:]
@@ -83,7 +83,7 @@ package struct GossipMember: Sendable {
     /// - Parameters:
     ///   - former: the state of the Consul agent whose place this member takes.
     ///   - incarnation: should be above all earlier ones. If it is not, the first rumor raises it.
-    package init(replacing former: GossipState, incarnation: UInt32, servers: [GossipAddress], seed: UInt64) {
+    public init(replacing former: GossipState, incarnation: UInt32, servers: [GossipAddress], seed: UInt64) {
         (self.own, self.servers, self.random) = (former, servers, SplitMix64(seed: seed))
         self.own.incarnation = incarnation
         guard !former.hasMoved, case .map(let tags) = former.tags else { return }
@@ -92,7 +92,7 @@ package struct GossipMember: Sendable {
         self.own.meta = [255] + PackedValue.map(tags + [mark]).encoded
     }
 
-    package mutating func receive(_ message: [UInt8], from sender: GossipAddress) -> [Outgoing] {
+    public mutating func receive(_ message: [UInt8], from sender: GossipAddress) -> [Outgoing] {
         guard let kind = message.first.flatMap({ GossipKind(rawValue: $0) }) else { return [] }
         if kind == .user { return self.handOn(message, about: "") }
         var reader: PackedReader = PackedReader(message, at: 1, mostValues: 64)
@@ -152,7 +152,7 @@ package struct GossipMember: Sendable {
     // MARK: - Full exchanges
 
     /// This member's half. An old word about another member would bring a dead one back, so only a newcomer gets the servers.
-    package func exchange(isAnswerToJoin: Bool = false) -> [UInt8] {
+    public func exchange(isAnswerToJoin: Bool = false) -> [UInt8] {
         Self.exchange(of: [self.own] + (isAnswerToJoin ? self.active.filter(\.isServer) : []))
     }
 
@@ -164,7 +164,7 @@ package struct GossipMember: Sendable {
     /// Takes the other half: its head, and a row for each member.
     /// - Returns: true if it was wrong about this member, which should then tell it again.
     @discardableResult
-    package mutating func merge(_ values: [PackedValue]) -> Bool {
+    public mutating func merge(_ values: [PackedValue]) -> Bool {
         let isWrong: Bool = values.dropFirst().contains { row in
             row["Name"].text == self.own.name && self.deny(row, isAlive: row["State"].number == 0)
         }

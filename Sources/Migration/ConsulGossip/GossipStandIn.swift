@@ -7,7 +7,7 @@ import Units
 
 /// Keeps a machine in Consul's gossip after Serai has taken the place of its agent. Otherwise Consul would make the node's
 /// `serfHealth` critical within seconds, and end all sessions that stand on it.
-package final class GossipStandIn: Sendable {
+public final class GossipStandIn: Sendable {
     private let wire: GossipWire
     private let member: Mutex<GossipMember>
     private let connections: Atomic<Int> = Atomic(0)
@@ -17,7 +17,7 @@ package final class GossipStandIn: Sendable {
     private static let mostConnections: Int = 16
 
     /// - Parameter now: seconds since 1970. As an incarnation, they are above those of all earlier processes.
-    package init(
+    public init(
         replacing former: GossipState, servers: [GossipAddress], wire: GossipWire, now: UInt64,
         group: any EventLoopGroup, logger: Logger
     ) {
@@ -28,7 +28,7 @@ package final class GossipStandIn: Sendable {
     }
 
     /// Asks a member for all living members, and tells it nothing.
-    package static func members(
+    public static func members(
         at address: GossipAddress, wire: GossipWire, group: any EventLoopGroup
     ) async throws -> [GossipState] {
         try await GossipStream.exchange(GossipMember.exchange(of: []), with: address, wire, group: group)
@@ -37,7 +37,7 @@ package final class GossipStandIn: Sendable {
 
     /// Binds the gossip's port for UDP and TCP.
     /// - Returns: the task that serves it until it is cancelled.
-    package func start(host: String, port: Int) async throws -> Task<Void, Never> {
+    public func start(host: String, port: Int) async throws -> Task<Void, Never> {
         let packets: any Channel = try await DatagramBootstrap(group: self.group)
             .channelOption(.recvAllocator, value: FixedSizeRecvByteBufferAllocator(capacity: 65_536))
             .channelInitializer { $0.pipeline.addHandler(Packets(standIn: self)) }.bind(host: host, port: port).get()

@@ -3,8 +3,8 @@ import NIOCore
 import NIOPosix
 
 /// Why the gossip could not be reached. The text is for the operator.
-package struct GossipFailure: Error, CustomStringConvertible {
-    package let description: String
+public struct GossipFailure: Error, CustomStringConvertible {
+    public let description: String
 }
 
 /// Reads the one message of a TCP connection, and closes it.

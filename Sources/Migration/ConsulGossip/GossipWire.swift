@@ -22,7 +22,7 @@ enum GossipKind: UInt8 {
 }
 
 /// Encrypts, decrypts and unpacks the messages of Consul's gossip.
-package struct GossipWire: Sendable {
+public struct GossipWire: Sendable {
     /// The first one encrypts. Empty if the gossip is not encrypted.
     private let keys: [SecretBytes]
 
@@ -30,14 +30,14 @@ package struct GossipWire: Sendable {
     static let largestStream: Int = 20 << 20
     private static let largestPacket: Int = 256 << 10
 
-    package init(keys: [[UInt8]]) { self.keys = keys.map { SecretBytes($0) } }
+    public init(keys: [[UInt8]]) { self.keys = keys.map { SecretBytes($0) } }
 
     // MARK: - UDP
 
     func packet(_ message: [UInt8]) -> [UInt8] { self.keys.isEmpty ? message : self.seal(message, place: []) }
 
     /// Empty for a packet that can't be read.
-    package func messages(inPacket packet: [UInt8]) -> [[UInt8]] {
+    public func messages(inPacket packet: [UInt8]) -> [[UInt8]] {
         guard let plain = self.keys.isEmpty ? packet : self.open(packet[...], place: []) else { return [] }
         var room: Int = Self.largestPacket
         return Self.parts(of: plain[...], depth: 0, room: &room)
@@ -80,7 +80,7 @@ package struct GossipWire: Sendable {
 
     /// The one message of a connection: its kind and its values.
     /// - Throws: `cutOff` while more bytes are needed.
-    package func message(inStream bytes: [UInt8]) throws(PackedReader.Failure) -> (kind: UInt8, values: [PackedValue]) {
+    public func message(inStream bytes: [UInt8]) throws(PackedReader.Failure) -> (kind: UInt8, values: [PackedValue]) {
         guard let first = bytes.first else { throw .cutOff }
         guard (first == GossipKind.encrypted.rawValue) == !self.keys.isEmpty else {
             throw .malformed("only one side encrypts the gossip")

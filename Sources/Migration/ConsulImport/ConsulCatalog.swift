@@ -1,4 +1,5 @@
 import ClusterAPI
+import ConsulRecords
 import HTTPAPI
 import JSON
 import Protocol
@@ -7,24 +8,24 @@ import RestorePreview
 import Units
 
 /// A node of Consul's catalog, in Serai's rows.
-package struct ConsulNode: Sendable, Equatable {
-    package var row: Node
+public struct ConsulNode: Sendable, Equatable {
+    public var row: Node
     /// By their ids in lower case. The service `consul` is not among them.
-    package var services: [ByteKey: ServiceInstance] = [:]
+    public var services: [ByteKey: ServiceInstance] = [:]
     /// By their ids in lower case. `serfHealth` is among them.
-    package var checks: [ByteKey: HealthCheck] = [:]
-    package var isServer: Bool = false
+    public var checks: [ByteKey: HealthCheck] = [:]
+    public var isServer: Bool = false
 
     /// The status of a moved node's lease. Consul would remove a node with `serfHealth` that is not in its gossip.
-    package static let leaseCheckID: String = "seraiHealth"
+    public static let leaseCheckID: String = "seraiHealth"
 
-    package static func key(_ name: String) -> ByteKey { ByteKey(name.asciiLowercased) }
+    public static func key(_ name: String) -> ByteKey { ByteKey(name.asciiLowercased) }
 
     /// Nil for a node without an agent.
-    package var gossipCheck: HealthCheck? { self.checks[Self.key(Registry.agentCheckID)] }
+    public var gossipCheck: HealthCheck? { self.checks[Self.key(Registry.agentCheckID)] }
 
     /// The row for Serai's catalog. An agent without `node:write` can't store its metadata, but Serai's must be let in.
-    package var markedRow: Node {
+    public var markedRow: Node {
         guard self.gossipCheck != nil, self.row.meta[NameHolder.markOfAgents] == nil else { return self.row }
         var row: Node = self.row
         row.meta = StringMap(row.meta.dictionary.merging([NameHolder.markOfAgents: ""]) { $1 })
@@ -32,7 +33,7 @@ package struct ConsulNode: Sendable, Equatable {
     }
 
     /// The checks whose service is there, with its present name and tags. Sorted by id.
-    package var usableChecks: [HealthCheck] {
+    public var usableChecks: [HealthCheck] {
         self.checks.sorted { $0.key < $1.key }.compactMap { _, check in
             var check: HealthCheck = check
             let service: ServiceInstance? = self.services[Self.key(check.serviceID)]
@@ -45,15 +46,15 @@ package struct ConsulNode: Sendable, Equatable {
 }
 
 /// Consul's nodes with their services and checks.
-package struct ConsulCatalog: Sendable {
+public struct ConsulCatalog: Sendable {
     /// By `ConsulNode.key` of their names. Of two spellings, the later one counts.
-    package private(set) var nodes: [ByteKey: ConsulNode] = [:]
-    package private(set) var leftOut: [ImportReport.Note] = []
+    public private(set) var nodes: [ByteKey: ConsulNode] = [:]
+    public private(set) var leftOut: [ImportReport.Note] = []
 
-    package init() {}
+    public init() {}
 
     /// From the answer of `/v1/internal/ui/nodes`.
-    package init(nodes: [JSONValue]) {
+    public init(nodes: [JSONValue]) {
         for node in nodes {
             guard let key = self.take(node: node, meta: "Meta") else { continue }
             for service in node[field: "Services"].elements { self.take(service: service, on: key) }

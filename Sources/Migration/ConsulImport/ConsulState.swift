@@ -8,17 +8,17 @@ import SnapshotArchive
 import Units
 
 /// What a backup of Consul holds. Keys and the catalog are Serai's rows already. The other records wait for `Translation`.
-package struct ConsulState: Sendable {
-    package private(set) var index: UInt64 = 0
+public struct ConsulState: Sendable {
+    public private(set) var index: UInt64 = 0
     /// When the backup was made, in nanoseconds since 1970. Nil if it does not say.
-    package private(set) var made: UInt64?
-    package private(set) var catalog: ConsulCatalog = ConsulCatalog()
+    public private(set) var made: UInt64?
+    public private(set) var catalog: ConsulCatalog = ConsulCatalog()
     /// Has only keys.
-    package private(set) var keys: Registry = Registry()
-    package private(set) var keyCount: Int = 0
+    public private(set) var keys: Registry = Registry()
+    public private(set) var keyCount: Int = 0
     /// The bytes of all keys and values.
-    package private(set) var keyBytes: Int = 0
-    package var records: [ConsulRecord.Kind: [JSONValue]] = [:]
+    public private(set) var keyBytes: Int = 0
+    public var records: [ConsulRecord.Kind: [JSONValue]] = [:]
     /// What the reader has left out or noticed.
     private(set) var notes: ImportReport = ImportReport()
     private var recordBytes: Int = 0
@@ -27,10 +27,10 @@ package struct ConsulState: Sendable {
     private static let mostRecordBytes: Int = 256 << 20
     private static let usualValueBytes: Int = 512 * 1024
 
-    package init() {}
+    public init() {}
 
     /// - Parameter seeing: gets each key, which is not kept then.
-    package mutating func take(_ record: ConsulRecord, seeing: ((KVEntry) -> Void)? = nil) throws(DamagedState) {
+    public mutating func take(_ record: ConsulRecord, seeing: ((KVEntry) -> Void)? = nil) throws(DamagedState) {
         switch record.kind {
         case .key?: self.take(key: record.value, seeing)
         case .registration?: self.catalog.take(registration: try record.json)
@@ -82,11 +82,11 @@ package struct ConsulState: Sendable {
     }
 
     /// All of Serai's indexes are above this. Consul may have gone on after the backup, and clients have seen that.
-    package var indexFloor: UInt64 { self.index + 100_000_000 }
+    public var indexFloor: UInt64 { self.index + 100_000_000 }
 }
 
 /// A backup of either kind.
-package enum BackupContent: Sendable {
+public enum BackupContent: Sendable {
     case consul(ConsulState)
     /// The pieces of the SQLite file.
     case serai(ByteSource)
@@ -94,7 +94,7 @@ package enum BackupContent: Sendable {
     /// Reads a backup of Consul to its end, and of Serai's own only the beginning.
     /// - Parameter seeing: gets each of Consul's keys, which is not kept then.
     /// - Throws: `ClusterError.refused` for a damaged archive, and the errors of the source.
-    package init(reading archive: @escaping ByteSource, seeing: ((KVEntry) -> Void)? = nil) async throws {
+    public init(reading archive: @escaping ByteSource, seeing: ((KVEntry) -> Void)? = nil) async throws {
         let unpacker: Unpacker = Unpacker(archive)
         var piece: ByteBuffer? = try await unpacker.next()
         guard let first = piece?.readableBytesView.first, RecordReader.recognizes(first) else {

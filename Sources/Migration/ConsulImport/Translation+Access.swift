@@ -3,6 +3,7 @@ import AccessPolicy
 import Authentication
 import Certificates
 import ClusterAPI
+import ConsulRecords
 import Cryptography
 import HCL
 import JSON

@@ -1,4 +1,5 @@
 import Certificates
+import ConsulRecords
 import JSON
 import Registry
 import RestorePreview

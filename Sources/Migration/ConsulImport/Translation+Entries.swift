@@ -1,4 +1,5 @@
 import ClusterAPI
+import ConsulRecords
 import HCL
 import JSON
 import MeshPolicy

@@ -13,47 +13,47 @@ import RestorePreview
 import Units
 
 /// Turns the records of a `ConsulState` into Serai's rows. A record that does not fit costs a line in the report.
-package struct Translation: Sendable {
+public struct Translation: Sendable {
     /// The cluster that gets the rows.
-    package struct Target: Sendable {
+    public struct Target: Sendable {
         /// Its sealed secrets are used again. So a record that has not changed gives the same row.
-        package var present: Registry
-        package var sealer: Sealer
-        package var datacenter: String
+        public var present: Registry
+        public var sealer: Sealer
+        public var datacenter: String
         /// Nanoseconds since 1970.
-        package var now: UInt64
+        public var now: UInt64
 
-        package init(present: Registry, sealer: Sealer, datacenter: String, now: UInt64) {
+        public init(present: Registry, sealer: Sealer, datacenter: String, now: UInt64) {
             (self.present, self.sealer, self.datacenter, self.now) = (present, sealer, datacenter, now)
         }
 
         /// For a report alone.
-        package init(now: UInt64) {
+        public init(now: UInt64) {
             let sealer: Sealer = Sealer(key: SecretBytes((0..<32).map { _ in UInt8.random(in: .min ... .max) }))
             self.init(present: Registry(), sealer: sealer, datacenter: "", now: now)
         }
     }
 
-    package let state: ConsulState
+    public let state: ConsulState
     let target: Target
     let secrets: TokenSecrets
     /// The keys and the documents. The catalog and the sessions depend on what the rows are for.
-    package private(set) var rows: Registry
+    public private(set) var rows: Registry
     /// With Consul's checks.
-    package private(set) var sessions: [Session] = []
-    package internal(set) var report: ImportReport
+    public private(set) var sessions: [Session] = []
+    public internal(set) var report: ImportReport
     /// True if the proxies of Consul and of Serai would refuse each other.
-    package internal(set) var replacesAuthority: Bool = false
+    public internal(set) var replacesAuthority: Bool = false
 
     /// The kinds of documents that come from Consul, under the names that people read.
-    package static let documentKinds: [(name: String, kinds: [String])] = [
+    public static let documentKinds: [(name: String, kinds: [String])] = [
         ("queries", [PreparedQuery.kind]), ("config entries", ConfigEntry.Kind.allCases.map(\.rawValue)),
         ("tokens", [AccessToken.kind]), ("policies", [StoredAccessPolicy.kind]), ("roles", [AccessRole.kind]),
         ("auth methods", [AuthMethod.kind]), ("binding rules", [BindingRule.kind]),
         ("mesh CAs", [MeshAuthorityState.kind]),
     ]
 
-    package init(_ state: ConsulState, for target: Target) {
+    public init(_ state: ConsulState, for target: Target) {
         (self.state, self.target, self.secrets) = (state, target, TokenSecrets(target.sealer))
         (self.rows, self.report) = (state.keys, state.notes)
         self.report.index = state.index
@@ -146,7 +146,7 @@ package struct Translation: Sendable {
 extension Translation {
     /// The state for a restore. Consul's agents are gone then, so nothing keeps their `serfHealth` up to date. Without this
     /// check, a node counts as registered by hand, and an agent with its name takes it over with all rows and sessions.
-    package mutating func restorable() -> Registry {
+    public mutating func restorable() -> Registry {
         var registry: Registry = self.rows
         let ownServers: Set<ByteKey> = Set(
             self.target.present.instances(ofService: "consul").value.map { ConsulNode.key($0.node.name) })
@@ -245,7 +245,7 @@ extension Translation {
 
 extension Session {
     /// Forgets the checks that the catalog does not have.
-    package mutating func keepChecks(in registry: Registry) {
+    public mutating func keepChecks(in registry: Registry) {
         let node: String = self.node
         self.nodeChecks.removeAll { registry.check($0, onNode: node) == nil }
         self.serviceChecks.removeAll { registry.check($0, onNode: node) == nil }

@@ -2,30 +2,30 @@ import JSON
 
 // Consul's state has every field of a record, also the empty ones. A field that is missing or has another type counts as empty.
 extension JSONValue {
-    package subscript(field name: String) -> JSONValue {
+    public subscript(field name: String) -> JSONValue {
         guard case .object(let fields) = self else { return .null }
         return fields.last { $0.name == name }?.value ?? .null
     }
 
-    package func text(_ name: String) -> String { self[field: name].text ?? "" }
-    package func texts(_ name: String) -> [String] { self[field: name].elements.compactMap(\.text) }
-    package func flag(_ name: String) -> Bool { self[field: name] == .bool(true) }
+    public func text(_ name: String) -> String { self[field: name].text ?? "" }
+    public func texts(_ name: String) -> [String] { self[field: name].elements.compactMap(\.text) }
+    public func flag(_ name: String) -> Bool { self[field: name] == .bool(true) }
 
-    package func number(_ name: String) -> UInt64 {
+    public func number(_ name: String) -> UInt64 {
         if case .number(let text) = self[field: name] { UInt64(text) ?? 0 } else { 0 }
     }
 
-    package func textMap(_ name: String) -> [String: String] { self[field: name].fields.compactMapValues(\.text) }
+    public func textMap(_ name: String) -> [String: String] { self[field: name].fields.compactMapValues(\.text) }
 
     /// Nanoseconds since 1970.
-    package func time(_ name: String) -> UInt64? { RFC3339.parse(self.text(name)) }
+    public func time(_ name: String) -> UInt64? { RFC3339.parse(self.text(name)) }
 
     /// False for a record in another namespace or partition of Consul Enterprise.
-    package func isInDefaultScope(_ fields: [String] = ["Namespace", "Partition"]) -> Bool {
+    public func isInDefaultScope(_ fields: [String] = ["Namespace", "Partition"]) -> Bool {
         fields.allSatisfy { ["", "default"].contains(self.text($0)) }
     }
 
-    package var isEmpty: Bool {
+    public var isEmpty: Bool {
         switch self {
         case .null, .bool(false): true
         case .bool(true): false
@@ -40,7 +40,7 @@ extension JSONValue {
     private static let freeMaps: Set<String> = ["Config", "Meta", "NodeMeta", "ServiceMeta", "Header", "Arguments"]
 
     /// Both Consul and Serai refuse the fields of other versions, even empty ones.
-    package var withoutEmptyFields: JSONValue {
+    public var withoutEmptyFields: JSONValue {
         switch self {
         case .array(let elements): .array(elements.map(\.withoutEmptyFields))
         case .object(let fields):
@@ -55,7 +55,7 @@ extension JSONValue {
         }
     }
 
-    package func without(_ names: String...) -> JSONValue {
+    public func without(_ names: String...) -> JSONValue {
         guard case .object(let fields) = self else { return self }
         return .object(fields.filter { !names.contains($0.name) })
     }

@@ -9,7 +9,7 @@ import Units
 
 extension Registrations {
     /// Call it when one agent takes the place of another. A report may be lost with its connection, and Consul stores whole seconds.
-    package mutating func prolongReports() {
+    public mutating func prolongReports() {
         for id in self.reports.keys { self.reports[id]?.expiresAt += 5_000_000_000 }
     }
 }
@@ -17,7 +17,7 @@ extension Registrations {
 // Consul keeps one JSON file for each service and check that came over its API, and for each report to a TTL check.
 extension ConsulFolder {
     /// - Parameter unreadable: gets the files that are left out, with the reason.
-    package func registrations(unreadable: (String) -> Void) throws(TakeoverFailure) -> Registrations {
+    public func registrations(unreadable: (String) -> Void) throws(TakeoverFailure) -> Registrations {
         var found: Registrations = Registrations()
         func each(_ folder: String, _ take: (JSONFields, _ path: String) throws(JSONError) -> Void)
             throws(TakeoverFailure)
@@ -80,14 +80,14 @@ extension ConsulFolder {
     // MARK: - The way back
 
     /// The first folder that `write` needs, and that this user can't change.
-    package var readOnlyFolder: String? {
+    public var readOnlyFolder: String? {
         ["", "/services", "/checks", "/checks/state"].map { self.path + $0 }.first {
             faccessat(AT_FDCWD, $0, W_OK, AT_EACCESS) != 0 && errno != ENOENT
         }
     }
 
     /// Gives Consul what was registered and deregistered with Serai. The files of the others stay as they are.
-    package func write(_ registrations: Registrations, node: String) throws(TakeoverFailure) {
+    public func write(_ registrations: Registrations, node: String) throws(TakeoverFailure) {
         let before: Registrations = try self.registrations { _ in }
         try self.replace(
             in: "services", before.services, by: registrations.services, id: \.definition.effectiveID,

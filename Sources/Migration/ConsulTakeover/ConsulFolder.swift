@@ -8,26 +8,26 @@ import JSON
 import Units
 
 /// Why a file of Consul's agent can't be used. The text is for the operator.
-package struct TakeoverFailure: Error, CustomStringConvertible {
-    package let description: String
+public struct TakeoverFailure: Error, CustomStringConvertible {
+    public let description: String
 
     init(_ description: String) { self.description = description }
 }
 
 /// The data directory of a Consul agent. Serai keeps its own files in the folder `serai` there, because both have a
 /// `node-id`, an `acl-tokens.json` and a `raft`. All calls block.
-package struct ConsulFolder: Sendable {
-    package let path: String
-    package var own: String { "\(self.path)/serai" }
+public struct ConsulFolder: Sendable {
+    public let path: String
+    public var own: String { "\(self.path)/serai" }
     /// Serai reads it after Consul's configuration. It replaces the keys that say how to join.
-    package var joinFile: String { "\(self.own)/join.json" }
-    package var takenFile: String { "\(self.own)/taken-over" }
+    public var joinFile: String { "\(self.own)/join.json" }
+    public var takenFile: String { "\(self.own)/taken-over" }
     private var moveFile: String { "\(self.own)/move.json" }
 
     private static let folders: [String] = ["serf", "services", "checks"]
 
     /// Nil for any other directory. It stays such a directory when Consul's files are deleted.
-    package init?(_ path: String) {
+    public init?(_ path: String) {
         self.path = path
         let exists = { (name: String) -> Bool in FileManager.default.fileExists(atPath: "\(path)/\(name)") }
         guard !path.isEmpty, !exists("local.db"), (Self.folders + ["serai/taken-over"]).contains(where: exists) else {
@@ -36,7 +36,7 @@ package struct ConsulFolder: Sendable {
     }
 
     /// Nil unless the directory is the folder `serai` of such a directory.
-    package init?(around directory: String) {
+    public init?(around directory: String) {
         guard directory.hasSuffix("/serai") else { return nil }
         self.init(String(directory.dropLast("/serai".count)))
     }
@@ -88,26 +88,26 @@ package struct ConsulFolder: Sendable {
     }
 
     /// True at Serai's first start here, and after `forgetTakeover`.
-    package var needsTakeover: Bool { !FileManager.default.fileExists(atPath: self.takenFile) }
+    public var needsTakeover: Bool { !FileManager.default.fileExists(atPath: self.takenFile) }
 
     /// True if Consul has run after the takeover. That may be a mistake, so its old registrations must not replace Serai's.
-    package func hasNewerFiles() throws(TakeoverFailure) -> Bool {
+    public func hasNewerFiles() throws(TakeoverFailure) -> Bool {
         if self.needsTakeover { return false }
         let text: String = String(decoding: try Self.read(self.takenFile), as: UTF8.self)
         return try self.lastChange() > Int(text.filter { !$0.isWhitespace }) ?? 0
     }
 
-    package func noteTakeover() throws(TakeoverFailure) {
+    public func noteTakeover() throws(TakeoverFailure) {
         try Self.write(Array("\(try self.lastChange())\n".utf8), to: self.takenFile)
     }
 
     /// The next start of Serai takes over again.
-    package func forgetTakeover() { unlink(self.takenFile) }
+    public func forgetTakeover() { unlink(self.takenFile) }
 
     // MARK: - Tokens and keys
 
     /// Those that were set over the API, if Consul has stored them.
-    package func tokens() throws(TakeoverFailure) -> AccessTokenSlots.Chosen {
+    public func tokens() throws(TakeoverFailure) -> AccessTokenSlots.Chosen {
         let file: String = "\(self.path)/acl-tokens.json"
         guard FileManager.default.fileExists(atPath: file) else { return [:] }
         guard let json = try? JSONValue.parse(try Self.read(file)) else {
@@ -122,7 +122,7 @@ package struct ConsulFolder: Sendable {
         return chosen
     }
 
-    package func write(tokens: AccessTokenSlots.Chosen) throws(TakeoverFailure) {
+    public func write(tokens: AccessTokenSlots.Chosen) throws(TakeoverFailure) {
         guard tokens != (try? self.tokens()) else { return }
         var fields: [String: JSONValue] = [:]
         for (slot, token) in tokens { fields[slot.rawValue] = .string(token.exposed) }
@@ -132,7 +132,7 @@ package struct ConsulFolder: Sendable {
     }
 
     /// With the keys of Consul's keyring, if it has one.
-    package func gossipWire() throws(TakeoverFailure) -> GossipWire {
+    public func gossipWire() throws(TakeoverFailure) -> GossipWire {
         let file: String = "\(self.path)/serf/local.keyring"
         var texts: [String] = []
         if FileManager.default.fileExists(atPath: file) {
@@ -148,20 +148,20 @@ package struct ConsulFolder: Sendable {
     // MARK: - The move
 
     /// What `serai migrate node` leaves for Serai's agent, and for the way back.
-    package struct Move: Sendable, Codable {
+    public struct Move: Sendable, Codable {
         /// The agent in Consul's gossip.
-        package var member: GossipState
-        package var servers: [GossipAddress]
+        public var member: GossipState
+        public var servers: [GossipAddress]
         /// The path of Consul's program.
-        package var program: String
+        public var program: String
 
-        package init(member: GossipState, servers: [GossipAddress], program: String) {
+        public init(member: GossipState, servers: [GossipAddress], program: String) {
             (self.member, self.servers, self.program) = (member, servers, program)
         }
     }
 
     /// Nil unless the machine has moved, and the migration is not finished.
-    package func move() throws(TakeoverFailure) -> Move? {
+    public func move() throws(TakeoverFailure) -> Move? {
         guard FileManager.default.fileExists(atPath: self.moveFile) else { return nil }
         guard let move = try? JSONDecoder().decode(Move.self, from: Data(try Self.read(self.moveFile))) else {
             throw TakeoverFailure("\(self.moveFile) can't be read")
@@ -170,13 +170,13 @@ package struct ConsulFolder: Sendable {
     }
 
     /// - Parameter move: nil removes it.
-    package func store(_ move: Move?) throws(TakeoverFailure) {
+    public func store(_ move: Move?) throws(TakeoverFailure) {
         guard let move else { return _ = unlink(self.moveFile) }
         try Self.write(Array((try? JSONEncoder().encode(move)) ?? Data()), to: self.moveFile)
     }
 
     /// Tells Serai's agent how to join.
-    package func store(servers: [String], joinToken: String) throws(TakeoverFailure) {
+    public func store(servers: [String], joinToken: String) throws(TakeoverFailure) {
         let tokenFile: String = "\(self.own)/agent.token"
         try Self.write(Array("\(joinToken)\n".utf8), to: tokenFile)
         let settings: JSONValue = JSONValue([

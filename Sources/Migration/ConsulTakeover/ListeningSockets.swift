@@ -1,4 +1,5 @@
 import CDescriptors
+import CNIOLinux  // The compiler finds the socket addresses of C there first.
 import FoundationEssentials
 import Glibc
 import NIOCore
@@ -8,21 +9,21 @@ import Synchronization
 ///
 /// Vault and `consul lock` give up their lock if a blocking query fails. Go's client repeats one whose connection has closed, but
 /// it does not wait for a port to open.
-package final class ListeningSockets: Sendable {
+public final class ListeningSockets: Sendable {
     private let descriptors: Mutex<[Int32]>
 
     private init(_ descriptors: [Int32]) { self.descriptors = Mutex(descriptors) }
 
     deinit { self.close() }
 
-    package var isEmpty: Bool { self.descriptors.withLock { $0.isEmpty } }
+    public var isEmpty: Bool { self.descriptors.withLock { $0.isEmpty } }
 
-    package func close() {
+    public func close() {
         for descriptor in self.descriptors.withLock({ exchange(&$0, with: []) }) { Glibc.close(descriptor) }
     }
 
     /// Empty if the system does not let this process copy them.
-    package convenience init(of process: pid_t, ports: [Int]) {
+    public convenience init(of process: pid_t, ports: [Int]) {
         var found: [Int32] = []
         for name in (try? FileManager.default.contentsOfDirectory(atPath: "/proc/\(process)/fd")) ?? [] {
             guard let copy = Int32(name).map({ descriptor_copy(process, $0) }), copy >= 0 else { continue }
@@ -38,7 +39,7 @@ package final class ListeningSockets: Sendable {
     }
 
     /// Those that `serai migrate node` offers to the agent in this folder. Empty at every other start. It blocks.
-    package convenience init(offeredIn folder: ConsulFolder) {
+    public convenience init(offeredIn folder: ConsulFolder) {
         var found: [Int32] = []
         if let connection = Self.unixSocket(in: folder, connect) {
             var patience: timeval = timeval(tv_sec: 2, tv_usec: 0)
@@ -52,7 +53,7 @@ package final class ListeningSockets: Sendable {
     }
 
     /// The socket for an address of the configuration. The caller closes it.
-    package func take(host: String, port: Int) -> Int32? {
+    public func take(host: String, port: Int) -> Int32? {
         // For 0.0.0.0, Go listens on `::`.
         let plain = { (address: SocketAddress?) -> String? in address?.ipAddress.map { $0 == "::" ? "0.0.0.0" : $0 } }
         let wanted: String? = plain(try? SocketAddress(ipAddress: host, port: port))
@@ -64,7 +65,7 @@ package final class ListeningSockets: Sendable {
 
     /// Gives the sockets to the first process that asks in the folder. Only the folder's owner can.
     /// - Returns: the function that ends the offer. The sockets are closed here in either case. Nil if no offer can be made.
-    package func offer(in folder: ConsulFolder) -> (@Sendable () async -> Void)? {
+    public func offer(in folder: ConsulFolder) -> (@Sendable () async -> Void)? {
         let path: String = "\(folder.own)/\(Self.name)"
         unlink(path)
         guard let door = Self.unixSocket(in: folder, bind), listen(door, 1) == 0 else { return nil }

@@ -1,5 +1,6 @@
 import ClusterAPI
 import ConsulImport
+import ConsulRecords
 import HTTPAPI
 import JSON
 import Protocol
@@ -8,27 +9,27 @@ import Units
 
 /// A client agent's part in a migration: it sends to its server what Consul must answer. It asks whether there is a migration
 /// when it starts, and when the cluster begins another history, as it does with the first copy.
-package final class AgentMigration: Relay {
+public final class AgentMigration: Relay {
     private let forwarder: any RequestForwarder
     private let isActive: Atomic<Bool>
     private let news: (stream: AsyncStream<Void>, continuation: AsyncStream<Void>.Continuation) =
         AsyncStream.makeStream(bufferingPolicy: .bufferingNewest(1))
 
     /// - Parameter isExpected: true on a machine that has moved.
-    package init(cluster: any ClusterAccess, forwarder: any RequestForwarder, isExpected: Bool) {
+    public init(cluster: any ClusterAccess, forwarder: any RequestForwarder, isExpected: Bool) {
         self.forwarder = forwarder
         self.isActive = Atomic(isExpected)
         cluster.observeHistory { [news = self.news.continuation] in news.yield() }
         self.news.continuation.yield()
     }
 
-    package func takes(_ route: Route) -> Bool { self.isActive.load(ordering: .relaxed) && RelayedRoute(route) != nil }
+    public func takes(_ route: Route) -> Bool { self.isActive.load(ordering: .relaxed) && RelayedRoute(route) != nil }
 
-    package func answer(_ request: APIRequest, _ api: HTTPAPI) async throws(APIError) -> APIResponse? { nil }
+    public func answer(_ request: APIRequest, _ api: HTTPAPI) async throws(APIError) -> APIResponse? { nil }
 
     /// Runs until cancelled.
     /// - Parameter ended: is called when the servers say that Serai is the owner.
-    package func run(ended: () async -> Void) async {
+    public func run(ended: () async -> Void) async {
         for await _ in self.news.stream {
             repeat {
                 let phase: MigrationPhase?
@@ -44,13 +45,13 @@ package final class AgentMigration: Relay {
 }
 
 /// The servers' answer to a client agent that asks for the migration.
-package struct MigrationNews: Sendable {
+public struct MigrationNews: Sendable {
     /// Nil if the cluster has no migration.
-    package private(set) var phase: MigrationPhase?
+    public private(set) var phase: MigrationPhase?
     /// True if Serai's catalog has the agent's node. Tokens, intentions and the CA are copied before the catalog.
-    package private(set) var hasNode: Bool = false
+    public private(set) var hasNode: Bool = false
 
-    package init(from forwarder: any RequestForwarder) async throws {
+    public init(from forwarder: any RequestForwarder) async throws {
         let answer: PeerHTTPResponse = try await forwarder.forward(
             MigrationPath.request("GET", MigrationPath.phase), timeout: .seconds(10))
         // Servers of older versions don't know the path.

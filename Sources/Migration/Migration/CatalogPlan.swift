@@ -6,7 +6,7 @@ import Registry
 import Units
 
 /// Says for each node which side has its agent, and what the other side must write to show the same.
-package struct CatalogPlan: Sendable {
+public struct CatalogPlan: Sendable {
     enum Owner: Sendable, Equatable {
         /// Also a node without an agent.
         case consul
@@ -16,9 +16,9 @@ package struct CatalogPlan: Sendable {
     }
 
     /// A request that changes Consul's catalog.
-    package struct Push: Sendable {
-        package var path: String
-        package var body: JSONValue
+    public struct Push: Sendable {
+        public var path: String
+        public var body: JSONValue
         /// The node and the row.
         var subject: String
         /// The indexes of the row on both sides. Consul may drop a field; then the same push would follow forever.
@@ -28,19 +28,19 @@ package struct CatalogPlan: Sendable {
     }
 
     /// What both catalogs no longer show. It passes from one plan to the next, and a new leader begins without it.
-    package struct Memory: Sendable {
+    public struct Memory: Sendable {
         /// The nodes that Serai has had. If one of them is missing, it has left.
         var owned: Set<ByteKey> = []
         /// The last tags that both sides had, for services with `EnableTagOverride`.
         var tags: [ByteKey: [String]] = [:]
 
-        package init() {}
+        public init() {}
     }
 
-    package private(set) var memory: Memory = Memory()
-    package private(set) var copies: [LogCopy] = []
+    public private(set) var memory: Memory = Memory()
+    public private(set) var copies: [LogCopy] = []
     /// One list for each node, in order.
-    package private(set) var pushes: [[Push]] = []
+    public private(set) var pushes: [[Push]] = []
     private(set) var owners: [ByteKey: Owner] = [:]
     /// The nodes that have a living agent on both sides, by their keys.
     private(set) var contested: Set<ByteKey> = []
@@ -55,7 +55,7 @@ package struct CatalogPlan: Sendable {
     /// - Parameters:
     ///   - returned: the contested nodes that have been so for a while. Serai's agent is gone there, though its lease lasts.
     ///   - datacenter: Consul's list of nodes does not have it.
-    package init(
+    public init(
         consul: ConsulCatalog, members: [ByteKey: ConsulMember], serai: Registry, returned: Set<ByteKey>,
         datacenter: String, after before: Memory = Memory()
     ) {

@@ -1,5 +1,6 @@
 import ClusterAPI
 import ConsulImport
+import ConsulRecords
 import FoundationEssentials
 import HTTPAPI
 import JSON
@@ -14,15 +15,15 @@ import Units
 import WebClient
 
 /// What it takes to use Consul's API. The texts of certificates and keys are in PEM, and "" if there are none.
-package struct ConsulAccess: Sendable, Equatable, Codable {
+public struct ConsulAccess: Sendable, Equatable, Codable {
     /// A management token.
-    @EncodedSecret package var token: Secret = ""
-    package var authorities: String = ""
-    package var certificate: String = ""
-    @EncodedSecret package var key: Secret = ""
-    package var serverName: String = ""
+    @EncodedSecret public var token: Secret = ""
+    public var authorities: String = ""
+    public var certificate: String = ""
+    @EncodedSecret public var key: Secret = ""
+    public var serverName: String = ""
 
-    package init() {}
+    public init() {}
 
     private enum CodingKeys: String, CodingKey {
         case token = "Token"
@@ -44,8 +45,8 @@ package struct ConsulAccess: Sendable, Equatable, Codable {
 }
 
 /// Why Consul has not answered as expected. The text is for the operator.
-package struct ConsulFailure: Error, CustomStringConvertible {
-    package let description: String
+public struct ConsulFailure: Error, CustomStringConvertible {
+    public let description: String
     /// False if the request has certainly not reached Consul.
     var wasSent: Bool = true
     var status: Int = 0
@@ -56,8 +57,8 @@ package struct ConsulFailure: Error, CustomStringConvertible {
 }
 
 /// Sends requests to one of Consul's servers, and goes on to the next one when that fails.
-package final class ConsulClient: Sendable {
-    package let addresses: [String]
+public final class ConsulClient: Sendable {
+    public let addresses: [String]
     let access: ConsulAccess
     private let urls: [WebURL]
     private let client: WebClient
@@ -68,7 +69,7 @@ package final class ConsulClient: Sendable {
 
     private static let mostCollected: Int = 512 << 20
 
-    package init(addresses: [String], access: ConsulAccess) throws(ConsulFailure) {
+    public init(addresses: [String], access: ConsulAccess) throws(ConsulFailure) {
         (self.addresses, self.access) = (addresses, access)
         var settings: WebClient.Settings = WebClient.Settings()
         settings.connectTimeout = .seconds(2)
@@ -240,7 +241,7 @@ package final class ConsulClient: Sendable {
     }
 
     /// All that Consul holds, from a backup that its leader makes now.
-    package func state(
+    public func state(
         seeing: ((KVEntry) -> Void)? = nil, progress: @escaping @Sendable (Int) -> Void = { _ in }
     ) async throws(ConsulFailure) -> ConsulState {
         let (answer, stream) = try await self.stream("/v1/snapshot", token: nil)

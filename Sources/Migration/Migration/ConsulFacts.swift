@@ -1,20 +1,21 @@
 import ConsulGossip
 import ConsulImport
+import ConsulRecords
 import JSON
 import Registry
 import Units
 
 /// A member of Consul's gossip.
-package struct ConsulMember: Sendable, Equatable {
-    package let name: String
+public struct ConsulMember: Sendable, Equatable {
+    public let name: String
     let address: String
     let id: String
-    package let isServer: Bool
+    public let isServer: Bool
     let isAlive: Bool
     /// True if Serai's agent stands in for Consul's.
     let hasMoved: Bool
 
-    package init(name: String, address: String, id: String, isServer: Bool, isAlive: Bool, hasMoved: Bool) {
+    public init(name: String, address: String, id: String, isServer: Bool, isAlive: Bool, hasMoved: Bool) {
         (self.name, self.address, self.id) = (name, address, id)
         (self.isServer, self.isAlive, self.hasMoved) = (isServer, isAlive, hasMoved)
     }
@@ -23,7 +24,7 @@ package struct ConsulMember: Sendable, Equatable {
 extension ConsulClient {
     /// By `ConsulNode.key` of their names.
     /// - Parameter withLeft: adds those that have left, and that the gossip still remembers.
-    package func members(withLeft: Bool = false) async throws(ConsulFailure) -> [ByteKey: ConsulMember] {
+    public func members(withLeft: Bool = false) async throws(ConsulFailure) -> [ByteKey: ConsulMember] {
         var members: [ByteKey: ConsulMember] = [:]
         let (alive, left): (UInt64, UInt64) = (1, 3)
         for row in try await self.json("/v1/agent/members").elements where withLeft || row.number("Status") != left {
@@ -39,24 +40,24 @@ extension ConsulClient {
 }
 
 /// How a Consul cluster is set up.
-package struct ConsulFacts: Sendable {
-    package private(set) var version: String = ""
-    package private(set) var datacenter: String = ""
+public struct ConsulFacts: Sendable {
+    public private(set) var version: String = ""
+    public private(set) var datacenter: String = ""
     /// `allow` or `deny`. Nil without access control.
-    package private(set) var defaultPolicy: String?
+    public private(set) var defaultPolicy: String?
     /// For calls that no intention matches.
-    package private(set) var defaultIntention: String = "allow"
-    package private(set) var members: [ByteKey: ConsulMember] = [:]
+    public private(set) var defaultIntention: String = "allow"
+    public private(set) var members: [ByteKey: ConsulMember] = [:]
     /// The nodes that a migration has registered in Consul.
     private(set) var nodesOfSerai: [String] = []
     /// A migration can't begin with these.
-    package private(set) var obstacles: [String] = []
-    package private(set) var remarks: [String] = []
+    public private(set) var obstacles: [String] = []
+    public private(set) var remarks: [String] = []
 
     /// Below this, the blocking queries of a few dozen machines use up the connections.
     private static let enoughConnections: UInt64 = 2000
 
-    package init(of client: ConsulClient) async throws(ConsulFailure) {
+    public init(of client: ConsulClient) async throws(ConsulFailure) {
         let hasAccessControl: Bool = try await client.demandAllRights()
         for address in client.addresses {
             let own: JSONValue = try await ConsulClient(addresses: [address], access: client.access).json(
@@ -103,7 +104,7 @@ package struct ConsulFacts: Sendable {
     }
 
     /// The settings of Serai's servers that must be as in Consul.
-    package var settings: [String] {
+    public var settings: [String] {
         Self.settings(datacenter: self.datacenter, policy: self.defaultPolicy, intention: self.defaultIntention)
     }
 
@@ -117,7 +118,7 @@ package struct ConsulFacts: Sendable {
 
 extension Translation {
     /// Nil if the proxies of both sides will accept each other, or if there are none.
-    package var meshObstacle: String? {
+    public var meshObstacle: String? {
         let hasProxies: Bool = self.state.catalog.nodes.values.contains { node in
             node.services.values.contains { !$0.kind.isEmpty || !$0.connectJSON.isEmpty }
         }

@@ -90,7 +90,7 @@ struct MigrationRecord: Sendable, Equatable, Codable {
     }
 }
 
-package enum MigrationPhase: String, Sendable, Codable {
+public enum MigrationPhase: String, Sendable, Codable {
     /// Consul owns the data, and gets all writes.
     case following
     /// New writes wait. Those that are on their way to Consul still count.

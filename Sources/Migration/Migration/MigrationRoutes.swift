@@ -14,13 +14,13 @@ import Synchronization
 import Units
 
 /// The routes of `serai migrate`, and those at which nodes ask servers about a migration.
-package struct MigrationRoutes: Sendable {
+public struct MigrationRoutes: Sendable {
     /// Nil on a client agent, which forwards these requests.
     private let migration: ServerMigration?
 
-    package init(_ migration: ServerMigration?) { self.migration = migration }
+    public init(_ migration: ServerMigration?) { self.migration = migration }
 
-    package var all: [Route] {
+    public var all: [Route] {
         [
             Route(.get, "/v1/operator/migration", self.status, of: .operator, needs: .single(.read, .operator)),
             Route(.put, "/v1/operator/migration", self.start, of: .operator, needs: .single(.write, .acl)),

@@ -2,11 +2,11 @@ import RestorePreview
 
 // The bodies of `/v1/operator/migration`.
 
-package struct StartRequest: Sendable, Codable {
-    package var addresses: [String]
-    package var access: ConsulAccess
+public struct StartRequest: Sendable, Codable {
+    public var addresses: [String]
+    public var access: ConsulAccess
 
-    package init(addresses: [String], access: ConsulAccess) { (self.addresses, self.access) = (addresses, access) }
+    public init(addresses: [String], access: ConsulAccess) { (self.addresses, self.access) = (addresses, access) }
 
     private enum CodingKeys: String, CodingKey {
         case addresses = "Addresses"
@@ -14,17 +14,17 @@ package struct StartRequest: Sendable, Codable {
     }
 }
 
-package struct FinishRequest: Sendable, Equatable, Codable {
+public struct FinishRequest: Sendable, Equatable, Codable {
     /// Tells this request's outcome from that of an earlier one.
-    package var id: UInt32
+    public var id: UInt32
     /// How long to look for writes that bypass Serai.
-    package var watchMilliseconds: UInt32
+    public var watchMilliseconds: UInt32
     /// Consul stays the owner if writes would have to wait longer.
-    package var pauseMilliseconds: UInt32
+    public var pauseMilliseconds: UInt32
     /// True to finish although some of Consul's records are left out.
-    package var leavesOut: Bool
+    public var leavesOut: Bool
 
-    package init(id: UInt32, watchMilliseconds: UInt32, pauseMilliseconds: UInt32, leavesOut: Bool) {
+    public init(id: UInt32, watchMilliseconds: UInt32, pauseMilliseconds: UInt32, leavesOut: Bool) {
         (self.id, self.watchMilliseconds) = (id, watchMilliseconds)
         (self.pauseMilliseconds, self.leavesOut) = (pauseMilliseconds, leavesOut)
     }
@@ -37,12 +37,12 @@ package struct FinishRequest: Sendable, Equatable, Codable {
     }
 }
 
-package struct FinishOutcome: Sendable, Equatable, Codable {
-    package var id: UInt32
+public struct FinishOutcome: Sendable, Equatable, Codable {
+    public var id: UInt32
     /// Empty if Serai has taken over.
-    package var obstacles: [String] = []
-    package var pauseMilliseconds: UInt64 = 0
-    package var comparisons: [Comparison] = []
+    public var obstacles: [String] = []
+    public var pauseMilliseconds: UInt64 = 0
+    public var comparisons: [Comparison] = []
 
     private enum CodingKeys: String, CodingKey {
         case id = "ID"
@@ -53,17 +53,17 @@ package struct FinishOutcome: Sendable, Equatable, Codable {
 }
 
 /// The rows of one kind on both sides.
-package struct Comparison: Sendable, Equatable, Codable {
-    package var kind: String
-    package var consulRows: Int
-    package var seraiRows: Int
+public struct Comparison: Sendable, Equatable, Codable {
+    public var kind: String
+    public var consulRows: Int
+    public var seraiRows: Int
     /// The SHA-256 of the rows in the order of their names.
-    package var consulHash: String
-    package var seraiHash: String
+    public var consulHash: String
+    public var seraiHash: String
     /// The first three names.
-    package var differing: [String]
+    public var differing: [String]
 
-    package var isEqual: Bool { self.consulHash == self.seraiHash }
+    public var isEqual: Bool { self.consulHash == self.seraiHash }
 
     private enum CodingKeys: String, CodingKey {
         case kind = "Kind"
@@ -75,14 +75,14 @@ package struct Comparison: Sendable, Equatable, Codable {
     }
 }
 
-package struct MigrationStatus: Sendable, Codable {
-    package struct Machine: Sendable, Codable {
-        package var name: String
-        package var address: String
+public struct MigrationStatus: Sendable, Codable {
+    public struct Machine: Sendable, Codable {
+        public var name: String
+        public var address: String
         /// `consul` or `serai`.
-        package var agent: String
-        package var isServer: Bool
-        package var isAlive: Bool
+        public var agent: String
+        public var isServer: Bool
+        public var isAlive: Bool
 
         private enum CodingKeys: String, CodingKey {
             case name = "Name"
@@ -94,19 +94,19 @@ package struct MigrationStatus: Sendable, Codable {
     }
 
     /// Nil without a migration.
-    package var phase: MigrationPhase?
-    package var addresses: [String] = []
-    package var machines: [Machine] = []
+    public var phase: MigrationPhase?
+    public var addresses: [String] = []
+    public var machines: [Machine] = []
     /// How long ago the catalog and the other records were known to be Consul's. Nil before the leader's first copy.
-    package var catalogAgeMilliseconds: UInt64?
-    package var recordsAgeMilliseconds: UInt64?
-    package var comparisons: [Comparison] = []
-    package var report: ImportReport?
+    public var catalogAgeMilliseconds: UInt64?
+    public var recordsAgeMilliseconds: UInt64?
+    public var comparisons: [Comparison] = []
+    public var report: ImportReport?
     /// What the leader is doing, if it takes long.
-    package var activity: String = ""
-    package var troubles: [String] = []
-    package var finish: FinishRequest?
-    package var outcome: FinishOutcome?
+    public var activity: String = ""
+    public var troubles: [String] = []
+    public var finish: FinishRequest?
+    public var outcome: FinishOutcome?
 
     private enum CodingKeys: String, CodingKey {
         case phase = "Phase"

@@ -3,6 +3,7 @@ import ConsulImport
 import Logging
 import NIOPosix
 import Registry
+import RestorePreview
 import Synchronization
 import Units
 

@@ -3,6 +3,7 @@ import Certificates
 import ClusterAPI
 import ConsulImport
 import Cryptography
+import FoundationEssentials
 import MeshPolicy
 import Protocol
 import Registry
@@ -107,7 +108,7 @@ extension Translation {
     }
 
     /// A session on a moved machine whose check has failed or left, before Consul has heard of it. Serai would never end it.
-    package func failedSession(in catalog: Registry) -> Session? {
+    public func failedSession(in catalog: Registry) -> Session? {
         self.sessions.first { session in
             let node: ConsulNode? = self.state.catalog.nodes[ConsulNode.key(session.node)]
             guard node?.checks[ConsulNode.key(CatalogPlan.leaseCheck)] != nil else { return false }

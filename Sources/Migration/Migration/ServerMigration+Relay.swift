@@ -15,9 +15,9 @@ import Units
 extension ServerMigration: Relay {
     private static var mostRequests: Int { 20_000 }
 
-    package func takes(_ route: Route) -> Bool { self.isActive.load(ordering: .relaxed) && RelayedRoute(route) != nil }
+    public func takes(_ route: Route) -> Bool { self.isActive.load(ordering: .relaxed) && RelayedRoute(route) != nil }
 
-    package func answer(_ request: APIRequest, _ api: HTTPAPI) async throws(APIError) -> APIResponse? {
+    public func answer(_ request: APIRequest, _ api: HTTPAPI) async throws(APIError) -> APIResponse? {
         guard let route = request.relayedRoute.flatMap({ RelayedRoute($0) }),
             let record = try await self.record(.stale, api)
         else { return nil }

@@ -12,7 +12,7 @@ import Units
 ///
 /// There is one owner at a time, and until the finish it is Consul. Every server passes requests on to it
 /// (`ServerMigration+Relay.swift`), and the leader keeps the `Mirror`.
-package final class ServerMigration: Sendable {
+public final class ServerMigration: Sendable {
     struct State {
         var client: (sealed: String, made: ConsulClient)?
         var mirror: Mirror?
@@ -35,12 +35,12 @@ package final class ServerMigration: Sendable {
     private let sealer: Sealer
     private let leads: @Sendable () -> Bool
 
-    package init(cluster: any ServerAccess, sealer: Sealer, leads: @escaping @Sendable () -> Bool, logger: Logger) {
+    public init(cluster: any ServerAccess, sealer: Sealer, leads: @escaping @Sendable () -> Bool, logger: Logger) {
         (self.cluster, self.sealer, self.leads, self.logger) = (cluster, sealer, leads, logger)
     }
 
     /// Runs until cancelled.
-    package func run() async {
+    public func run() async {
         while !Task.isCancelled {
             guard let (index, record, watch) = self.look() else {
                 _ = try? await self.cluster.view(.stale, timeout: .seconds(5))

@@ -2,11 +2,11 @@ import RestorePreview
 import Terminal
 
 /// Tells people what Serai makes of a state of Consul.
-package enum ImportText {
-    package static let secrets: String =
+public enum ImportText {
+    public static let secrets: String =
         "Consul's backups hold tokens and keys in the clear: delete the file, or guard it like a key."
 
-    package static func lines(_ report: ImportReport) -> [String] {
+    public static func lines(_ report: ImportReport) -> [String] {
         let counts: [String] = report.taken.filter { $0.count > 0 }.map { taken in
             let singular: Substring = taken.kind.hasSuffix("ies") ? taken.kind.dropLast(3) + "y" : taken.kind.dropLast()
             return "\(taken.count) \(taken.count == 1 ? String(singular) : taken.kind)"

@@ -1,3 +1,4 @@
+import APIClient
 import AgentConfig
 import ArgumentParser
 import ClusterAPI

@@ -2,16 +2,17 @@ import APIClient
 import ArgumentParser
 import Files
 import Migration
+import NIOCore
 import Terminal
 import Units
 
-package struct MigrateCommand: AsyncParsableCommand {
-    package static let configuration: CommandConfiguration = CommandConfiguration(
+public struct MigrateCommand: AsyncParsableCommand {
+    public static let configuration: CommandConfiguration = CommandConfiguration(
         commandName: "migrate", abstract: "Moves from a running Consul to Serai, one machine at a time",
         discussion: "The order is: check, start, node on each machine, finish. Until finish, Consul owns the data.",
         subcommands: [MigrateCheck.self, MigrateFinish.self, MigrateNode.self, MigrateStart.self, MigrateStatus.self])
 
-    package init() {}
+    public init() {}
 }
 
 /// How Consul's servers are reached.

@@ -1,4 +1,5 @@
 import APIClient
+import APIModel
 import Agent
 import AgentConfig
 import ArgumentParser
@@ -13,6 +14,7 @@ import JSON
 import LocalAgent
 import Logging
 import Migration
+import NIOCore
 import NIOPosix
 import Processes
 import Storage

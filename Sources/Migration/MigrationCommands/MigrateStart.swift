@@ -2,6 +2,7 @@ import APIClient
 import ArgumentParser
 import Migration
 import Terminal
+import Units
 
 struct MigrateStart: AsyncParsableCommand {
     static let configuration: CommandConfiguration = CommandConfiguration(

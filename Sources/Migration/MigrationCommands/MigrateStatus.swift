@@ -1,6 +1,7 @@
 import APIClient
 import ArgumentParser
 import Migration
+import RestorePreview
 import Terminal
 
 struct MigrateStatus: AsyncParsableCommand {

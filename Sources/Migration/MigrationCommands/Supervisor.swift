@@ -1,8 +1,10 @@
+import APIClient
 import Files
 import FoundationEssentials
 import Glibc
 import Processes
 import Terminal
+import Units
 
 /// Runs another program in the place of an agent, with the same arguments, user and environment.
 protocol Supervisor {

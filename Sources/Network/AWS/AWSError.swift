@@ -1,6 +1,6 @@
 /// Why AWS can't be asked, or has no usable answer. The text contains no secret.
-package struct AWSError: Error, Sendable, Equatable, CustomStringConvertible {
-    package let description: String
+public struct AWSError: Error, Sendable, Equatable, CustomStringConvertible {
+    public let description: String
 
     /// The `Code` in an error of S3.
     var code: String?

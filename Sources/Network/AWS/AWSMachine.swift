@@ -5,12 +5,12 @@ import WebClient
 
 /// Finds the region and the credentials that the settings do not name, in the places of AWS's own libraries. Nothing is kept:
 /// calls are rare, and credentials change.
-package struct AWSMachine {
+public struct AWSMachine {
     private let surroundings: Surroundings
     private let settings: String
 
     /// - Parameter settings: where the user may write credentials, for errors.
-    package init(_ surroundings: Surroundings, settings: String) {
+    public init(_ surroundings: Surroundings, settings: String) {
         self.surroundings = surroundings
         self.settings = settings
     }
@@ -24,7 +24,7 @@ package struct AWSMachine {
 
     /// The region of the machine comes before that of a profile, because go-discover knows only the former.
     /// - Parameter advice: how to name the region, for the error.
-    package func region(advice: String) async throws -> String {
+    public func region(advice: String) async throws -> String {
         if let region = try self.regionOfEnvironment() { return region }
         do {
             return try AWSSession.region(try await self.regionOfMetadata() ?? "", from: "the metadata service")
@@ -50,7 +50,7 @@ package struct AWSMachine {
     }
 
     /// The first source that is set up decides. If it fails, the next one would act as somebody else.
-    package func credentials(in region: String) async throws -> AWSCredentials {
+    public func credentials(in region: String) async throws -> AWSCredentials {
         let variables = self.surroundings
         if let found = AWSCredentials(
             id: variables["AWS_ACCESS_KEY_ID"] ?? variables["AWS_ACCESS_KEY"],
@@ -145,7 +145,7 @@ package struct AWSMachine {
 
 extension AWSHosts {
     /// True if credentials may come from this host without TLS.
-    package static func isOnThisMachine(_ host: String) -> Bool {
+    public static func isOnThisMachine(_ host: String) -> Bool {
         guard let address = IPAddress(host) else { return host == "localhost" }
         let known = ["::1", "169.254.170.2", "169.254.170.23", "fd00:ec2::23"]
         return address.bytes.count == 4 && address.bytes[0] == 127 || known.contains { IPAddress($0) == address }

@@ -4,8 +4,8 @@ import Units
 import WebClient
 
 /// The calls of one search to one service of AWS.
-package struct AWSSession {
-    package let url: WebURL
+public struct AWSSession {
+    public let url: WebURL
     /// Nil for a call that needs no signature.
     private let signer: AWSSigner?
     private let surroundings: Surroundings
@@ -15,7 +15,7 @@ package struct AWSSession {
 
     private static let callsMax = 200
 
-    package init(url: WebURL, signer: AWSSigner?, surroundings: Surroundings) {
+    public init(url: WebURL, signer: AWSSigner?, surroundings: Surroundings) {
         self.url = url
         self.signer = signer
         self.surroundings = surroundings
@@ -23,7 +23,7 @@ package struct AWSSession {
     }
 
     /// A call of EC2 or STS.
-    package mutating func call(_ action: String, form: [(String, String)]) async throws -> XMLTexts {
+    public mutating func call(_ action: String, form: [(String, String)]) async throws -> XMLTexts {
         var request = WebRequest("POST", self.url)
         request.headers.add(name: "Content-Type", value: "application/x-www-form-urlencoded; charset=utf-8")
         // A space is a plus, as with AWS's libraries. Some imitations of AWS encode the form again to check its signature.
@@ -36,7 +36,7 @@ package struct AWSSession {
     }
 
     /// A call of ECS.
-    package mutating func call(_ action: String, json: [String: JSONValue]) async throws -> [String: JSONValue] {
+    public mutating func call(_ action: String, json: [String: JSONValue]) async throws -> [String: JSONValue] {
         var request = WebRequest("POST", self.url)
         request.headers.add(name: "Content-Type", value: "application/x-amz-json-1.1")
         request.headers.add(name: "X-Amz-Target", value: "AmazonEC2ContainerServiceV20141113." + action)
@@ -87,7 +87,7 @@ package struct AWSSession {
     // MARK: - Addresses
 
     /// A region becomes a part of a host name.
-    package static func region(_ text: String, from origin: String) throws(AWSError) -> String {
+    public static func region(_ text: String, from origin: String) throws(AWSError) -> String {
         let isName = text.allSatisfy { $0.isASCII && ($0.isLetter || $0.isNumber || $0 == "-") }
         guard isName, (1...63).contains(text.count) else {
             throw AWSError("\(origin) must name a region such as eu-west-1")
@@ -95,7 +95,7 @@ package struct AWSSession {
         return text
     }
 
-    package static func endpoint(_ text: String, from origin: String) throws(AWSError) -> WebURL {
+    public static func endpoint(_ text: String, from origin: String) throws(AWSError) -> WebURL {
         let url = try Surroundings.url(text, from: origin)
         if url.target.contains("?") { throw AWSError("\(origin) must be a URL without a query") }
         return url
@@ -109,7 +109,7 @@ package struct AWSSession {
     }
 
     /// The address of a service, unless a variable names another one.
-    package static func endpoint(of service: String, in region: String, _ surroundings: Surroundings) throws -> WebURL {
+    public static func endpoint(of service: String, in region: String, _ surroundings: Surroundings) throws -> WebURL {
         try self.endpointOfEnvironment(service, surroundings)
             ?? self.publicEndpoint(of: service, in: region, surroundings)
     }
@@ -120,9 +120,9 @@ package struct AWSSession {
     }
 }
 
-package enum AWSHosts {
+public enum AWSHosts {
     /// The public name of a service.
-    package static func name(of service: String, in region: String, hasIPv6: Bool) -> String {
+    public static func name(of service: String, in region: String, hasIPv6: Bool) -> String {
         let domains =
             region.hasPrefix("cn-")
             ? ("amazonaws.com.cn", "api.amazonwebservices.com.cn")

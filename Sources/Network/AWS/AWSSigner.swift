@@ -3,14 +3,14 @@ import NIOCore
 import Units
 import WebClient
 
-package struct AWSCredentials: Sendable, Equatable, CustomReflectable {
+public struct AWSCredentials: Sendable, Equatable, CustomReflectable {
     let id: String
     let secret: Secret
     /// Only temporary credentials have one.
     let token: Secret?
 
     /// Nil unless there are an id and a secret.
-    package init?(id: String?, secret: String?, token: String?) {
+    public init?(id: String?, secret: String?, token: String?) {
         guard let id, let secret, !id.isEmpty, !secret.isEmpty else { return nil }
         self.id = id
         self.secret = Secret(secret)
@@ -21,16 +21,16 @@ package struct AWSCredentials: Sendable, Equatable, CustomReflectable {
     var secrets: [Secret] { [Secret(self.id), self.secret, self.token ?? ""] }
 
     /// A printed value shows nothing.
-    package var customMirror: Mirror { Mirror(self, children: [:]) }
+    public var customMirror: Mirror { Mirror(self, children: [:]) }
 }
 
 /// Signature Version 4, for requests without repeated headers. A query must be sorted and encoded, with `=` after each name.
-package struct AWSSigner: Sendable {
+public struct AWSSigner: Sendable {
     let credentials: AWSCredentials
     let region: String
     let service: String
 
-    package init(credentials: AWSCredentials, region: String, service: String) {
+    public init(credentials: AWSCredentials, region: String, service: String) {
         self.credentials = credentials
         self.region = region
         self.service = service

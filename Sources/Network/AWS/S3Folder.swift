@@ -4,9 +4,9 @@ import Units
 import WebClient
 
 /// The objects in one folder of a bucket. Credentials can expire, so make a new value for each job.
-package struct S3Folder: Sendable {
+public struct S3Folder: Sendable {
     /// Returns the pieces of an object one by one, and nil at the end.
-    package typealias Pieces = @Sendable () async throws -> ByteBuffer?
+    public typealias Pieces = @Sendable () async throws -> ByteBuffer?
 
     private let location: S3Location
     private let bucket: WebURL
@@ -24,7 +24,7 @@ package struct S3Folder: Sendable {
     private static let restartsMax: Int = 10
 
     /// Finds the region and the credentials that the location does not name.
-    package init(_ location: S3Location, _ surroundings: Surroundings = .ofProcess()) async throws {
+    public init(_ location: S3Location, _ surroundings: Surroundings = .ofProcess()) async throws {
         let machine = AWSMachine(surroundings, settings: "the configuration")
         let needsProfile: Bool = location.endpoint == nil || location.region == nil
         let profile: AWSProfile? =
@@ -58,7 +58,7 @@ package struct S3Folder: Sendable {
     // MARK: - Reading
 
     /// The objects whose names begin so. Those in subfolders are left out.
-    package func list(beginning: String) async throws -> [(name: String, bytes: Int)] {
+    public func list(beginning: String) async throws -> [(name: String, bytes: Int)] {
         let (action, folder) = ("ListObjectsV2", self.key(""))
         var found: [(name: String, bytes: Int)] = []
         var query = ["list-type": "2", "prefix": folder + beginning]
@@ -79,7 +79,7 @@ package struct S3Folder: Sendable {
 
     /// A download that is cut off goes on where it was.
     /// - Parameter bytes: how large the object may be. The time limit depends on it.
-    package func read(_ name: String, upTo bytes: Int) async throws -> Pieces {
+    public func read(_ name: String, upTo bytes: Int) async throws -> Pieces {
         var request = self.request("GET", name)
         request.headTimeout = Self.patience(for: 0)
         request.timeout = Self.patience(for: bytes)
@@ -116,7 +116,7 @@ package struct S3Folder: Sendable {
     // MARK: - Writing
 
     /// The object appears whole or not at all.
-    package func write(_ name: String, _ pieces: Pieces) async throws {
+    public func write(_ name: String, _ pieces: Pieces) async throws {
         var rest: ByteBuffer = ByteBuffer()
         var part = try await Self.part(of: pieces, after: &rest)
         if part.readableBytes < Self.partBytes {
@@ -157,7 +157,7 @@ package struct S3Folder: Sendable {
         }
     }
 
-    package func remove(_ name: String) async throws {
+    public func remove(_ name: String) async throws {
         _ = try await self.send("DeleteObject", self.request("DELETE", name))
     }
 

@@ -2,19 +2,19 @@ import Units
 import WebClient
 
 /// A folder in a bucket of S3, or of a store with the same API, and how to reach it.
-package struct S3Location: Sendable, Equatable {
-    package let bucket: String
+public struct S3Location: Sendable, Equatable {
+    public let bucket: String
     /// Without a slash at either end; "" for the top of the bucket.
-    package let folder: String
+    public let folder: String
     /// The environment and the machine supply what is nil.
-    package private(set) var region: String?
-    package private(set) var endpoint: WebURL?
-    package var credentials: AWSCredentials?
+    public private(set) var region: String?
+    public private(set) var endpoint: WebURL?
+    public var credentials: AWSCredentials?
     /// True to put the bucket into the path, also where its name could be a part of the host's.
-    package var forcesPathStyle = false
-    package var encryption = Encryption.asBucket
+    public var forcesPathStyle = false
+    public var encryption = Encryption.asBucket
 
-    package enum Encryption: Sendable, Equatable {
+    public enum Encryption: Sendable, Equatable {
         case asBucket
         case byS3
         /// Nil for the account's default key.
@@ -22,7 +22,7 @@ package struct S3Location: Sendable, Equatable {
     }
 
     /// Nil if no bucket can have this name. Old buckets and other stores allow capitals and `_`.
-    package init?(bucket: String, folder: String) {
+    public init?(bucket: String, folder: String) {
         let isName = bucket.allSatisfy { $0.isASCII && ($0.isLetter || $0.isNumber || "-._".contains($0)) }
         guard isName, (3...255).contains(bucket.count) else { return nil }
         self.bucket = bucket
@@ -30,35 +30,35 @@ package struct S3Location: Sendable, Equatable {
     }
 
     /// Reads `s3://BUCKET/FOLDER`.
-    package init?(url: String) {
+    public init?(url: String) {
         guard url.hasPrefix(Self.scheme) else { return nil }
         let rest = url.dropFirst(Self.scheme.count)
         let bucket = rest.prefix { $0 != "/" }
         self.init(bucket: String(bucket), folder: String(rest[bucket.endIndex...]))
     }
 
-    package static let scheme = "s3://"
+    public static let scheme = "s3://"
 
-    package var url: String { Self.scheme + self.bucket + (self.folder.isEmpty ? "" : "/" + self.folder) }
+    public var url: String { Self.scheme + self.bucket + (self.folder.isEmpty ? "" : "/" + self.folder) }
 
     /// - Parameter origin: the key or flag that has this text, for the error.
-    package mutating func set(region: String, from origin: String) throws(AWSError) {
+    public mutating func set(region: String, from origin: String) throws(AWSError) {
         self.region = try AWSSession.region(region, from: origin)
     }
 
     /// An address without a scheme means https, as in AWS's libraries.
-    package mutating func set(endpoint: String, from origin: String) throws(AWSError) {
+    public mutating func set(endpoint: String, from origin: String) throws(AWSError) {
         self.endpoint = try AWSSession.endpoint((endpoint.contains("://") ? "" : "https://") + endpoint, from: origin)
     }
 
     /// Takes over how another location is reached.
-    package mutating func reach(like other: S3Location) {
+    public mutating func reach(like other: S3Location) {
         (self.region, self.endpoint) = (other.region, other.endpoint)
         (self.credentials, self.forcesPathStyle) = (other.credentials, other.forcesPathStyle)
     }
 
     /// The URL of the bucket at this service, with a slash at its end.
-    package func address(at service: WebURL) -> WebURL {
+    public func address(at service: WebURL) -> WebURL {
         var url = service
         if !url.target.hasSuffix("/") { url.target += "/" }
         // A certificate for `*.HOST` covers only one more label.

@@ -10,30 +10,30 @@ import Units
 import WebClient
 
 /// All that a call to AWS takes from this machine. Tests hand in their own.
-package struct Surroundings: Sendable {
-    package typealias Reply = (status: Int, body: [UInt8])
+public struct Surroundings: Sendable {
+    public typealias Reply = (status: Int, body: [UInt8])
     /// `isLocal` is true for a metadata service. No proxy may see its credentials.
-    package typealias Send = @Sendable (_ request: WebRequest, _ isLocal: Bool) async throws -> Reply
+    public typealias Send = @Sendable (_ request: WebRequest, _ isLocal: Bool) async throws -> Reply
 
     private let variables: [String: String]
     private let send: Send
     /// Where ECS serves the path in `AWS_CONTAINER_CREDENTIALS_RELATIVE_URI`.
     let containerService: String
     /// The time for one answer of an item, with all its requests.
-    package var patience = Nanoseconds.seconds(30)
-    package var wallTime: @Sendable () -> CivilTime = { CivilTime(secondsSince1970: time(nil)) }
+    public var patience = Nanoseconds.seconds(30)
+    public var wallTime: @Sendable () -> CivilTime = { CivilTime(secondsSince1970: time(nil)) }
 
     /// A page of 200 instances has about 2 MB.
     private static let replyMax = 16 << 20
     private static let fileMax = 1 << 20
 
-    package init(variables: [String: String], containerService: String, send: @escaping Send) {
+    public init(variables: [String: String], containerService: String, send: @escaping Send) {
         self.variables = variables
         self.containerService = containerService
         self.send = send
     }
 
-    package static func ofProcess() -> Surroundings {
+    public static func ofProcess() -> Surroundings {
         let variables = ProcessInfo.processInfo.environment
         let (local, remote) = (WebClient(), Self.client(variables))
         return Surroundings(variables: variables, containerService: "http://169.254.170.2") { request, isLocal in

@@ -2,7 +2,7 @@ import TextFiles
 
 /// The texts of an XML document by the paths of their elements, such as `Response/Errors/Error/Code`. It reads as much of
 /// XML as the answers of AWS have: no entities of their own, no CDATA, and no `>` in attributes or comments.
-package struct XMLTexts {
+public struct XMLTexts {
     private(set) var root = ""
     private var texts: [String: [String]] = [:]
 
@@ -11,7 +11,7 @@ package struct XMLTexts {
     private static let pathsMax = 4096
 
     /// Nil unless the bytes are one complete document.
-    package init?(_ bytes: [UInt8]) {
+    public init?(_ bytes: [UInt8]) {
         var open: [(name: String, path: String)] = []
         var rest = bytes[...]
         while let start = rest.firstIndex(of: UInt8(ascii: "<")) {
@@ -41,7 +41,7 @@ package struct XMLTexts {
     }
 
     /// In the order of the document. Empty elements are left out.
-    package subscript(path: String) -> [String] { (self.texts[path] ?? []).map { Self.unescaped($0.trimmed) } }
+    public subscript(path: String) -> [String] { (self.texts[path] ?? []).map { Self.unescaped($0.trimmed) } }
 
     private static func unescaped(_ text: String) -> String {
         let parts = text.split(separator: "&", omittingEmptySubsequences: false)

@@ -2,7 +2,7 @@ import NIOHPACK
 import NIOHTTP2
 
 /// How a call ended. The status is in the headers after the last message, or in the only headers.
-package enum CallStatus {
+public enum CallStatus {
     /// The largest length of a status text, in bytes. A client may reject headers of more than 8 KiB.
     private static let textMax = 2048
 
@@ -68,7 +68,7 @@ package enum CallStatus {
 
     /// Printable ASCII characters stay unchanged, except for the percent sign. Every other byte is written as `%` and
     /// two digits.
-    package static func encoded(_ text: String) -> String {
+    public static func encoded(_ text: String) -> String {
         let digits = Array("0123456789ABCDEF".utf8)
         var bytes: [UInt8] = []
         for byte in text.utf8 {
@@ -83,7 +83,7 @@ package enum CallStatus {
     }
 
     /// Invalid escapes stay unchanged.
-    package static func decoded(_ text: String) -> String {
+    public static func decoded(_ text: String) -> String {
         let encoded = Array(text.utf8)
         var bytes: [UInt8] = []
         var place = 0

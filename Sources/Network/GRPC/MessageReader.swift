@@ -2,19 +2,19 @@ import NIOCore
 
 /// Extracts messages from the bytes of one direction of a stream, whatever the pieces are. Each message has a prefix of
 /// five bytes: a compression flag and a length of four bytes.
-package struct MessageReader: Sendable {
+public struct MessageReader: Sendable {
     /// The largest accepted message, in bytes.
-    package let limit: Int
+    public let limit: Int
     private var bytes = ByteBuffer()
 
     private static let prefix = 5
 
-    package init(limit: Int) { self.limit = limit }
+    public init(limit: Int) { self.limit = limit }
 
     /// False in the middle of a message.
-    package var isEmpty: Bool { self.bytes.readableBytes == 0 }
+    public var isEmpty: Bool { self.bytes.readableBytes == 0 }
 
-    package mutating func append(_ piece: ByteBuffer) {
+    public mutating func append(_ piece: ByteBuffer) {
         if self.isEmpty {
             self.bytes = piece
         } else {
@@ -25,7 +25,7 @@ package struct MessageReader: Sendable {
     }
 
     /// The next message; nil until it is complete. After an error, there are no more messages.
-    package mutating func next() throws(GRPCError) -> [UInt8]? {
+    public mutating func next() throws(GRPCError) -> [UInt8]? {
         let start = self.bytes.readerIndex
         guard let flag = self.bytes.getInteger(at: start, as: UInt8.self) else { return nil }
         guard flag == 0 else {
@@ -45,7 +45,7 @@ package struct MessageReader: Sendable {
     }
 
     /// Encodes a message in the format that `next` reads.
-    package static func framed(_ message: [UInt8]) throws(GRPCError) -> ByteBuffer {
+    public static func framed(_ message: [UInt8]) throws(GRPCError) -> ByteBuffer {
         guard let length = UInt32(exactly: message.count) else {
             throw .status(.resourceExhausted, "a message of \(message.count) bytes can't be sent")
         }

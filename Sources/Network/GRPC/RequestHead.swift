@@ -59,14 +59,14 @@ struct RequestHead: Sendable {
 }
 
 /// The header `grpc-timeout`: up to eight digits and a unit.
-package enum CallTimeout {
+public enum CallTimeout {
     private static let units: [(letter: Character, nanoseconds: Int64)] = [
         ("n", 1), ("u", 1_000), ("m", 1_000_000), ("S", 1_000_000_000), ("M", 60_000_000_000), ("H", 3_600_000_000_000),
     ]
     /// One year. A longer timeout is practically no limit, and the largest ones do not fit into a deadline.
     static let longest = TimeAmount.hours(365 * 24)
 
-    package static func read(_ text: String) -> TimeAmount? {
+    public static func read(_ text: String) -> TimeAmount? {
         guard let unit = self.units.first(where: { $0.letter == text.last }) else { return nil }
         let digits = text.dropLast()
         guard (1...8).contains(digits.count), digits.allSatisfy({ $0.isASCII && $0.isNumber }),
@@ -77,7 +77,7 @@ package enum CallTimeout {
     }
 
     /// Uses the smallest unit in which the time has at most eight digits. Rounds up.
-    package static func text(_ timeout: TimeAmount) -> String {
+    public static func text(_ timeout: TimeAmount) -> String {
         let time = max(min(timeout, self.longest).nanoseconds, 1)
         for unit in self.units {
             let value = (time + unit.nanoseconds - 1) / unit.nanoseconds

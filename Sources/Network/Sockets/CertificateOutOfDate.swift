@@ -7,7 +7,7 @@ public struct CertificateOutOfDate: Error, CustomStringConvertible {
     public let description: String
 
     /// Nil for any other failure. Call this on the channel's event loop, before the channel is closed.
-    package init?(after error: any Error, on channel: any Channel) {
+    public init?(after error: any Error, on channel: any Channel) {
         guard case NIOSSLError.handshakeFailed = error,
             let certificate = try? channel.pipeline.syncOperations.nioSSL_peerCertificate()
         else { return nil }

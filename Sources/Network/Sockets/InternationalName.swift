@@ -1,7 +1,7 @@
 /// Host names with letters outside of ASCII.
-package enum InternationalName {
+public enum InternationalName {
     /// The form for DNS and TLS, such as `xn--bcher-kva.example` (RFC 5891 §4.4). Any other name stays as it is.
-    package static func ascii(_ name: String) -> String {
+    public static func ascii(_ name: String) -> String {
         // No host has a longer name, and the work grows with its square.
         if name.utf8.count > 1024 || name.utf8.allSatisfy({ $0 < 0x80 }) { return name }
         return name.lowercased().unicodeScalars.split(separator: ".", omittingEmptySubsequences: false).map { label in

@@ -17,7 +17,7 @@ extension TLSConfiguration {
     }()
 
     /// By default, BoringSSL accepts neither Ed25519 nor the curve P-521.
-    package mutating func acceptKeysOfGo() {
+    public mutating func acceptKeysOfGo() {
         self.verifySignatureAlgorithms = [
             .ecdsaSecp256R1Sha256, .rsaPssRsaeSha256, .rsaPkcs1Sha256, .ecdsaSecp384R1Sha384, .rsaPssRsaeSha384,
             .rsaPkcs1Sha384, .ecdsaSecp521R1Sha512, .rsaPssRsaeSha512, .rsaPkcs1Sha512, .ed25519, .rsaPkcs1Sha1,

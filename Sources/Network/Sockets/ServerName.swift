@@ -24,7 +24,7 @@ public struct ServerName: Sendable {
 
     /// SwiftNIO SSL refuses to verify a name with `_`, which Docker Compose and DNS allow. The context for such a name must
     /// have `noHostnameVerification`, and `NIOSSLClientHandler.asking` checks it.
-    package static func needsOwnCheck(_ name: String) -> Bool { name.utf8.contains(UInt8(ascii: "_")) }
+    public static func needsOwnCheck(_ name: String) -> Bool { name.utf8.contains(UInt8(ascii: "_")) }
 
     /// Returns the labels in lower case. A dot at the end is ignored.
     private static func labels(_ name: String) -> [ArraySlice<UInt8>] {
@@ -34,7 +34,7 @@ public struct ServerName: Sendable {
             separator: dot, omittingEmptySubsequences: false)
     }
 
-    package func check(_ certificate: NIOSSLCertificate) throws(ServerNameMissing) {
+    public func check(_ certificate: NIOSSLCertificate) throws(ServerNameMissing) {
         let names = certificate._subjectAlternativeNames()
         // Without alternative names there is no address either. SwiftNIO SSL has then compared the common name.
         if names.isEmpty, !Self.needsOwnCheck(self.text) { return }

@@ -158,7 +158,7 @@ public final class ServerTLS: Sendable {
         }
     }
 
-    package static func authorities(file: String?, folder: String?) throws(ServerTLSError) -> [NIOSSLCertificate] {
+    public static func authorities(file: String?, folder: String?) throws(ServerTLSError) -> [NIOSSLCertificate] {
         var found: [NIOSSLCertificate] = []
         if let file { found += try self.certificates(in: file) }
         if let folder {
@@ -167,7 +167,7 @@ public final class ServerTLS: Sendable {
         return found
     }
 
-    package static func certificates(in file: String) throws(ServerTLSError) -> [NIOSSLCertificate] {
+    public static func certificates(in file: String) throws(ServerTLSError) -> [NIOSSLCertificate] {
         let bytes = try PEMFile.read(file)
         do {
             let found = try NIOSSLCertificate.fromPEMBytes(bytes)
@@ -180,7 +180,7 @@ public final class ServerTLS: Sendable {
         }
     }
 
-    package static func key(in file: String) throws(ServerTLSError) -> NIOSSLPrivateKey {
+    public static func key(in file: String) throws(ServerTLSError) -> NIOSSLPrivateKey {
         let bytes = try PEMFile.read(file)
         do {
             return try NIOSSLPrivateKey(bytes: bytes, format: .pem)

@@ -58,11 +58,11 @@ public enum SocketFailure {
     }
 }
 
-package struct NameLookupError: Error, Equatable, CustomStringConvertible {
+public struct NameLookupError: Error, Equatable, CustomStringConvertible {
     let host: String
-    package let reason: String
+    public let reason: String
 
-    package init(host: String, reason: String) { (self.host, self.reason) = (host, reason) }
+    public init(host: String, reason: String) { (self.host, self.reason) = (host, reason) }
 
-    package var description: String { "\(self.reason) \(self.host)" }
+    public var description: String { "\(self.reason) \(self.host)" }
 }

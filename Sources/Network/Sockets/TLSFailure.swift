@@ -1,9 +1,9 @@
 import NIOSSL
 
 /// Why TLS failed, in Go's words where there are any. BoringSSL's own texts contain a source path of the build machine.
-package enum TLSFailure {
+public enum TLSFailure {
     /// Nil when the error is not from TLS.
-    package static func reason(_ error: any Error) -> String? {
+    public static func reason(_ error: any Error) -> String? {
         if let error = error as? NIOSSLError { return self.text(of: error) }
         if let error = error as? BoringSSLError { return self.text(ofHandshake: error) }
         if let error = error as? NIOSSLExtraError { return self.text(ofExtra: error) }
@@ -13,7 +13,7 @@ package enum TLSFailure {
     }
 
     /// The other side has closed the connection.
-    package static let ended: String = "EOF"
+    public static let ended: String = "EOF"
 
     private static let unknown = "tls: handshake failure"
     private static let failed: String = "tls: failed to verify certificate"

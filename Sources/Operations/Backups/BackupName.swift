@@ -1,18 +1,18 @@
 import Units
 
 /// The name of a scheduled backup, such as `serai-1f3a9c2e-00000042-20261227T073000Z-9be1c0d4.snap`.
-package struct BackupName: Sendable, Hashable, Comparable, CustomStringConvertible {
+public struct BackupName: Sendable, Hashable, Comparable, CustomStringConvertible {
     /// The beginning of the cluster's id.
-    package let cluster: String
+    public let cluster: String
     /// Only this orders the backups of a cluster. Clocks jump, and indexes fall with a restore into new servers.
-    package let number: Int
+    public let number: Int
     /// Seconds since 1970.
-    package let time: Int
+    public let time: Int
     /// Servers that start without data begin another series, also if they have the cluster's key. So the backups of their
     /// empty state never replace those that somebody is about to restore.
-    package let series: String
+    public let series: String
 
-    package init(cluster: String, number: Int, time: Int, series: String) {
+    public init(cluster: String, number: Int, time: Int, series: String) {
         self.cluster = cluster
         self.number = number
         self.time = time
@@ -20,7 +20,7 @@ package struct BackupName: Sendable, Hashable, Comparable, CustomStringConvertib
     }
 
     /// Nil for every name that a server would not write.
-    package init?(_ text: String) {
+    public init?(_ text: String) {
         let parts = text.dropLast(Self.ending.count).split(separator: "-").map { Array($0.utf8) }
         func number(_ digits: ArraySlice<UInt8>) -> Int { Int(String(decoding: digits, as: UTF8.self)) ?? -1 }
         func isID(_ part: [UInt8]) -> Bool { part.count == 8 && part.allSatisfy { hexDigit($0) != nil } }
@@ -40,16 +40,16 @@ package struct BackupName: Sendable, Hashable, Comparable, CustomStringConvertib
     private static let ending = ".snap"
 
     /// What the names of a cluster begin with; for nil, those of all clusters.
-    package static func beginning(cluster: String?) -> String { "serai-" + (cluster.map { $0 + "-" } ?? "") }
+    public static func beginning(cluster: String?) -> String { "serai-" + (cluster.map { $0 + "-" } ?? "") }
 
-    package var description: String {
+    public var description: String {
         let civil = CivilTime(secondsSince1970: self.time)
         let moment = "\(civil.dateText.filter(\.isNumber))T\(civil.clockText.filter(\.isNumber))Z"
         return "\(Self.beginning(cluster: self.cluster))\(self.number.padded(to: 8))-\(moment)-\(self.series)"
             + Self.ending
     }
 
-    package static func < (left: BackupName, right: BackupName) -> Bool {
+    public static func < (left: BackupName, right: BackupName) -> Bool {
         (left.cluster, left.number, left.time, left.series) < (right.cluster, right.number, right.time, right.series)
     }
 }

@@ -4,40 +4,40 @@ import Units
 
 /// What the servers of a cluster know of its scheduled backups: one document, named after the cluster's id. Servers of all
 /// versions with documents can store it. Times are nanoseconds since 1970, by the clock of the writer.
-package struct BackupRecord: Sendable, Equatable, Codable {
+public struct BackupRecord: Sendable, Equatable, Codable {
     /// New backups belong to the first. Only backups of these series are ever deleted.
-    package var series: [String]
+    public var series: [String]
     /// When the first attempt began.
-    package var since: UInt64
-    package var last: Success?
+    public var since: UInt64
+    public var last: Success?
     /// The last good backup of each other server that has a folder of its own, the newest last.
-    package var elsewhere: [Success]?
+    public var elsewhere: [Success]?
     /// The newest attempt, unless it has succeeded.
-    package var attempt: Attempt?
+    public var attempt: Attempt?
     /// The attempts that have failed since `last`.
-    package var failures = 0
-    package var lastFailure: Failure?
+    public var failures = 0
+    public var lastFailure: Failure?
     /// The number that attempts since `last` have used. A backup with it may be in the store, but is not verified.
-    package var unverified: Int?
+    public var unverified: Int?
     /// The modify index of the document before this one.
     var replaces: UInt64 = 0
 
-    package struct Success: Sendable, Equatable, Codable {
-        package var name: String
-        package var server: String
-        package var place: String
-        package var index: UInt64
+    public struct Success: Sendable, Equatable, Codable {
+        public var name: String
+        public var server: String
+        public var place: String
+        public var index: UInt64
         /// When the backup was verified, and how old its state was then.
-        package var finished: UInt64
-        package var took: UInt64
+        public var finished: UInt64
+        public var took: UInt64
         /// The log's time of the state.
-        package var logTime: UInt64
+        public var logTime: UInt64
         /// The newest of the cluster's backups in the store, the oldest first.
-        package var kept: [StoredBackup] = []
+        public var kept: [StoredBackup] = []
         /// Why old backups are still there.
-        package var notDeleted: String?
+        public var notDeleted: String?
 
-        package init(
+        public init(
             name: String, server: String, place: String, index: UInt64, finished: UInt64, took: UInt64, logTime: UInt64
         ) {
             self.name = name
@@ -51,28 +51,28 @@ package struct BackupRecord: Sendable, Equatable, Codable {
     }
 
     /// The claim of one server. No other one begins a backup while it is renewed.
-    package struct Attempt: Sendable, Equatable, Codable {
-        package var id: UInt64
-        package var server: String
+    public struct Attempt: Sendable, Equatable, Codable {
+        public var id: UInt64
+        public var server: String
         /// The time of the last renewal, or of the failure.
-        package var time: UInt64
-        package var hasFailed = false
+        public var time: UInt64
+        public var hasFailed = false
 
-        package init(id: UInt64, server: String, time: UInt64) {
+        public init(id: UInt64, server: String, time: UInt64) {
             self.id = id
             self.server = server
             self.time = time
         }
     }
 
-    package struct Failure: Sendable, Equatable, Codable {
-        package var server: String
-        package var place: String
-        package var time: UInt64
-        package var reason: String
+    public struct Failure: Sendable, Equatable, Codable {
+        public var server: String
+        public var place: String
+        public var time: UInt64
+        public var reason: String
     }
 
-    package init(series: String, since: UInt64) {
+    public init(series: String, since: UInt64) {
         self.series = [series]
         self.since = since
     }
@@ -94,7 +94,7 @@ package struct BackupRecord: Sendable, Equatable, Codable {
     /// A restore replaces the document with the backup's own, which is out of date. Only its series count: they are the
     /// past of this state now.
     /// - Parameter known: the record before the restore.
-    package static func afterRestore(_ restored: BackupRecord?, known: BackupRecord?) -> BackupRecord? {
+    public static func afterRestore(_ restored: BackupRecord?, known: BackupRecord?) -> BackupRecord? {
         guard var record = known else {
             var record = restored
             record?.attempt = nil
@@ -110,7 +110,7 @@ package struct BackupRecord: Sendable, Equatable, Codable {
 
     /// Takes a new good backup.
     /// - Parameter found: the names that its store had before it. Nil for S3, which all servers share.
-    package mutating func note(_ success: Success, found: Set<String>?, isMember: (_ server: String) -> Bool) {
+    public mutating func note(_ success: Success, found: Set<String>?, isMember: (_ server: String) -> Bool) {
         let earlier: [Success] = (self.elsewhere ?? []) + [self.last].compactMap { $0 }
         let others: [Success] = earlier.filter {
             $0.server != success.server && isMember($0.server) && found?.contains($0.name) == false
@@ -123,14 +123,14 @@ package struct BackupRecord: Sendable, Equatable, Codable {
     // MARK: - Numbers and retention
 
     /// The number of the next backup: above all that are verified, also if they are in another server's folder.
-    package func nextNumber(among stored: [BackupName]) -> Int {
+    public func nextNumber(among stored: [BackupName]) -> Int {
         let numbers = stored.map(\.number).filter { $0 != self.unverified }
         let own = self.last.flatMap { BackupName($0.name) }?.number ?? 0
         return ((numbers + [own]).filter { $0 < 1 << 48 }.max() ?? 0) + 1
     }
 
     /// The backups to delete now that `new` is verified, the oldest first.
-    package func outdated(among stored: [BackupName], by new: BackupName, retain: Int) -> [BackupName] {
+    public func outdated(among stored: [BackupName], by new: BackupName, retain: Int) -> [BackupName] {
         let own = Set(stored.filter { $0.cluster == new.cluster && self.series.contains($0.series) && $0 != new })
         // Failed attempts have left those with the same number.
         let failed = own.filter { $0.number == new.number }

@@ -2,21 +2,21 @@ import AWS
 import Units
 
 /// When a server makes backups, and where it keeps them.
-package struct BackupSchedule: Sendable, Equatable {
-    package var place: BackupPlace
-    package var interval = Nanoseconds.seconds(3600)
+public struct BackupSchedule: Sendable, Equatable {
+    public var place: BackupPlace
+    public var interval = Nanoseconds.seconds(3600)
     /// How many backups stay; 0 for all.
-    package var retain = 30
+    public var retain = 30
 
-    package init(place: BackupPlace) { self.place = place }
+    public init(place: BackupPlace) { self.place = place }
 }
 
-package enum BackupPlace: Sendable, Equatable, CustomStringConvertible {
+public enum BackupPlace: Sendable, Equatable, CustomStringConvertible {
     case folder(String)
     case s3(S3Location)
 
     /// The path or the URL. It has no credentials.
-    package var description: String {
+    public var description: String {
         switch self {
         case .folder(let path): path
         case .s3(let location): location.url
@@ -24,7 +24,7 @@ package enum BackupPlace: Sendable, Equatable, CustomStringConvertible {
     }
 
     /// - Parameter dataDirectory: a folder on its disk does not use up the room that the log needs.
-    package func open(sparing dataDirectory: String? = nil) async throws -> any BackupStore {
+    public func open(sparing dataDirectory: String? = nil) async throws -> any BackupStore {
         switch self {
         case .folder(let path): FolderStore(path: path, spared: dataDirectory)
         case .s3(let location): S3Store(folder: try await S3Folder(location))

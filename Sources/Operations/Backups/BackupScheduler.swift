@@ -6,7 +6,7 @@ import Synchronization
 import Units
 
 /// Makes the scheduled backups. It runs on every server. They agree through `BackupRecord` on who makes the next one.
-package final class BackupScheduler: Sendable {
+public final class BackupScheduler: Sendable {
     private struct State {
         var schedule: BackupSchedule?
         var times: BackupTimes
@@ -33,7 +33,7 @@ package final class BackupScheduler: Sendable {
     private let state: Mutex<State>
 
     /// - Parameter leads: returns whether this server is the leader now.
-    package init(
+    public init(
         _ schedule: BackupSchedule?, cluster: any ServerAccess, clusterID: String, source: any BackupSource,
         dataDirectory: String, leads: @escaping @Sendable () -> Bool,
         isMember: @escaping @Sendable (_ server: String) -> Bool, logger: Logger
@@ -50,13 +50,13 @@ package final class BackupScheduler: Sendable {
 
     var server: String { self.cluster.identity.nodeName }
 
-    package func start() { self.state.withLock { $0.task = Task { await self.run() } } }
+    public func start() { self.state.withLock { $0.task = Task { await self.run() } } }
 
     /// Does not wait for a running attempt, because that may wait for a dead store.
-    package func stop() { self.state.withLock { $0.task?.cancel() } }
+    public func stop() { self.state.withLock { $0.task?.cancel() } }
 
     /// A running attempt ends with its own schedule.
-    package func take(_ schedule: BackupSchedule?) {
+    public func take(_ schedule: BackupSchedule?) {
         self.state.withLock { state in
             if schedule == state.schedule { return }
             // The age of a new schedule begins now, not at the start of the process.
@@ -65,7 +65,7 @@ package final class BackupScheduler: Sendable {
         }
     }
 
-    package var status: BackupStatus {
+    public var status: BackupStatus {
         if let view = self.cluster.currentView { self.look(at: view) }
         var status: BackupStatus = self.state.withLock { state in
             let age = state.applied == nil ? nil : state.times.age(at: SystemClock.now())

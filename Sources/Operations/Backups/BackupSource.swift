@@ -1,20 +1,20 @@
 import SnapshotArchive
 
 /// A server's state as backups.
-package protocol BackupSource: Sendable {
+public protocol BackupSource: Sendable {
     /// A backup with every write that was confirmed before.
     func take() async throws -> TakenBackup
 }
 
-package struct TakenBackup: Sendable {
-    package var index: UInt64
+public struct TakenBackup: Sendable {
+    public var index: UInt64
     /// The log's time of the state, in nanoseconds since 1970.
-    package var logTime: UInt64
-    package var archive: ByteSource
+    public var logTime: UInt64
+    public var archive: ByteSource
     /// Reads an archive, and throws unless a restore would accept it and bring back this state.
-    package var verify: @Sendable (_ archive: @escaping ByteSource) async throws -> Void
+    public var verify: @Sendable (_ archive: @escaping ByteSource) async throws -> Void
 
-    package init(
+    public init(
         index: UInt64, logTime: UInt64, archive: @escaping ByteSource,
         verify: @escaping @Sendable (_ archive: @escaping ByteSource) async throws -> Void
     ) {

@@ -3,7 +3,7 @@ import Units
 
 extension BackupStatus {
     /// What `serai doctor` says about the backups. Only servers with a schedule judge them: the record outlives a schedule.
-    package var remarks: Remarks {
+    public var remarks: Remarks {
         guard let schedule = self.schedule else { return Remarks(notes: ["No backups are scheduled."]) }
         guard let age = self.ageSeconds else { return Remarks() }
         let span = GoDuration.format(.seconds(age))

@@ -2,23 +2,23 @@ import JSON
 import Units
 
 /// The scheduled backups of the cluster, as one server knows them. It is the answer of `GET /v1/operator/backups`.
-package struct BackupStatus: Sendable, Equatable, Codable {
+public struct BackupStatus: Sendable, Equatable, Codable {
     /// Nil if this server has no schedule. Others may have one.
-    package var schedule: Schedule?
+    public var schedule: Schedule?
     /// The age of the last good backup; before the first one, that of the schedule. Nil if there is neither, and from the
     /// server's start until it has a state.
-    package var ageSeconds: UInt64?
-    package var last: Last?
+    public var ageSeconds: UInt64?
+    public var last: Last?
     /// The same for other servers that have backups in a folder of their own.
-    package var elsewhere: [Last]?
+    public var elsewhere: [Last]?
     /// The attempts that have failed since the last good backup.
-    package var failures = 0
-    package var lastFailure: Failure?
+    public var failures = 0
+    public var lastFailure: Failure?
 
-    package struct Schedule: Sendable, Equatable, Codable {
-        package var store: String
-        package var intervalSeconds: UInt64
-        package var retain: Int
+    public struct Schedule: Sendable, Equatable, Codable {
+        public var store: String
+        public var intervalSeconds: UInt64
+        public var retain: Int
 
         private enum CodingKeys: String, CodingKey {
             case store = "Store"
@@ -27,15 +27,15 @@ package struct BackupStatus: Sendable, Equatable, Codable {
         }
     }
 
-    package struct Last: Sendable, Equatable, Codable {
-        package var name: String
-        package var server: String
-        package var store: String
-        package var index: UInt64
+    public struct Last: Sendable, Equatable, Codable {
+        public var name: String
+        public var server: String
+        public var store: String
+        public var index: UInt64
         /// The newest backups that were in the store then, the oldest first.
-        package var stored: [StoredBackup]
+        public var stored: [StoredBackup]
         /// Why old backups could not be deleted.
-        package var notDeleted: String?
+        public var notDeleted: String?
 
         private enum CodingKeys: String, CodingKey {
             case name = "Name"
@@ -47,11 +47,11 @@ package struct BackupStatus: Sendable, Equatable, Codable {
         }
     }
 
-    package struct Failure: Sendable, Equatable, Codable {
-        package var server: String
-        package var store: String
-        package var time: String
-        package var reason: String
+    public struct Failure: Sendable, Equatable, Codable {
+        public var server: String
+        public var store: String
+        public var time: String
+        public var reason: String
 
         private enum CodingKeys: String, CodingKey {
             case server = "Server"
@@ -70,7 +70,7 @@ package struct BackupStatus: Sendable, Equatable, Codable {
         case lastFailure = "LastFailure"
     }
 
-    package init() {}
+    public init() {}
 
     init(_ schedule: BackupSchedule?, _ record: BackupRecord?, age: Nanoseconds?) {
         self.schedule = schedule.map {

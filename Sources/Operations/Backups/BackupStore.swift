@@ -2,7 +2,7 @@ import AWS
 import SnapshotArchive
 
 /// A place with backups. Each call has a time limit.
-package protocol BackupStore: Sendable {
+public protocol BackupStore: Sendable {
     /// The files whose names begin so.
     func files(beginning: String) async throws -> [(name: String, bytes: Int)]
     /// Writes a file, and lets `verify` read it back from the store. If either fails, the file is removed.
@@ -15,11 +15,11 @@ package protocol BackupStore: Sendable {
     func removeUnfinished(beginning: String) async throws
 }
 
-package struct StoredBackup: Sendable, Equatable, Codable {
-    package var name: String
-    package var bytes: Int
+public struct StoredBackup: Sendable, Equatable, Codable {
+    public var name: String
+    public var bytes: Int
 
-    package init(name: String, bytes: Int) {
+    public init(name: String, bytes: Int) {
         self.name = name
         self.bytes = bytes
     }
@@ -32,7 +32,7 @@ package struct StoredBackup: Sendable, Equatable, Codable {
 
 extension BackupStore {
     /// The scheduled backups of one cluster, or of all. The oldest of each cluster comes first.
-    package func backups(of cluster: String?) async throws -> [(name: BackupName, bytes: Int)] {
+    public func backups(of cluster: String?) async throws -> [(name: BackupName, bytes: Int)] {
         try await self.files(beginning: BackupName.beginning(cluster: cluster))
             .compactMap { file in BackupName(file.name).map { (name: $0, bytes: file.bytes) } }
             .sorted { $0.name < $1.name }

@@ -5,8 +5,8 @@ import Units
 /// The record has the wall times of other machines, and any clock may jump. So an event is dated once, when this server first
 /// sees it, and the monotonic clock counts from then on. An event is no older than the last look that did not show it. Only
 /// after a start does the wall clock decide alone.
-package struct BackupTimes: Sendable {
-    package private(set) var record: BackupRecord?
+public struct BackupTimes: Sendable {
+    public private(set) var record: BackupRecord?
     /// The age of the last good backup; before the first one, that of the schedule.
     private var last: Dated
     private var attempt: Dated
@@ -20,13 +20,13 @@ package struct BackupTimes: Sendable {
         func age(at now: Instant) -> Nanoseconds { Nanoseconds(self.ageThen) + now.since(self.seen) }
     }
 
-    package init(at now: Instant) { (self.last, self.attempt) = (Dated(seen: now), Dated(seen: now)) }
+    public init(at now: Instant) { (self.last, self.attempt) = (Dated(seen: now), Dated(seen: now)) }
 
     /// - Parameters:
     ///   - wall: this machine's wall time.
     ///   - logTime: the log's time in the state that has the record. It never runs faster than real time.
     ///   - lag: how far that state may be behind the leader's.
-    package mutating func see(
+    public mutating func see(
         _ record: BackupRecord?, at now: Instant, wall: UInt64, logTime: UInt64 = 0, lag: Nanoseconds = .zero
     ) {
         let most = self.confirmed.map { now.since($0).rawValue } ?? 1 << 62
@@ -46,10 +46,10 @@ package struct BackupTimes: Sendable {
         self.confirmed = Instant(nanoseconds: now.rawValue - min(now.rawValue, lag.rawValue))
     }
 
-    package func age(at now: Instant) -> Nanoseconds { self.last.age(at: now) }
+    public func age(at now: Instant) -> Nanoseconds { self.last.age(at: now) }
 
     /// How long a claim counts without a renewal.
-    package static func lease(_ schedule: BackupSchedule) -> Nanoseconds {
+    public static func lease(_ schedule: BackupSchedule) -> Nanoseconds {
         min(max(schedule.interval, .seconds(6)), .seconds(60))
     }
 
@@ -60,7 +60,7 @@ package struct BackupTimes: Sendable {
     /// - Parameters:
     ///   - isChanged: true after a reload has changed the schedule. The operator then wants to see that it works.
     ///   - isLastGone: true if the last good backup no longer exists.
-    package func wait(
+    public func wait(
         for server: String, leads: Bool, _ schedule: BackupSchedule, isChanged: Bool = false,
         isLastGone: Bool = false, at now: Instant
     ) -> Nanoseconds {

@@ -123,11 +123,11 @@ struct FolderStore: BackupStore {
 }
 
 /// Keeps backups from filling the disk of the log. A server stops leading when that is full.
-package enum DiskRoom {
+public enum DiskRoom {
     private static let reserve: UInt64 = 64 << 20
 
     /// Throws unless the reserve is left after writing so many bytes. This call blocks.
-    package static func demand(_ bytes: UInt64, in folder: String) throws {
+    public static func demand(_ bytes: UInt64, in folder: String) throws {
         guard let free = DiskSpace(of: folder)?.free, free < bytes + Self.reserve else { return }
         throw BackupError(
             "the disk of \(folder) has only \(free >> 20) MiB free, and the log needs them: free space there")

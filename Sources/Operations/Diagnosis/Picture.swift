@@ -95,7 +95,7 @@ struct Picture {
 
 extension Report {
     /// Applies all rules.
-    package init(_ seen: Observations) {
+    public init(_ seen: Observations) {
         let picture: Picture = Picture(seen)
         // A cause comes before its effects.
         let causes: [Finding] = picture.quorumFindings + picture.machineFindings + picture.linkFindings
@@ -114,7 +114,7 @@ extension Report {
 
     /// For a token that nobody can check. It has only what `/v1/status` and the errors of requests tell everybody.
     /// Nil if there is a leader, because then a server will be able to check the token.
-    package init?(forStranger seen: Observations) {
+    public init?(forStranger seen: Observations) {
         let picture: Picture = Picture(seen)
         guard let finding = picture.publicFinding else { return nil }
         self.init([finding])

@@ -2,15 +2,15 @@ import JSON
 import Units
 
 /// The answer of `serai doctor`.
-package struct Report: Sendable, Equatable, Decodable {
+public struct Report: Sendable, Equatable, Decodable {
     /// The worst first.
-    package var findings: [Finding]
-    package var unseen: [Unseen] = []
-    package var notes: [String] = []
-    package var servers: Int = 0
-    package var agents: Int = 0
+    public var findings: [Finding]
+    public var unseen: [Unseen] = []
+    public var notes: [String] = []
+    public var servers: Int = 0
+    public var agents: Int = 0
     /// The leader's name; "" if there is none, or it is unknown.
-    package var leader: String = ""
+    public var leader: String = ""
 
     private enum CodingKeys: String, CodingKey {
         case findings = "Findings"
@@ -22,14 +22,14 @@ package struct Report: Sendable, Equatable, Decodable {
     }
 
     /// Findings of the same severity keep their order.
-    package init(_ findings: [Finding]) {
+    public init(_ findings: [Finding]) {
         self.findings = findings.filter { $0.severity == .critical } + findings.filter { $0.severity == .warning }
     }
 
     /// Nil if all is well.
-    package var worst: Finding.Severity? { self.findings.map(\.severity).max() }
+    public var worst: Finding.Severity? { self.findings.map(\.severity).max() }
 
-    package func write(to writer: inout JSONWriter) {
+    public func write(to writer: inout JSONWriter) {
         func texts(_ writer: inout JSONWriter, _ fields: [(StaticString, String)]) {
             for (name, text) in fields {
                 writer.key(name)
@@ -65,7 +65,7 @@ package struct Report: Sendable, Equatable, Decodable {
 
     /// For a terminal. It is one line if there is no finding.
     /// - Parameter emphasize: marks the severity of a finding.
-    package func text(emphasize: (String) -> String = { $0 }) -> String {
+    public func text(emphasize: (String) -> String = { $0 }) -> String {
         let unseen: [String] = self.unseen.map { "Not seen: \($0.what), because \($0.why).".inOneLine }
         if self.findings.isEmpty {
             let size: String = "\(Words.count(self.servers, "server")), \(Words.count(self.agents, "client agent"))"

@@ -1,14 +1,14 @@
 import Units
 
 /// The parts of sentences and commands that findings share.
-package enum Words {
+public enum Words {
     private static let mostNames: Int = 5
 
     /// For example `1 server` or `3 servers`.
-    package static func count(_ number: Int, _ noun: String) -> String { "\(number) \(noun)\(number == 1 ? "" : "s")" }
+    public static func count(_ number: Int, _ noun: String) -> String { "\(number) \(noun)\(number == 1 ? "" : "s")" }
 
     /// `a`, `a and b`, or `a, b, c, d, e and 995 more`.
-    package static func list(_ names: [String]) -> String {
+    public static func list(_ names: [String]) -> String {
         let all: [String] = names.unique
         if all.count > self.mostNames {
             return all.prefix(self.mostNames).joined(separator: ", ") + " and \(all.count - self.mostNames) more"
@@ -28,7 +28,7 @@ package enum Words {
     }
 
     /// Rounded to a unit that suits the length, such as `80 ms`, `90 s` or `3 days`.
-    package static func time(milliseconds: UInt64) -> String {
+    public static func time(milliseconds: UInt64) -> String {
         let units: [(size: UInt64, name: String)] = [
             (86_400_000, "days"), (3_600_000, "hours"), (60_000, "minutes"), (1_000, "s"),
         ]
@@ -36,14 +36,14 @@ package enum Words {
         return "\((milliseconds / (unit.size / 2) + 1) / 2) \(unit.name)"
     }
 
-    package static func size(_ bytes: UInt64) -> String {
+    public static func size(_ bytes: UInt64) -> String {
         let units: [(shift: UInt64, name: String)] = [(30, "GiB"), (20, "MiB")]
         let unit: (shift: UInt64, name: String) = units.first { bytes >> $0.shift >= 2 } ?? (10, "KiB")
         return "\(bytes >> unit.shift) \(unit.name)"
     }
 
     /// A line that runs a command on the first few of these machines.
-    package static func command(_ command: String, on hosts: [String]) -> String {
+    public static func command(_ command: String, on hosts: [String]) -> String {
         // A node chooses its own address. `ssh` must not take it for an option.
         let words: [String] = hosts.unique.prefix(self.mostNames).map { Shell.word(String($0.drop { $0 == "-" })) }
         let isPlain: Bool = command.split(separator: " ").allSatisfy { Shell.word(String($0)) == $0 }
@@ -54,18 +54,18 @@ package enum Words {
     }
 
     /// The host of `host:port` or `[host]:port`.
-    package static func host(of address: String) -> String {
+    public static func host(of address: String) -> String {
         let host: Substring = address.lastIndex(of: ":").map { address[..<$0] } ?? address[...]
         return String(host.hasPrefix("[") ? host.dropFirst().dropLast() : host)
     }
 
     /// A line that renames damaged files, and replaces none.
-    package static func setAside(_ paths: [String]) -> String {
+    public static func setAside(_ paths: [String]) -> String {
         paths.map { Shell.line("mv --backup=numbered \(path: $0) \(path: $0 + ".damaged")") }.joined(
             separator: " && ")
     }
 
-    package static func rejoin(in folder: String) -> String {
+    public static func rejoin(in folder: String) -> String {
         Shell.line("sudo serai operator raft rejoin -data-dir \(path: folder)")
     }
 

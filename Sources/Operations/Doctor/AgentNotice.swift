@@ -5,7 +5,7 @@ import Synchronization
 import Units
 
 /// What a client agent tells its server about itself. No node connects to an agent, so a server can't ask.
-package struct AgentNotice: Sendable, Equatable, Codable {
+public struct AgentNotice: Sendable, Equatable, Codable {
     var troubles: [Trouble]
     /// The secrets of the agent's own tokens, by their keys in `acl.tokens`. The server looks them up when the doctor is asked,
     /// so no agent has to ask again and again whether they are still valid.
@@ -22,7 +22,7 @@ package struct AgentNotice: Sendable, Equatable, Codable {
     }
 
     /// Nil if the bytes are no notice. The result has a bounded size.
-    package init?(bytes: some Sequence<UInt8>) {
+    public init?(bytes: some Sequence<UInt8>) {
         guard let notice = MeshWire.decode(AgentNotice.self, bytes) else { return nil }
         self = notice
         self.troubles = notice.troubles.bounded

@@ -3,7 +3,7 @@ import Synchronization
 import Units
 
 /// The result of `body`, or nil if it takes longer. Unlike a task group, this does not wait for work that hangs.
-package func within<Value: Sendable>(_ time: Nanoseconds, _ body: @escaping @Sendable () async -> Value) async -> Value?
+public func within<Value: Sendable>(_ time: Nanoseconds, _ body: @escaping @Sendable () async -> Value) async -> Value?
 {
     let (results, sink): (AsyncStream<Value>, AsyncStream<Value>.Continuation) = AsyncStream.makeStream()
     let work: Task<Void, Never> = Task { sink.yield(await body()) }

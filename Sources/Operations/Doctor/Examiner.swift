@@ -9,9 +9,9 @@ import Synchronization
 import Units
 
 /// The doctor's part on a server. It measures only when it is asked.
-package final class Examiner: Sendable {
+public final class Examiner: Sendable {
     /// The rule of a feature. It must return within a second. The state is nil while the server may not show it.
-    package typealias Check = @Sendable (Registry?) async -> Remarks
+    public typealias Check = @Sendable (Registry?) async -> Remarks
 
     private let server: any ExaminedServer
     private let callers: any CallerDirectory
@@ -28,7 +28,7 @@ package final class Examiner: Sendable {
     /// For each part of an examination, but the links.
     private static let time: Nanoseconds = .seconds(2)
 
-    package init(
+    public init(
         _ server: any ExaminedServer, callers: any CallerDirectory, check: SelfCheck, authority: MeshAuthorityService?,
         checks: [Check]
     ) {
@@ -42,7 +42,7 @@ package final class Examiner: Sendable {
     }
 
     /// Notes the changes of the leader, and forgets agents that have gone. Runs until cancelled.
-    package func run() async {
+    public func run() async {
         var term: UInt64?
         for second in UInt64.zero... {
             do { try await EverySecond.shared.next() } catch { return }
@@ -55,9 +55,9 @@ package final class Examiner: Sendable {
         }
     }
 
-    package func take(_ notice: AgentNotice, of agent: String) { self.notices.take(notice, of: agent) }
+    public func take(_ notice: AgentNotice, of agent: String) { self.notices.take(notice, of: agent) }
 
-    package var standing: ServerStanding {
+    public var standing: ServerStanding {
         let now: Instant = SystemClock.now()
         var standing: ServerStanding = self.server.raftStanding
         standing.version = SeraiVersion.number
@@ -70,7 +70,7 @@ package final class Examiner: Sendable {
     }
 
     /// The standing, and an examination if this server finds that the token may have one. Takes at most 3 s.
-    package func answer(token: String, from sender: TokenSender) async -> ServerAnswer {
+    public func answer(token: String, from sender: TokenSender) async -> ServerAnswer {
         let verdict: Result<Caller, AccessRefusal>? = await self.callers.verdict(
             token, from: sender, within: .milliseconds(500))
         guard case .success(let caller) = verdict else {
@@ -171,7 +171,7 @@ package final class Examiner: Sendable {
 
 extension CallerDirectory {
     /// The caller if its token may ask the doctor, or why not. Nil if that can't be found out in time.
-    package func verdict(
+    public func verdict(
         _ token: String, from sender: TokenSender, within time: Nanoseconds
     ) async -> Result<Caller, AccessRefusal>? {
         @Sendable func judge(_ caller: Caller) -> Result<Caller, AccessRefusal> {

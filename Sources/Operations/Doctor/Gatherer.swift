@@ -2,12 +2,13 @@ import AccessPolicy
 import Certificates
 import ClusterAPI
 import Diagnosis
+import FoundationEssentials
 import Protocol
 import Transport
 import Units
 
 /// The doctor of one node, for its routes.
-package protocol DoctorAccess: Sendable {
+public protocol DoctorAccess: Sendable {
     /// Nil on a client agent.
     var examiner: Examiner? { get }
 
@@ -17,33 +18,33 @@ package protocol DoctorAccess: Sendable {
 }
 
 /// For a process that is no whole node.
-package struct NoDoctor: DoctorAccess {
-    package init() {}
+public struct NoDoctor: DoctorAccess {
+    public init() {}
 
-    package var examiner: Examiner? { nil }
+    public var examiner: Examiner? { nil }
 
-    package func observe(token: String, from sender: TokenSender, caller: Caller?) async -> Observations {
+    public func observe(token: String, from sender: TokenSender, caller: Caller?) async -> Observations {
         Observations(node: "")
     }
 }
 
 /// Collects the facts for a report. It calls each server itself, so it needs neither a leader nor one server in use.
-package struct Gatherer: DoctorAccess {
+public struct Gatherer: DoctorAccess {
     private let node: any ServerCalling
     private let check: SelfCheck
-    package let examiner: Examiner?
+    public let examiner: Examiner?
 
     private static let time: Nanoseconds = .seconds(3)
     /// A server that has not even told its standing by then is not waited for.
     private static let shortTime: Nanoseconds = .seconds(2)
 
-    package init(_ node: any ServerCalling, check: SelfCheck, examiner: Examiner?) {
+    public init(_ node: any ServerCalling, check: SelfCheck, examiner: Examiner?) {
         self.node = node
         self.check = check
         self.examiner = examiner
     }
 
-    package func observe(token: String, from sender: TokenSender, caller: Caller?) async -> Observations {
+    public func observe(token: String, from sender: TokenSender, caller: Caller?) async -> Observations {
         async let troubles: [Trouble]? = self.ownTroubles(caller)
         var seen: Observations = Observations(node: self.node.identity.nodeName)
         await withTaskGroup(of: (String, Observations.Outcome).self) { group in

@@ -7,7 +7,7 @@ import Units
 
 /// Tells the server of a client agent what is wrong here. While nothing is, it sends one notice an hour, and one to each new
 /// server. It has no timer: it wakes with the renewals of the lease.
-package final class NoticeSender: Sendable {
+public final class NoticeSender: Sendable {
     private struct Link {
         var server: String?
         /// Increases whenever a server is chosen, also the same again: it may have restarted.
@@ -31,13 +31,13 @@ package final class NoticeSender: Sendable {
     private let looks: (stream: AsyncStream<Void>, continuation: AsyncStream<Void>.Continuation) =
         AsyncStream.makeStream(bufferingPolicy: .bufferingNewest(1))
 
-    package init(_ node: any ServerCalling, check: SelfCheck, slots: AccessTokenSlots) {
+    public init(_ node: any ServerCalling, check: SelfCheck, slots: AccessTokenSlots) {
         self.node = node
         self.check = check
         self.slots = slots
     }
 
-    package func take(_ event: LinkEvent) {
+    public func take(_ event: LinkEvent) {
         let isDue: Bool = self.link.withLock { link in
             switch event {
             case .using(let address):
@@ -57,7 +57,7 @@ package final class NoticeSender: Sendable {
     }
 
     /// Runs until cancelled.
-    package func run() async {
+    public func run() async {
         var told: Told?
         for await _ in self.looks.stream {
             let troubles: [Trouble] = await self.silentServers() + self.check.troubles()

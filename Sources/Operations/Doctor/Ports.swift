@@ -1,12 +1,13 @@
 import Certificates
 import ClusterAPI
 import Diagnosis
+import FoundationEssentials
 import Protocol
 import Transport
 import Units
 
 /// A node's own connections to the servers. They need no leader.
-package protocol ServerCalling: ClusterAccess {
+public protocol ServerCalling: ClusterAccess {
     /// The addresses of the servers, without this node's own.
     var otherServers: [String] { get }
 
@@ -15,7 +16,7 @@ package protocol ServerCalling: ClusterAccess {
 }
 
 /// What the doctor needs of the server in this process.
-package protocol ExaminedServer: ServerCalling, ServerAccess {
+public protocol ExaminedServer: ServerCalling, ServerAccess {
     /// Without the version, the times, and the history of leaders.
     var raftStanding: ServerStanding { get }
     /// Nil while there is no leader. It is cheap enough for each second.
@@ -29,9 +30,9 @@ package protocol ExaminedServer: ServerCalling, ServerAccess {
 }
 
 /// The requests between nodes, below `NodePath.doctor`.
-package enum DoctorQuestions {
+public enum DoctorQuestions {
     /// The parameter that asks for an examination.
-    package static let examine: String = "examine"
+    public static let examine: String = "examine"
 
     /// For a `ServerAnswer` with only the standing.
     static var standing: PeerRequest { self.request("GET", NodePath.doctor.description) }

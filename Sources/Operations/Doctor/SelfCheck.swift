@@ -7,7 +7,7 @@ import Protocol
 import Storage
 
 /// Finds what is wrong on this node, be it a server or a client agent. It asks no other node.
-package struct SelfCheck: Sendable {
+public struct SelfCheck: Sendable {
     let folder: String
     private let agent: LocalAgent
     private let proxies: @Sendable () async -> [ProxyStream]
@@ -16,7 +16,7 @@ package struct SelfCheck: Sendable {
     /// - Parameters:
     ///   - folder: the data directory.
     ///   - certificates: those of the node and of its services.
-    package init(
+    public init(
         folder: String, agent: LocalAgent, proxies: @escaping @Sendable () async -> [ProxyStream],
         certificates: @escaping @Sendable () async -> [CertificateTimes]
     ) {

@@ -12,7 +12,7 @@ import Units
 /// server, and travels with snapshots.
 ///
 /// Unchecked: only the journal's thread uses the variables.
-package final class Journal: @unchecked Sendable {
+public final class Journal: @unchecked Sendable {
     private enum Item: Sendable {
         case changes([LoggedChanges])
         case snapshot(path: String)
@@ -23,7 +23,7 @@ package final class Journal: @unchecked Sendable {
     private let inbox = Inbox<Item>(limit: 10_000)
     /// True while the queue is full. The log says it once.
     private let isFull = Atomic(false)
-    package let path: String
+    public let path: String
     private let sealer: Sealer
     /// How long rows are kept.
     private let retention: Nanoseconds
@@ -45,7 +45,7 @@ package final class Journal: @unchecked Sendable {
     private static let valuesMax: UInt64 = 20_000
     private static let valueTime: UInt64 = 3600 * JournalDigest.secondNanoseconds
 
-    package init(path: String, sealer: Sealer, retention: Nanoseconds, logger: Logger) {
+    public init(path: String, sealer: Sealer, retention: Nanoseconds, logger: Logger) {
         self.path = path
         self.sealer = sealer
         self.retention = retention
@@ -55,7 +55,7 @@ package final class Journal: @unchecked Sendable {
     // MARK: - Writing
 
     /// - Parameter snapshot: the path of the snapshot from which this server starts. It fills a journal that is behind.
-    package func start(from snapshot: String?) -> WorkerThread {
+    public func start(from snapshot: String?) -> WorkerThread {
         self.inbox.reopen()
         return WorkerThread(name: "serai-journal") {
             self.open(snapshot)
@@ -84,19 +84,19 @@ package final class Journal: @unchecked Sendable {
         }
     }
 
-    package func stop(_ thread: WorkerThread) {
+    public func stop(_ thread: WorkerThread) {
         self.inbox.post(.stop, always: true)
         thread.join(timeout: .seconds(20))
     }
 
-    package func add(_ changes: [LoggedChanges]) {
+    public func add(_ changes: [LoggedChanges]) {
         let isTaken = self.inbox.post(.changes(changes))
         if self.isFull.exchange(!isTaken, ordering: .relaxed) || isTaken { return }
         self.logger.warning("some changes are missing in the journal, because it could not be written fast enough")
     }
 
     /// Called when this server has received a snapshot in place of its log.
-    package func replaced(by snapshot: String) { self.inbox.post(.snapshot(path: snapshot), always: true) }
+    public func replaced(by snapshot: String) { self.inbox.post(.snapshot(path: snapshot), always: true) }
 
     private func open(_ snapshot: String?) {
         for attempt in 0..<2 {
@@ -186,7 +186,7 @@ package final class Journal: @unchecked Sendable {
     // MARK: - Reading
 
     /// Contains every change that was added before. The newest rows come first.
-    package func rows(_ query: JournalQuery) async throws(ClusterError) -> [JournalRow] {
+    public func rows(_ query: JournalQuery) async throws(ClusterError) -> [JournalRow] {
         let reply = Reply()
         // The disk may be stuck, and a stopping thread answers no more.
         let timer = Task {
@@ -238,7 +238,7 @@ package final class Journal: @unchecked Sendable {
     }
 
     /// Blocks until everything that was added before is in the file.
-    package func flush() {
+    public func flush() {
         let done = Inbox<Bool>(limit: 1)
         if self.inbox.post(.question { _ in done.post(true) }) { _ = done.take(timeout: .seconds(10)) }
     }

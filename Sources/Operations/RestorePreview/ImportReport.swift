@@ -1,18 +1,18 @@
 /// What Serai makes of a state of Consul.
-package struct ImportReport: Sendable, Equatable, Codable {
+public struct ImportReport: Sendable, Equatable, Codable {
     /// Consul's index of that state.
-    package var index: UInt64 = 0
-    package var taken: [Count] = []
-    package var leftOut: [Note] = []
+    public var index: UInt64 = 0
+    public var taken: [Count] = []
+    public var leftOut: [Note] = []
     /// What is taken over, but needs a look.
-    package var remarks: [Note] = []
+    public var remarks: [Note] = []
 
-    package struct Count: Sendable, Equatable, Codable {
+    public struct Count: Sendable, Equatable, Codable {
         /// In the plural, such as `keys`.
-        package var kind: String
-        package var count: Int
+        public var kind: String
+        public var count: Int
 
-        package init(_ kind: String, _ count: Int) { (self.kind, self.count) = (kind, count) }
+        public init(_ kind: String, _ count: Int) { (self.kind, self.count) = (kind, count) }
 
         private enum CodingKeys: String, CodingKey {
             case kind = "Kind"
@@ -20,10 +20,10 @@ package struct ImportReport: Sendable, Equatable, Codable {
         }
     }
 
-    package struct Note: Sendable, Equatable, Codable {
-        package var text: String
+    public struct Note: Sendable, Equatable, Codable {
+        public var text: String
         /// Whom it concerns. May be empty.
-        package var names: RestorePreview.Names = RestorePreview.Names()
+        public var names: RestorePreview.Names = RestorePreview.Names()
 
         private enum CodingKeys: String, CodingKey {
             case text = "Text"
@@ -31,7 +31,7 @@ package struct ImportReport: Sendable, Equatable, Codable {
         }
     }
 
-    package init() {}
+    public init() {}
 
     private enum CodingKeys: String, CodingKey {
         case index = "Index"
@@ -45,7 +45,7 @@ extension [ImportReport.Note] {
     private static var most: Int { 100 }
 
     /// Notes with the same text become one.
-    package mutating func add(_ text: String, _ name: String? = nil) {
+    public mutating func add(_ text: String, _ name: String? = nil) {
         var text: String = String(text.prefix(600))
         if self.count >= Self.most, !self.contains(where: { $0.text == text }) { text = "For other reasons" }
         let place: Int = self.firstIndex { $0.text == text } ?? self.count

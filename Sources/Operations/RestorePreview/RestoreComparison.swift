@@ -12,7 +12,7 @@ import Units
 /// Indexes mean nothing across histories, and a secret looks different each time that it is sealed. So rows are compared
 /// without their indexes and with their secrets opened. Only the attempt to open a secret shows whether it is usable: the
 /// cluster may still know an earlier key.
-package struct RestoreComparison {
+public struct RestoreComparison {
     private let present: Registry
     private let backup: Registry
     private let secrets: TokenSecrets
@@ -21,7 +21,7 @@ package struct RestoreComparison {
     private typealias Difference = RestorePreview.Difference
 
     /// - Parameter now: nanoseconds since 1970.
-    package init(present: Registry, backup: Registry, secrets: TokenSecrets, now: UInt64) {
+    public init(present: Registry, backup: Registry, secrets: TokenSecrets, now: UInt64) {
         self.present = present
         self.backup = backup
         self.secrets = secrets
@@ -31,7 +31,7 @@ package struct RestoreComparison {
     /// - Parameters:
     ///   - made: when the backup was made, if it says so.
     ///   - activeRoot: the id of the mesh's active root in a state. Nil if it has no CA that this cluster can use.
-    package func preview(
+    public func preview(
         made: UInt64?, for caller: Caller, in datacenter: String,
         activeRoot: (Registry) -> String?
     ) -> RestorePreview {

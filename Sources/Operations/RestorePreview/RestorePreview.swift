@@ -1,27 +1,27 @@
 /// What a restore would change. It is the answer of `POST /v1/snapshot/preview`.
-package struct RestorePreview: Sendable, Equatable, Codable {
-    package var index: UInt64
+public struct RestorePreview: Sendable, Equatable, Codable {
+    public var index: UInt64
     /// When the backup was made, as in RFC 3339. Backups of versions up to 0.3.0 have only the time of their last write.
-    package var time: String
-    package var ageSeconds: UInt64
+    public var time: String
+    public var ageSeconds: UInt64
     /// Only the kinds with a difference.
-    package var differences: [Difference]
+    public var differences: [Difference]
     /// The secrets in the backup that the cluster's key does not open, by kind.
-    package var unreadable: [Unreadable]
-    package var ownToken: OwnToken
-    package var meshCA: MeshCA
+    public var unreadable: [Unreadable]
+    public var ownToken: OwnToken
+    public var meshCA: MeshCA
     /// Only for a backup of Consul.
-    package var imported: ImportReport?
+    public var imported: ImportReport?
 
-    package struct Difference: Sendable, Equatable, Codable {
+    public struct Difference: Sendable, Equatable, Codable {
         /// In the plural, such as `keys`.
-        package var kind: String
+        public var kind: String
         /// What only the present state has.
-        package var lost = Names()
+        public var lost = Names()
         /// What gets its old content back.
-        package var reverted = Names()
+        public var reverted = Names()
         /// What only the backup has.
-        package var returning = Names()
+        public var returning = Names()
 
         private enum CodingKeys: String, CodingKey {
             case kind = "Kind"
@@ -31,9 +31,9 @@ package struct RestorePreview: Sendable, Equatable, Codable {
         }
     }
 
-    package struct Unreadable: Sendable, Equatable, Codable {
-        package var kind: String
-        package var secrets = Names()
+    public struct Unreadable: Sendable, Equatable, Codable {
+        public var kind: String
+        public var secrets = Names()
 
         private enum CodingKeys: String, CodingKey {
             case kind = "Kind"
@@ -42,16 +42,16 @@ package struct RestorePreview: Sendable, Equatable, Codable {
     }
 
     /// A count, and the first names.
-    package struct Names: Sendable, Equatable, Codable {
-        package private(set) var count = 0
-        package private(set) var first: [String] = []
+    public struct Names: Sendable, Equatable, Codable {
+        public private(set) var count = 0
+        public private(set) var first: [String] = []
 
         private static let shownMax = 20
         private static let lengthMax = 256
 
-        package init() {}
+        public init() {}
 
-        package mutating func add(_ name: @autoclosure () -> String) {
+        public mutating func add(_ name: @autoclosure () -> String) {
             self.count += 1
             if self.first.count == Self.shownMax { return }
             let name = name().unicodeScalars
@@ -65,7 +65,7 @@ package struct RestorePreview: Sendable, Equatable, Codable {
     }
 
     /// What becomes of the token that asks.
-    package enum OwnToken: String, Sendable, Codable {
+    public enum OwnToken: String, Sendable, Codable {
         /// The request has none, or access control is off.
         case unused
         case kept
@@ -74,7 +74,7 @@ package struct RestorePreview: Sendable, Equatable, Codable {
         case lost
     }
 
-    package enum MeshCA: String, Sendable, Codable {
+    public enum MeshCA: String, Sendable, Codable {
         case kept
         /// The backup has another active root.
         case replaced
@@ -82,7 +82,7 @@ package struct RestorePreview: Sendable, Equatable, Codable {
         case new
     }
 
-    package var changesNothing: Bool { self.differences.isEmpty && self.unreadable.isEmpty && self.meshCA == .kept }
+    public var changesNothing: Bool { self.differences.isEmpty && self.unreadable.isEmpty && self.meshCA == .kept }
 
     private enum CodingKeys: String, CodingKey {
         case index = "Index"

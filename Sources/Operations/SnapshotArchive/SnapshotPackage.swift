@@ -6,21 +6,21 @@ import Synchronization
 import Units
 
 /// Returns the pieces of a large file one by one, and nil at the end. Only one task may call it.
-package typealias ByteSource = @Sendable () async throws -> ByteBuffer?
+public typealias ByteSource = @Sendable () async throws -> ByteBuffer?
 
 /// A backup in Consul's format: a gzipped tar archive of `meta.json`, `state.bin` and `SHA256SUMS`. In Serai's own,
 /// `state.bin` is a SQLite file.
-package enum SnapshotPackage {
+public enum SnapshotPackage {
     static let state = "state.bin"
 
     /// - Parameter size: the number of bytes in the stream.
-    package static func packed(_ bytes: @escaping ByteSource, size: Int, index: UInt64, term: UInt64) -> ByteSource {
+    public static func packed(_ bytes: @escaping ByteSource, size: Int, index: UInt64, term: UInt64) -> ByteSource {
         let packer = Packer(bytes, size: size, index: index, term: term)
         return { try await packer.next() }
     }
 
     /// Packs a state that is in memory.
-    package static func packed(_ state: [UInt8]) async throws -> [UInt8] {
+    public static func packed(_ state: [UInt8]) async throws -> [UInt8] {
         let left = Mutex<ByteBuffer?>(ByteBuffer(bytes: state))
         let archive = self.packed({ left.withLock { $0.take() } }, size: state.count, index: 0, term: 0)
         var bytes: [UInt8] = []
@@ -29,13 +29,13 @@ package enum SnapshotPackage {
     }
 
     /// Returns only the state. Data that is not in gzip format is returned unchanged, because it may be the SQLite file itself.
-    package static func unpacked(_ bytes: @escaping ByteSource) -> ByteSource {
+    public static func unpacked(_ bytes: @escaping ByteSource) -> ByteSource {
         let unpacker = Unpacker(bytes)
         return { try await unpacker.next() }
     }
 
     /// Gives a piece that was read already, and then the rest. Nil as the first one ends the source.
-    package static func pieces(_ first: ByteBuffer?, then rest: @escaping ByteSource) -> ByteSource {
+    public static func pieces(_ first: ByteBuffer?, then rest: @escaping ByteSource) -> ByteSource {
         let left = Mutex<ByteBuffer?>(first)
         return {
             if let piece = left.withLock({ $0.take() }) { return piece }
@@ -48,7 +48,7 @@ package enum SnapshotPackage {
         hash.bytes.map { ($0 < 16 ? "0" : "") + String($0, radix: 16) }.joined() + "  \(name)"
     }
 
-    package static func refusal(_ text: String) -> ClusterError {
+    public static func refusal(_ text: String) -> ClusterError {
         .refused(status: 400, text: "the backup can't be used: \(text)")
     }
 }

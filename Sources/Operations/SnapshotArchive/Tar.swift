@@ -1,13 +1,14 @@
 import Gzip
+import NIOCore
 
 /// Creates archives of files: tar (POSIX ustar) in gzip format (RFC 1952).
-package enum Tar {
+public enum Tar {
     static let blockBytes = 512
     /// An archive ends with two empty blocks.
     static let end = [UInt8](repeating: 0, count: 2 * blockBytes)
 
     /// - Parameter time: the time of all files in seconds since 1970.
-    package static func gzip(_ files: [(name: String, bytes: [UInt8])], at time: UInt64) -> [UInt8] {
+    public static func gzip(_ files: [(name: String, bytes: [UInt8])], at time: UInt64) -> [UInt8] {
         let content = files.flatMap { self.entry($0.name, $0.bytes, at: time) } + self.end
         return GzipWriter().map { Array($0.write(content, isLast: true).readableBytesView) } ?? []
     }

@@ -4,7 +4,7 @@ import Gzip
 import NIOCore
 
 /// Gives the state in an archive piece by piece. It throws in place of the end if a checksum is wrong.
-package actor Unpacker {
+public actor Unpacker {
     private enum Place {
         case start
         /// The data are not compressed and are passed on unchanged.
@@ -29,13 +29,13 @@ package actor Unpacker {
     private static let sums = "SHA256SUMS"
     private static let largestOther = 1 << 20
 
-    package init(_ source: @escaping ByteSource) { self.source = source }
+    public init(_ source: @escaping ByteSource) { self.source = source }
 
     /// False for a state without an archive.
-    package var isArchive: Bool { self.input != nil }
+    public var isArchive: Bool { self.input != nil }
 
     /// `meta.json`, after the end of the state. Nil if the archive has no checksum for it.
-    package var description: [UInt8]? { self.others[Self.sums] == nil ? nil : self.others[Self.meta] }
+    public var description: [UInt8]? { self.others[Self.sums] == nil ? nil : self.others[Self.meta] }
 
     private func verify() throws {
         if !self.hasState { throw SnapshotPackage.refusal("it has no \(SnapshotPackage.state)") }
@@ -50,7 +50,7 @@ package actor Unpacker {
         }
     }
 
-    package func next() async throws -> ByteBuffer? {
+    public func next() async throws -> ByteBuffer? {
         while true {
             if case .bare = self.place { return try await self.source() }
             if !self.unpacked.isEmpty {

@@ -2,8 +2,8 @@ import ClusterAPI
 import LocalAgent
 
 /// Turns the totals of a node into the lines of statsd. It remembers the last totals, because a collector adds up what it gets.
-package struct StatsdLines: Sendable {
-    package enum Dialect: Sendable {
+public struct StatsdLines: Sendable {
+    public enum Dialect: Sendable {
         /// The values of labels become parts of the name.
         case statsd
         /// Labels become tags.
@@ -18,12 +18,12 @@ package struct StatsdLines: Sendable {
     /// A datagram of this size passes each usual network in one piece.
     private static let packetSize: Int = 1400
 
-    package init(_ settings: StatsdSettings, _ dialect: Dialect, hostName: String) {
+    public init(_ settings: StatsdSettings, _ dialect: Dialect, hostName: String) {
         (self.settings, self.dialect, self.hostName) = (settings, dialect, hostName)
     }
 
     /// The datagrams for what has happened since the last call.
-    package mutating func packets(_ metrics: [Metric]) -> [String] {
+    public mutating func packets(_ metrics: [Metric]) -> [String] {
         let before: [[String]: (count: Double, sum: Double)] = exchange(&self.last, with: [:])
         var packets: [String] = []
         for metric in metrics where metric.value.isFinite {

@@ -6,7 +6,7 @@ import NIOCore
 import NIOPosix
 
 /// Sends a node's metrics to the collectors of its configuration. It never waits for one: what a collector misses is lost.
-package struct StatsdSender: Sendable {
+public struct StatsdSender: Sendable {
     private struct Collector {
         let address: String
         var lines: StatsdLines
@@ -18,7 +18,7 @@ package struct StatsdSender: Sendable {
 
     private static let (firstPause, pause): (Duration, Duration) = (.seconds(2), .seconds(10))
 
-    package init(_ settings: StatsdSettings, hostName: String, logger: Logger) {
+    public init(_ settings: StatsdSettings, hostName: String, logger: Logger) {
         let all: [(String, StatsdLines.Dialect)] = [(settings.statsd, .statsd), (settings.dogstatsd, .dogstatsd)]
         self.collectors = all.filter { !$0.0.isEmpty }.map {
             Collector(address: $0, lines: StatsdLines(settings, $1, hostName: hostName))
@@ -27,7 +27,7 @@ package struct StatsdSender: Sendable {
     }
 
     /// Runs until cancelled. Without a collector, it returns at once.
-    package func run(_ metrics: () async -> [Metric]) async {
+    public func run(_ metrics: () async -> [Metric]) async {
         var (collectors, pause): ([Collector], Duration) = (self.collectors, Self.firstPause)
         while !collectors.isEmpty, (try? await Task.sleep(for: exchange(&pause, with: Self.pause))) != nil {
             let found: [Metric] = await metrics()

@@ -1,20 +1,20 @@
 /// The keys of `telemetry` that say where metrics are sent, and under which names.
-package struct StatsdSettings: Sendable, Equatable {
+public struct StatsdSettings: Sendable, Equatable {
     /// `host:port`. "" for none.
-    package var statsd: String = ""
+    public var statsd: String = ""
     /// The same, or `unix://PATH`.
-    package var dogstatsd: String = ""
+    public var dogstatsd: String = ""
     /// `name:value`, for each metric of DogStatsD.
-    package var tags: [String] = []
+    public var tags: [String] = []
     /// It replaces `consul` in the names.
-    package var prefix: String = "consul"
+    public var prefix: String = "consul"
     /// False to put the host's name into the names of statsd's gauges.
-    package var omitsHostName: Bool = false
+    public var omitsHostName: Bool = false
     /// The beginnings of names, each after `+` to allow or `-` to block.
-    package var filters: [String] = []
-    package var allowsByDefault: Bool = true
+    public var filters: [String] = []
+    public var allowsByDefault: Bool = true
 
-    package init() {}
+    public init() {}
 
     /// The longest filter that fits decides.
     func allows(_ name: String) -> Bool {

@@ -1,9 +1,10 @@
 import Certificates
 import ClusterAPI
 import FoundationEssentials
+import Units
 
 /// The tokens that were set over the API, in the data directory. Only the agent's user can read the file. All calls block.
-package struct AccessTokenFile: Sendable {
+public struct AccessTokenFile: Sendable {
     /// Earlier versions have only the tokens, at the top of the file. They can read a file with the list, too.
     private struct Content: Codable {
         var tokens: AccessTokens
@@ -33,13 +34,13 @@ package struct AccessTokenFile: Sendable {
 
     let path: String
 
-    package init(in directory: String) { self.path = "\(directory)/acl-tokens.json" }
+    public init(in directory: String) { self.path = "\(directory)/acl-tokens.json" }
 
     /// Earlier versions stored all slots, with copies of the configuration's tokens. Such a file is written again without
     /// these copies and without empty slots, so that later changes of the configuration count. An empty `default` stays:
     /// the configuration's would give its rights to everybody again.
     /// - Parameter notRewritten: gets the error if the file can't be written again. The next start tries again.
-    package func read(
+    public func read(
         configured: AccessTokens, notRewritten: (any Error) -> Void = { _ in }
     ) throws -> AccessTokenSlots.Chosen {
         guard FileManager.default.fileExists(atPath: self.path) else { return [:] }
@@ -56,7 +57,7 @@ package struct AccessTokenFile: Sendable {
         return chosen
     }
 
-    package func write(_ chosen: AccessTokenSlots.Chosen) throws {
+    public func write(_ chosen: AccessTokenSlots.Chosen) throws {
         let encoder = JSONEncoder()
         encoder.outputFormatting = [.sortedKeys, .prettyPrinted]
         try SecretFile.write([UInt8](try encoder.encode(Content(chosen))), to: self.path)

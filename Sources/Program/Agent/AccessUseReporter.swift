@@ -7,6 +7,7 @@ import Files
 import FoundationEssentials
 import LocalAgent
 import Logging
+import Registry
 import Synchronization
 import Units
 

@@ -103,7 +103,7 @@ private func raiseFileLimit() {
 }
 
 /// A request to stop the agent or to reload its configuration.
-package enum Ending: Sendable {
+public enum Ending: Sendable {
     case reload
     /// A server asks for this when its log is to be replaced.
     case restart
@@ -112,7 +112,7 @@ package enum Ending: Sendable {
 
 /// The requests to stop or reload that are not handled yet. Several reloads count as one, and a stop is never delayed
 /// by queued reloads.
-package final class LifecycleRequests: Sendable {
+public final class LifecycleRequests: Sendable {
     private struct State {
         var reloads = false
         var restarts = false
@@ -122,9 +122,9 @@ package final class LifecycleRequests: Sendable {
     private let state = Mutex(State())
     private let wake = AsyncStream.makeStream(of: Void.self, bufferingPolicy: .bufferingNewest(1))
 
-    package init() {}
+    public init() {}
 
-    package func yield(_ ending: Ending) {
+    public func yield(_ ending: Ending) {
         self.state.withLock { state in
             switch ending {
             case .reload: state.reloads = true
@@ -136,7 +136,7 @@ package final class LifecycleRequests: Sendable {
     }
 
     /// Returns a stop before a reload. Only one task may call this at a time. Nil when that task is cancelled.
-    package func next() async -> Ending? {
+    public func next() async -> Ending? {
         var turns = self.wake.stream.makeAsyncIterator()
         while true {
             let found = self.state.withLock { state -> Ending? in

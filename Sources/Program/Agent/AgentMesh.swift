@@ -1,5 +1,6 @@
 import AgentConfig
 import Certificates
+import Cluster
 import ClusterAPI
 import LocalAgent
 import Logging

@@ -3,6 +3,8 @@ import HTTPAPI
 import Logging
 import MeshPolicy
 import MeshRoutes
+import Protocol
+import Registry
 import Synchronization
 import Units
 

@@ -1,3 +1,4 @@
+import APIModel
 import AgentConfig
 import Cluster
 import ClusterAPI
@@ -118,7 +119,7 @@ final class ConsulSuccession: Sendable {
 /// Joins the cluster as the agent with this configuration, and asks for the migration. It registers nothing, and opens no port.
 /// The agent's start is quick afterwards, because it has its certificate.
 /// A migration that has just begun gets ten seconds for its first copy.
-package func migrationNews(askingAs configuration: AgentConfiguration, logger: Logger) async throws -> MigrationNews {
+public func migrationNews(askingAs configuration: AgentConfiguration, logger: Logger) async throws -> MigrationNews {
     let failure: Mutex<String?> = Mutex(nil)
     var settings: AgentLinkSettings = RunningAgent.linkSettings(
         configuration, try RunningAgent.joinToken(configuration), { reason in failure.withLock { $0 = reason } }, logger

@@ -284,9 +284,9 @@ final class Facilities: AgentFacilities {
 }
 
 /// Formats the addresses and names of members for messages and URLs.
-package enum MemberText {
+public enum MemberText {
     /// Returns `host:port` or `[v6]:port`, for an address with or without a port.
-    package static func withPort(_ address: String, _ port: Int) -> String {
+    public static func withPort(_ address: String, _ port: Int) -> String {
         if address.hasPrefix("[") { return address.contains("]:") ? address : "\(address):\(port)" }
         switch address.utf8.count(where: { $0 == UInt8(ascii: ":") }) {
         case 0: return "\(address):\(port)"
@@ -296,7 +296,7 @@ package enum MemberText {
     }
 
     /// The reason why a join failed, in the wording that Consul's users know.
-    package static func joinFailure(_ error: TransportError, name: String) -> String {
+    public static func joinFailure(_ error: TransportError, name: String) -> String {
         switch error {
         case .invalidAddress: "Failed to parse \(name): it is not host, host:port or [address]:port"
         case .unknownHost(let host, let reason): "Failed to resolve \(name): lookup \(host): \(reason)"

@@ -1,6 +1,7 @@
 import AgentConfig
 import Cluster
 import ClusterAPI
+import ConsulTakeover
 import DNSServer
 import HTTPAPI
 import LocalAgent

@@ -1,3 +1,4 @@
+import AccessPolicy
 import AgentConfig
 import Audit
 import Certificates

@@ -24,7 +24,7 @@ import Transport
 import Units
 
 /// A complete server or client agent with its listeners. This class only connects the modules.
-package final class RunningAgent: Sendable {
+public final class RunningAgent: Sendable {
     let configuration: AgentConfiguration
     let role: Facilities.Role
     private let facilities: Facilities
@@ -68,7 +68,7 @@ package final class RunningAgent: Sendable {
 
     /// Starts everything. When this returns, all addresses accept connections. `fatal` must end the process.
     /// - Parameter former: the stopped agent that this one replaces in the same process.
-    package static func start(
+    public static func start(
         _ configuration: AgentConfiguration, after former: RunningAgent? = nil, group: any EventLoopGroup,
         logger: Logger,
         fatal: @escaping @Sendable (String) -> Void, reload: @escaping @Sendable () throws -> AgentConfiguration,
@@ -310,7 +310,7 @@ package final class RunningAgent: Sendable {
 
     /// Stops everything in order. First the node leaves the cluster, or a server hands over its leadership, while
     /// requests are still served. Then the listeners close, and then the modules behind them.
-    package func stop(leaving: Bool) async {
+    public func stop(leaving: Bool) async {
         await self.automaticReloads.stop()
         var outage: ClusterError?
         if case .agent(let link) = self.role {

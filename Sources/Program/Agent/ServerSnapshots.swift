@@ -8,7 +8,9 @@ import NIOCore
 import NIOPosix
 import OperatorRoutes
 import Registry
+import RestorePreview
 import SnapshotArchive
+import Units
 
 /// Saves a server's state, and restores backups of Serai and of Consul.
 struct ServerSnapshots: SnapshotAccess {

@@ -1,6 +1,7 @@
 import AgentConfig
 import Authentication
 import Certificates
+import ClusterAPI
 import FoundationEssentials
 import Logging
 import NIOPosix

@@ -1,11 +1,11 @@
 import Glibc
 
 /// An address range such as `10.0.0.0/8` or `fd00::/8`.
-package struct AddressRange: Sendable {
+public struct AddressRange: Sendable {
     private let bytes: [UInt8]
     private let prefix: Int
 
-    package init?(_ text: String) {
+    public init?(_ text: String) {
         let parts = text.split(separator: "/", omittingEmptySubsequences: false)
         guard parts.count == 2, let bytes = Self.bytes(String(parts[0])), let prefix = Int(parts[1]),
             (0...bytes.count * 8).contains(prefix)
@@ -52,7 +52,7 @@ package struct AddressRange: Sendable {
     /// True for addresses that are not part of the public internet.
     static func isPrivate(_ address: String) -> Bool { self.inner.contains { $0.contains(address) } }
 
-    package func contains(_ address: String) -> Bool {
+    public func contains(_ address: String) -> Bool {
         guard let other = Self.bytes(address), other.count == self.bytes.count else { return false }
         let whole = self.prefix / 8
         guard other.prefix(whole).elementsEqual(self.bytes.prefix(whole)) else { return false }

@@ -178,7 +178,7 @@ extension AgentConfiguration {
 
 extension LocalAgentError {
     /// A text that makes sense without an HTTP request.
-    package var reason: String {
+    public var reason: String {
         switch self {
         case .invalid(let text), .denied(let text), .overloaded(let text), .failed(let text): text
         case .serviceOfCheckMissing(let id): "a check has the service_id \(id), but there is no such service"

@@ -12,11 +12,11 @@ extension AgentConfiguration {
     }
 
     /// The items of `retryJoin` that ask a cloud provider or a program.
-    package var joinItems: [JoinItem] { self.retryJoin.filter(JoinItem.isItem).compactMap { try? JoinItem($0) } }
+    public var joinItems: [JoinItem] { self.retryJoin.filter(JoinItem.isItem).compactMap { try? JoinItem($0) } }
 
     /// A single server creates its cluster only when each found address has turned out to be its own. So an item must not
     /// add its own gossip port to them.
-    package var joinPorts: JoinPorts {
+    public var joinPorts: JoinPorts {
         JoinPorts(server: self.ports.server, gossip: self.ports.gossip, keepsWritten: self.bootstrapExpect != 1)
     }
 

@@ -1,3 +1,9 @@
+import ClusterAPI
+import DNSServer
+import HTTPAPI
+import LocalAgent
+import Raft
+import Replica
 import Units
 
 /// All keys of configuration files: one row for each key that Consul 1.22 has and for each of our own. The agent reads

@@ -1,8 +1,13 @@
 import APIModel
+import ClusterAPI
 import ConsulTakeover
 import FoundationEssentials
 import HCL
+import HTTPAPI
+import LocalAgent
+import Raft
 import Registry
+import Replica
 import Units
 
 extension AgentConfiguration {
@@ -18,7 +23,7 @@ extension AgentConfiguration {
     }
 
     /// The same, but it throws only if the flags or the files can't be read. The result has the other `problems`.
-    package static func examine(
+    public static func examine(
         arguments: [String], machine: Machine = .current
     ) throws(AgentConfigurationError) -> AgentConfiguration {
         let parsed = try AgentFlags.parse(arguments)
@@ -62,7 +67,7 @@ extension AgentConfiguration {
     }
 
     /// The same for the files of a Consul agent, without what `serai migrate node` replaces or supplies.
-    package static func examine(consulPaths paths: [String], machine: Machine = .current) -> AgentConfiguration {
+    public static func examine(consulPaths paths: [String], machine: Machine = .current) -> AgentConfiguration {
         var reader = ConfigurationReader()
         for path in paths { reader.attempt { try $0.read(path: path, format: nil) } }
         reader.forget(Self.joinKeys)

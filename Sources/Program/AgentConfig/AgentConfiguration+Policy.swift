@@ -1,4 +1,7 @@
+import Certificates
 import HCL
+import HTTPAPI
+import LocalAgent
 import MeshPolicy
 
 extension AgentConfiguration {

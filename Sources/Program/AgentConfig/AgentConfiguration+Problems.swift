@@ -2,6 +2,7 @@ import Certificates
 import Files
 import Glibc
 import HTTPAPI
+import ServerDiscovery
 import Sockets
 import TextFiles
 import Units
@@ -50,7 +51,7 @@ extension AgentConfiguration {
 
     /// The text of the join token, from the configuration or from its file. A missing file matters only if the node has
     /// not joined yet, so it gives nil. This call blocks.
-    package func readJoinToken() throws(AgentConfigurationError) -> Secret? {
+    public func readJoinToken() throws(AgentConfigurationError) -> Secret? {
         if let token = self.joinToken { return token }
         guard let path = self.joinTokenFile else { return nil }
         func failure(_ why: String) -> AgentConfigurationError {
@@ -71,7 +72,7 @@ extension AgentConfiguration {
 
     /// True for a single server that joins only its own address. This happens when users have one configuration
     /// template for clusters of any size.
-    package var joinsOnlyItself: Bool {
+    public var joinsOnlyItself: Bool {
         let own = [self.advertiseAddress, self.bindAddress]
         return self.bootstrapExpect == 1 && self.joinItems.isEmpty
             && self.joinAddresses.allSatisfy {

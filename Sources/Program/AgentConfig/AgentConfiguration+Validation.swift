@@ -1,4 +1,8 @@
+import APIModel
+import ClusterAPI
 import Glibc
+import Raft
+import Replica
 import Units
 
 extension AgentConfiguration {

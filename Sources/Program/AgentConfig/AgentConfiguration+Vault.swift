@@ -1,3 +1,4 @@
+import Certificates
 import JSON
 import Units
 import VaultCA

@@ -74,7 +74,7 @@ public struct AgentConfiguration: Sendable {
     public var logFile = LogFileSettings()
     public var usesSyslog: Bool = false
     public var syslogFacility: SyslogFacility = .local0
-    package var telemetry: StatsdSettings = StatsdSettings()
+    public var telemetry: StatsdSettings = StatsdSettings()
     public var pidFile: String?
     /// True to leave the cluster on SIGTERM, instead of only stopping. The default is true for client agents and false
     /// for servers.
@@ -106,9 +106,9 @@ public struct AgentConfiguration: Sendable {
     /// Nil without an audit file.
     public var audit: AuditSettings?
     /// Nil if this node makes no backups.
-    package var backups: BackupSchedule?
+    public var backups: BackupSchedule?
     /// Where the files say that backups are, also if this node makes none.
-    package var backupPlace: BackupPlace?
+    public var backupPlace: BackupPlace?
     /// `ui_config.metrics_proxy`. Nil without a `base_url`.
     public var metricsProxy: MetricsProxy?
     public var unixSockets = UnixSocketPermissions()
@@ -130,7 +130,7 @@ public struct AgentConfiguration: Sendable {
     public var meshAuthority = MeshAuthoritySettings()
     public var meshMaterial = MeshAuthorityMaterial()
     /// Only set on a server whose `ca_provider` is `vault`.
-    package var meshVault: VaultAuthority.Wish?
+    public var meshVault: VaultAuthority.Wish?
     /// The first part of the trust domain. Nil to use the cluster's id.
     public var meshClusterID: String?
     /// The config entries that a server creates at its start, unless an entry with the same kind and name exists.
@@ -150,7 +150,7 @@ public struct AgentConfiguration: Sendable {
     /// All that is wrong, in the order in which it was found. Only `examine` returns a configuration with problems.
     public internal(set) var problems: [AgentConfigurationError] = []
     /// The files as they were before they were read. Nil without `auto_reload_config`.
-    package var watchedFiles: WatchedFiles?
+    public var watchedFiles: WatchedFiles?
     /// The keys as the user wrote them, merged from files and flags.
     var written: ConfigurationValue = .object([:])
 
@@ -221,7 +221,7 @@ extension AgentConfiguration {
     public var clusterKeyFile: String { self.dataDirectory + "/cluster.key" }
 
     /// How long a starting node looks for servers. Nil for no limit.
-    package var joinTime: Nanoseconds? {
+    public var joinTime: Nanoseconds? {
         if self.retryMax <= 0 { return nil }
         let (time, overflow) = self.retryInterval.rawValue.multipliedReportingOverflow(by: UInt64(self.retryMax))
         return overflow ? nil : Nanoseconds(time)

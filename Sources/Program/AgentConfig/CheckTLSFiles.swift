@@ -16,7 +16,7 @@ public struct CheckTLSFiles: Sendable, Equatable {
     public init() {}
 
     /// Reads the files. This call blocks.
-    package func credentials() throws(ServerTLSError) -> ProbeCredentials {
+    public func credentials() throws(ServerTLSError) -> ProbeCredentials {
         let folder = self.authority == nil ? self.authorityFolder : nil
         let authorities = try ServerTLS.authorities(file: self.authority, folder: folder)
         // An empty list would mean that the system's CAs are trusted.

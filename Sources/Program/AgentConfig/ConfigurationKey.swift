@@ -205,7 +205,7 @@ extension ConfigurationKeys {
 
 extension AgentConfiguration {
     /// Returns the keys whose values differ in `new` and that only take effect at the next start.
-    package func keysThatNeedRestart(for new: AgentConfiguration) -> [String] {
+    public func keysThatNeedRestart(for new: AgentConfiguration) -> [String] {
         ConfigurationKeys.all.filter { key in
             key.support == .used && self.written.value(at: key.path) != new.written.value(at: key.path)
         }.map(\.path)

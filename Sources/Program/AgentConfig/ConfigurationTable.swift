@@ -1,7 +1,7 @@
 /// Generates the tables of configuration keys in `docs/reference/configuration.md`. A test compares that page with them.
-package enum ConfigurationTable {
+public enum ConfigurationTable {
     /// The generated parts of the page by name. Each is between `<!-- NAME -->` and `<!-- end -->`.
-    package static var parts: [(name: String, text: String)] {
+    public static var parts: [(name: String, text: String)] {
         [
             ("used", self.used(ConfigurationKeys.all)),
             ("service", self.used(ConfigurationKeys.service, showsReload: false)),

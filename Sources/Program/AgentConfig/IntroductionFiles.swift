@@ -15,12 +15,12 @@ public struct IntroductionFiles: Sendable, Equatable {
     /// A folder of CA files. It is used only when `authority` is not set.
     public var authorityFolder: String?
 
-    package struct Failure: Error, CustomStringConvertible {
-        package var description: String
+    public struct Failure: Error, CustomStringConvertible {
+        public var description: String
     }
 
     /// The JWT in the environment. It wins over both keys.
-    package static var variable: (name: String, value: String)? {
+    public static var variable: (name: String, value: String)? {
         for name in ["SERAI_INTRO_TOKEN", "CONSUL_INTRO_TOKEN"] {
             if let value = getenv(name), value[0] != 0 { return (name, String(cString: value)) }
         }
@@ -28,12 +28,12 @@ public struct IntroductionFiles: Sendable, Equatable {
     }
 
     /// Reads the files. This call blocks.
-    package func proof(datacenter: String) throws(Failure) -> JoinProof {
+    public func proof(datacenter: String) throws(Failure) -> JoinProof {
         try self.proof(Introduction(datacenter: datacenter, jwt: try self.jwt()))
     }
 
     /// The cluster whose CA the files contain. Nil if they can't be read. This call blocks.
-    package var clusterID: String? { (try? self.proof(Introduction(datacenter: "", jwt: "")))?.verifier.clusterID }
+    public var clusterID: String? { (try? self.proof(Introduction(datacenter: "", jwt: "")))?.verifier.clusterID }
 
     private func proof(_ introduction: Introduction) throws(Failure) -> JoinProof {
         let folder = self.authority == nil ? self.authorityFolder : nil

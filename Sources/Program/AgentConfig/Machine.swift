@@ -1,3 +1,4 @@
+import CNIOLinux  // The compiler finds the socket addresses of C there first.
 import Files
 import FoundationEssentials
 import Glibc

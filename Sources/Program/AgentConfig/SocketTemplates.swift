@@ -1,9 +1,9 @@
 /// Evaluates addresses in the form `{{ … }}`. This is the template language of hashicorp/go-sockaddr, which Consul's
 /// configuration supports: Go's templates with sources of interfaces and their filters, as in `{{ GetPrivateInterfaces |
 /// include "name" "^eth" | attr "address" }}`.
-package struct SocketTemplates {
-    package struct Failure: Error {
-        package var text: String
+public struct SocketTemplates {
+    public struct Failure: Error {
+        public var text: String
     }
 
     typealias Interface = AgentConfiguration.Machine.Interface
@@ -21,15 +21,15 @@ package struct SocketTemplates {
     private var variables: [(name: String, value: Value)]
     private var steps: Int = 0
 
-    package init(interfaces: [AgentConfiguration.Machine.Interface]) {
+    public init(interfaces: [AgentConfiguration.Machine.Interface]) {
         self.interfaces = interfaces
         self.variables = [("$", .interfaces(interfaces)), (".", .interfaces(interfaces))]
     }
 
-    package static func isTemplate(_ text: String) -> Bool { text.contains("{{") }
+    public static func isTemplate(_ text: String) -> Bool { text.contains("{{") }
 
     /// Returns the text with every template replaced by its result.
-    package func expanded(_ text: String) throws(Failure) -> String {
+    public func expanded(_ text: String) throws(Failure) -> String {
         var run: SocketTemplates = self
         return try run.output(try GoTemplate.parse(text))
     }

@@ -1,11 +1,12 @@
 import Files
 import Glibc
+import Sockets
 
 /// The state of the files that `auto_reload_config` watches. Two values differ if a file was changed between them.
 ///
 /// Each look follows the paths anew, so it also sees a file that was replaced by a rename, and a symbolic link that was
 /// swapped anywhere in the path, as Kubernetes does it.
-package struct WatchedFiles: Sendable, Equatable {
+public struct WatchedFiles: Sendable, Equatable {
     private struct Source: Equatable {
         var path: String
         /// True if only the files of a folder count whose names end in `.hcl` or `.json`.
@@ -27,7 +28,7 @@ package struct WatchedFiles: Sendable, Equatable {
     }
 
     /// The same files as they are now. This call blocks.
-    package func now() -> WatchedFiles {
+    public func now() -> WatchedFiles {
         var found = WatchedFiles()
         for source in self.sources { found.add(source.path, goesByName: source.goesByName) }
         return found

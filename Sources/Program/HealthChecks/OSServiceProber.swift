@@ -7,9 +7,9 @@ import Units
 public struct OSServiceProbe: Probe, Equatable {
     public var unit: String
     /// The command that prints a unit's state. The unit's name is appended.
-    package var query = ["systemctl", "is-active", "--"]
+    public var query = ["systemctl", "is-active", "--"]
     /// This path exists when systemd has started the machine (sd_booted(3)).
-    package var marker = "/run/systemd/system"
+    public var marker = "/run/systemd/system"
 
     public init(unit: String) { self.unit = unit }
 

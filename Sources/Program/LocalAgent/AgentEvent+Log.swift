@@ -1,3 +1,4 @@
+import HealthChecks
 import Logging
 import Units
 

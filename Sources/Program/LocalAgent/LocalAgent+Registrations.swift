@@ -1,6 +1,8 @@
+import APIModel
 import ClusterAPI
 import Protocol
 import Registry
+import Units
 
 /// How a service of this machine gets into the catalog.
 public struct LocalRegistration: Sendable {

@@ -268,7 +268,7 @@ public actor LocalAgent: LocalAgentAccess {
     public func outOfSync() -> Int { self.core.outOfSync }
 
     /// See `AgentCore.syncTroubles`.
-    package func syncTroubles() -> [Trouble] { self.core.syncTroubles(self.refusals) }
+    public func syncTroubles() -> [Trouble] { self.core.syncTroubles(self.refusals) }
 
     /// See `AgentCore.isSettled`.
     public func isSettled() -> Bool { self.core.isSettled }

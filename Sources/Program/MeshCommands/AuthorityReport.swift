@@ -1,5 +1,6 @@
 import APIClient
 import JSON
+import NIOCore
 
 /// What `connect status` says about a root in Vault.
 enum AuthorityReport {

@@ -2,30 +2,30 @@ import MeshPolicy
 import SidecarProxy
 
 /// The ways that one request, or one connection, may take through a discovery chain.
-package struct ChainWalk: Sendable {
+public struct ChainWalk: Sendable {
     /// One outcome of the splits.
-    package struct Branch: Sendable {
+    public struct Branch: Sendable {
         /// In percent.
-        package var share: Double
+        public var share: Double
         /// In the order in which they are used.
-        package var targets: [AgentChain.Target]
+        public var targets: [AgentChain.Target]
         /// The request after the changes by routes and splits. Nil for a connection.
-        package var request: RequestFacts?
+        public var request: RequestFacts?
     }
 
-    package struct Route: Sendable {
+    public struct Route: Sendable {
         /// Counted from 1.
-        package var place: Int
-        package var count: Int
-        package var match: RouteMatch
+        public var place: Int
+        public var count: Int
+        public var match: RouteMatch
     }
 
     /// Nil if the service has no routes.
-    package private(set) var route: Route?
-    package private(set) var branches: [Branch] = []
+    public private(set) var route: Route?
+    public private(set) var branches: [Branch] = []
 
     /// - Parameter request: nil for a connection. The chain must then have no routes and splits.
-    package init(_ chain: AgentChain, _ request: RequestFacts?) {
+    public init(_ chain: AgentChain, _ request: RequestFacts?) {
         self.go(chain.StartNode, in: chain, share: 100, request, depth: 0)
     }
 

@@ -13,11 +13,11 @@ struct ConfigCommand: AsyncParsableCommand {
 }
 
 /// The kind and name that identify a config entry.
-package struct EntryName {
+public struct EntryName {
     var kind: String
     var name: String
 
-    package var text: String { "\(self.kind)/\(self.name)" }
+    public var text: String { "\(self.kind)/\(self.name)" }
     var path: String { "/v1/config/" + PercentEncoding.of(self.kind) + "/" + PercentEncoding.of(self.name) }
 
     init(kind: String?, name: String?) throws {
@@ -27,7 +27,7 @@ package struct EntryName {
     }
 
     /// Reads kind and name from an entry's definition. Kinds that have only one entry need no name.
-    package init(of entry: HCLValue) throws {
+    public init(of entry: HCLValue) throws {
         guard let kind = entry.text(ofField: "kind") else {
             throw CommandFailure(
                 "Failed to decode config entry input: Payload does not contain a kind/Kind key at the top level")

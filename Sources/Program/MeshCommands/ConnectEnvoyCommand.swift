@@ -1,4 +1,5 @@
 import APIClient
+import APIModel
 import ArgumentParser
 import FoundationEssentials
 import Glibc

@@ -72,7 +72,7 @@ struct ConnectProxy: AsyncParsableCommand {
     }
 
     /// Nil when the proxy is registered at the agent. Package access is for the tests.
-    package func definition() throws -> ProxyDefinition? {
+    public func definition() throws -> ProxyDefinition? {
         guard let service else {
             guard self.upstreams.isEmpty, self.listen == nil, self.application == nil else {
                 throw CommandFailure(

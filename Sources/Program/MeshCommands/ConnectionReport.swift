@@ -2,80 +2,80 @@ import MeshPolicy
 import SidecarProxy
 
 /// What `connect explain` has found out. Its names are those of the output with `-format=json`.
-package struct ConnectionReport: Codable, Sendable {
-    package struct Request: Codable, Sendable {
-        package var Method: String
-        package var Path: String
+public struct ConnectionReport: Codable, Sendable {
+    public struct Request: Codable, Sendable {
+        public var Method: String
+        public var Path: String
     }
 
-    package struct Route: Codable, Sendable {
+    public struct Route: Codable, Sendable {
         /// Counted from 1.
-        package var Place: Int
-        package var Count: Int
-        package var Match: String
+        public var Place: Int
+        public var Count: Int
+        public var Match: String
     }
 
-    package struct Instance: Codable, Sendable {
+    public struct Instance: Codable, Sendable {
         /// "" for an address in a `Destination`.
-        package var Node: String
-        package var Address: String
+        public var Node: String
+        public var Address: String
     }
 
-    package struct Gateway: Codable, Sendable {
-        package var Service: String
-        package var Node: String
-        package var Address: String
+    public struct Gateway: Codable, Sendable {
+        public var Service: String
+        public var Node: String
+        public var Address: String
     }
 
-    package struct Target: Codable, Sendable {
-        package var Service: String
-        package var Subset: String
-        package var Datacenter: String
-        package var Filter: String
+    public struct Target: Codable, Sendable {
+        public var Service: String
+        public var Subset: String
+        public var Datacenter: String
+        public var Filter: String
         /// The healthy instances that fit the filter.
-        package var Instances: [Instance]
+        public var Instances: [Instance]
         /// The terminating gateways that lead to some of them. Nil if all are in the mesh.
-        package var Gateways: [Gateway]?
+        public var Gateways: [Gateway]?
         /// Why there are none. "" if there are some.
-        package var Problem: String
+        public var Problem: String
         /// Why they may still be out of reach. Nil if there is no such reason.
-        package var Doubts: [String]?
+        public var Doubts: [String]?
     }
 
-    package struct Branch: Codable, Sendable {
+    public struct Branch: Codable, Sendable {
         /// In percent.
-        package var Share: Double
+        public var Share: Double
         /// The path that the service gets. Nil for a connection.
-        package var Path: String?
+        public var Path: String?
         /// Those that were looked at: up to the first with an instance.
-        package var Targets: [Target]
+        public var Targets: [Target]
         /// Nil if no target has an instance.
-        package var Allowed: Bool?
-        package var Reason: String
+        public var Allowed: Bool?
+        public var Reason: String
 
-        package var works: Bool { self.Allowed == true }
+        public var works: Bool { self.Allowed == true }
     }
 
-    package var Source: String
-    package var Destination: String
-    package var `Protocol`: String
+    public var Source: String
+    public var Destination: String
+    public var `Protocol`: String
     /// Nil for a connection.
-    package var Request: Request?
-    package var Route: Route?
-    package var Ways: [Branch]
+    public var Request: Request?
+    public var Route: Route?
+    public var Ways: [Branch]
     /// Other possible reasons for a failure. The catalog does not show for sure whether they apply.
-    package var Notes: [String]
+    public var Notes: [String]
     /// Why the result could not be determined. Nil if it could.
-    package var Doubts: [String]?
+    public var Doubts: [String]?
     /// True if every request is known to get through.
-    package var Works: Bool
+    public var Works: Bool
 }
 
 extension ConnectionReport {
     /// The share of requests that fail, in percent.
     private var failing: Double { self.Ways.filter { !$0.works }.map(\.Share).reduce(0, +) }
 
-    package var text: String {
+    public var text: String {
         let what = self.Request.map { "\($0.Method) \($0.Path)" } ?? "A connection"
         var lines = ["\(what) from \(self.Source) to \(self.Destination), protocol \(self.Protocol)"]
         if let route = self.Route { lines.append("Route \(route.Place) of \(route.Count): \(route.Match)") }

@@ -5,7 +5,7 @@ import Units
 
 extension EnvoyBootstrap.Address {
     /// Parses `host:port`, `[::1]:port` or `:port`, which means all addresses. The port may be 0.
-    package init?(hostAndPort text: String) {
+    public init?(hostAndPort text: String) {
         guard let mark = text.lastIndex(of: ":"), let port = UInt16(text[text.index(after: mark)...]) else {
             return nil
         }
@@ -18,7 +18,7 @@ extension EnvoyBootstrap.Address {
     }
 
     /// An IP address with a port. Envoy does not resolve host names where it listens.
-    package init?(_ text: String) {
+    public init?(_ text: String) {
         guard let address = Self(hostAndPort: text), address.port > 0, IPAddress(address.host) != nil else {
             return nil
         }

@@ -1,6 +1,7 @@
 import APIClient
 import APIModel
 import FoundationEssentials
+import NIOCore
 import Terminal
 import Units
 

@@ -7,19 +7,19 @@ import Units
 
 /// The configuration that Envoy starts with. It says where Envoy gets all other configuration, and how Envoy names its
 /// metrics. The structure is the same as Consul's, so that existing dashboards find their labels.
-package struct EnvoyBootstrap: Sendable {
-    package struct Address: Sendable, Equatable {
-        package var host: String
-        package var port: Int
+public struct EnvoyBootstrap: Sendable {
+    public struct Address: Sendable, Equatable {
+        public var host: String
+        public var port: Int
 
-        package init(host: String, port: Int) {
+        public init(host: String, port: Int) {
             self.host = host
             self.port = port
         }
     }
 
     /// The address where the agent serves xDS.
-    package enum Agent: Sendable, Equatable {
+    public enum Agent: Sendable, Equatable {
         case address(Address)
         case socket(path: String)
 
@@ -32,7 +32,7 @@ package struct EnvoyBootstrap: Sendable {
     }
 
     /// How `envoy_prometheus_bind_addr` is served.
-    package struct Metrics: Sendable {
+    public struct Metrics: Sendable {
         struct TLS: Sendable {
             var certificateFile: String
             var keyFile: String
@@ -46,26 +46,26 @@ package struct EnvoyBootstrap: Sendable {
         var tls: TLS?
     }
 
-    package var proxyID: String
+    public var proxyID: String
     /// The service that the proxy represents, or a gateway's own name.
-    package var service: String
-    package var datacenter: String
-    package var agent: Agent
+    public var service: String
+    public var datacenter: String
+    public var agent: Agent
     /// The PEM certificate of the CA that signed the agent's certificate. Nil for plain text.
-    package var agentAuthority: String?
-    package var token = ""
-    package var admin = Address(host: "127.0.0.1", port: 19000)
-    package var adminLog = "/dev/null"
+    public var agentAuthority: String?
+    public var token = ""
+    public var admin = Address(host: "127.0.0.1", port: 19000)
+    public var adminLog = "/dev/null"
     /// This address answers 200 when the proxy is ready. Load balancers in front of gateways use it.
-    package var ready: Address?
+    public var ready: Address?
     /// The memory limit of a gateway in bytes, so that external clients can't use up the machine's memory. Nil for a sidecar.
-    package var memory: UInt64?
-    package var metrics = Metrics()
-    package var omitsOldTags = false
+    public var memory: UInt64?
+    public var metrics = Metrics()
+    public var omitsOldTags = false
     /// The registration's `Proxy.Config`, merged over the `Config` of `proxy-defaults`. Keys are in lower case.
-    package var config: [String: EnvoySetting] = [:]
+    public var config: [String: EnvoySetting] = [:]
 
-    package init(proxyID: String, service: String, datacenter: String, agent: Agent) {
+    public init(proxyID: String, service: String, datacenter: String, agent: Agent) {
         self.proxyID = proxyID
         self.service = service
         self.datacenter = datacenter
@@ -73,7 +73,7 @@ package struct EnvoyBootstrap: Sendable {
     }
 
     /// - Throws: `CommandFailure` with the name of a setting that can't be parsed.
-    package func json() throws -> String {
+    public func json() throws -> String {
         try JSONText.indented(JSONValue(tree: self.content()))
     }
 
@@ -150,7 +150,7 @@ package struct EnvoyBootstrap: Sendable {
     }
 
     /// A sentence for each setting that is left out. Stored entries have such values, so Envoy must still start.
-    package var withoutEffect: [String] {
+    public var withoutEffect: [String] {
         let keys: [String] = ProxyConfig.bootstrapKeys.filter { $0 != "envoy_stats_tags" } + [TracingTexts.bootstrapKey]
         var found: [String] = keys.compactMap { key -> String? in
             switch self.config[key] {
@@ -292,7 +292,7 @@ package struct EnvoyBootstrap: Sendable {
 }
 
 /// A value in the opaque `Config` block. The bootstrap reads only text and lists of text.
-package enum EnvoySetting: Sendable, Equatable, Decodable {
+public enum EnvoySetting: Sendable, Equatable, Decodable {
     case text(String)
     case list([String])
     case other
@@ -307,10 +307,10 @@ package enum EnvoySetting: Sendable, Equatable, Decodable {
         }
     }
 
-    package init(from decoder: any Decoder) throws { self.init(json: try JSONValue(from: decoder)) }
+    public init(from decoder: any Decoder) throws { self.init(json: try JSONValue(from: decoder)) }
 
     /// Merges two blocks, and writes all keys in lower case. If a block has a key twice, the one in lower case counts.
-    package static func merged(_ own: [String: Self], over shared: [String: Self]) -> [String: Self] {
+    public static func merged(_ own: [String: Self], over shared: [String: Self]) -> [String: Self] {
         var merged: [String: Self] = [:]
         for block in [shared, own] {
             for (key, value) in block.sorted(by: { $0.key < $1.key }) { merged[key.asciiLowercased] = value }

@@ -1,3 +1,5 @@
+import APIModel
+
 /// Finds settings of a registration that this version does not support. The user sees them when the proxy starts.
 extension EnvoyAgent.Proxy {
     private static let unread = [
@@ -21,10 +23,10 @@ extension EnvoyAgent.Proxy {
     }
 }
 
-package enum EnvoyVersion {
+public enum EnvoyVersion {
     /// True for Envoy versions in which RBAC rules see several headers with the same name as one joined text: all
     /// before 1.36.5, and 1.37.0. False when the version can't be parsed.
-    package static func joinsHeaders(_ version: String) -> Bool {
+    public static func joinsHeaders(_ version: String) -> Bool {
         let parts = version.split(separator: "/").last?.split(separator: ".").prefix(3).compactMap { Int($0) } ?? []
         guard parts.count == 3 else { return false }
         return parts.lexicographicallyPrecedes([1, 36, 5]) || parts == [1, 37, 0]

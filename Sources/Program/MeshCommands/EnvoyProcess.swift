@@ -4,13 +4,13 @@ import Glibc
 import Terminal
 
 /// Replaces this process with Envoy.
-package enum EnvoyProcess {
+public enum EnvoyProcess {
     /// How long, in seconds, existing connections continue under old rules after a change. Then Envoy closes all
     /// connections of the changed listener. Allowed clients can connect again, denied ones can't.
     static let drainSeconds = 3
 
     /// Combines our arguments with the user's. The user's take precedence.
-    package static func arguments(_ own: [String]) -> [String] {
+    public static func arguments(_ own: [String]) -> [String] {
         func has(_ names: String...) -> Bool {
             own.contains { argument in names.contains { argument == $0 || argument.hasPrefix($0 + "=") } }
         }

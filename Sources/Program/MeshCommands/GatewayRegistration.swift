@@ -7,7 +7,7 @@ import Terminal
 import Units
 
 /// The flags of `connect envoy` that describe a gateway.
-package struct GatewayOptions: ParsableArguments {
+public struct GatewayOptions: ParsableArguments {
     @Option(
         name: .customLong("gateway"),
         help: .init("Run a gateway of this kind: api, ingress or terminating.", valueName: "kind"))
@@ -41,7 +41,7 @@ package struct GatewayOptions: ParsableArguments {
     @Flag(name: .customLong("mesh-gateway"), help: "Refused: there are no mesh gateways.") var isMesh = false
     @Flag(name: .customLong("expose-servers"), help: "Refused: there are no mesh gateways.") var exposesServers = false
 
-    package init() {}
+    public init() {}
 
     /// Nil without `-gateway`.
     func kind() throws -> EnvoyAgent.GatewayKind? {
@@ -68,7 +68,7 @@ package struct GatewayOptions: ParsableArguments {
         ].filter(\.1).map(\.0)
     }
 
-    package func addresses() throws -> GatewayAddresses {
+    public func addresses() throws -> GatewayAddresses {
         var addresses = GatewayAddresses()
         if !self.lanText.isEmpty { addresses.lan = try GatewayAddresses.parse(self.lanText, flag: "address") }
         if !self.wanText.isEmpty { addresses.wan = try GatewayAddresses.parse(self.wanText, flag: "wan-address") }
@@ -87,7 +87,7 @@ package struct GatewayOptions: ParsableArguments {
 
     /// The body of the request that registers the gateway.
     /// - Parameter id: nil to use the gateway's name.
-    package func registration(id: String?, _ addresses: GatewayAddresses) throws -> GatewayRegistration {
+    public func registration(id: String?, _ addresses: GatewayAddresses) throws -> GatewayRegistration {
         guard let kind = try self.kind() else {
             throw CommandFailure("Auto-Registration can only be used for gateways")
         }
@@ -102,20 +102,20 @@ package struct GatewayOptions: ParsableArguments {
 }
 
 /// Where others reach a gateway, and where it listens.
-package struct GatewayAddresses: Sendable {
-    package typealias Address = EnvoyBootstrap.Address
+public struct GatewayAddresses: Sendable {
+    public typealias Address = EnvoyBootstrap.Address
 
-    package var lan: Address?
-    package var wan: Address?
+    public var lan: Address?
+    public var wan: Address?
     /// By name. If there are any, the gateway listens only there.
-    package var bound: [String: Address] = [:]
+    public var bound: [String: Address] = [:]
 
     static let standardPort = 8443
 
     var firstBound: Address? { self.bound.min { $0.key < $1.key }?.value }
 
     /// Parses `host:port`, `:port` or an IP address, after its templates are evaluated. No host means all addresses.
-    package static func parse(_ written: String, flag: String) throws -> Address {
+    public static func parse(_ written: String, flag: String) throws -> Address {
         func invalid(_ reason: String) -> CommandFailure {
             CommandFailure("invalid value \"\(written)\" for flag -\(flag): \(reason)")
         }
@@ -141,7 +141,7 @@ package struct GatewayAddresses: Sendable {
 }
 
 /// A gateway as `connect envoy -register` registers it.
-package struct GatewayRegistration {
+public struct GatewayRegistration {
     var kind: EnvoyAgent.GatewayKind
     var name: String
     var id: String
@@ -149,7 +149,7 @@ package struct GatewayRegistration {
     /// "" for never.
     var criticalTime: String
     /// False for an older agent. Nobody would report for a TTL check there.
-    package var agentReportsConnections = true
+    public var agentReportsConnections = true
 
     private typealias Fields = [String: Any]
 
@@ -158,7 +158,7 @@ package struct GatewayRegistration {
     }
 
     /// - Parameter isLocal: whether a program here can listen at a host.
-    package func json(isLocal: (String) -> Bool) throws -> [UInt8] {
+    public func json(isLocal: (String) -> Bool) throws -> [UInt8] {
         var fields: Fields = [
             "Kind": self.kind.rawValue, "ID": self.id, "Name": self.name, "Port": self.lan.port,
             "Address": self.lan.isEverywhere ? "" : self.lan.host, "Check": self.check,

@@ -16,8 +16,8 @@ struct IntentionCommand: AsyncParsableCommand {
 }
 
 /// An intention as the API returns it.
-package struct IntentionRow: Decodable {
-    package struct Permission: Decodable {}
+public struct IntentionRow: Decodable {
+    public struct Permission: Decodable {}
 
     var id: String?
     var description: String?
@@ -47,10 +47,10 @@ package struct IntentionRow: Decodable {
         return count == 1 ? "1 permission" : "\(count) permissions"
     }
 
-    package var text: String { "\(self.source) => \(self.destination) (\(self.rule))" }
+    public var text: String { "\(self.source) => \(self.destination) (\(self.rule))" }
 
     /// The output of `intention get`.
-    package var details: String {
+    public var details: String {
         var rows = [["Source:", self.source], ["Destination:", self.destination], ["Action:", self.rule]]
         for (name, text) in [("ID:", self.id), ("Description:", self.description)] {
             if let text, !text.isEmpty { rows.append([name, text]) }
@@ -62,7 +62,7 @@ package struct IntentionRow: Decodable {
 
     /// Converts a time in UTC to the format of RFC 850: `Thursday, 17-Dec-26 22:18:15 UTC`. Nil for Go's zero time,
     /// which means unknown.
-    package static func longTime(_ text: String) -> String? {
+    public static func longTime(_ text: String) -> String? {
         // The time may have a fraction of a second.
         let seconds = text.prefix { $0 != "." && $0 != "Z" }
         if seconds.hasPrefix("0001-") { return nil }

@@ -2,9 +2,9 @@ import Files
 import FoundationEssentials
 
 /// The sockets of this network namespace that accept TCP connections, from `/proc/net/tcp` (see proc(5)).
-package struct ListeningSockets: Sendable {
+public struct ListeningSockets: Sendable {
     /// The user of each port.
-    package private(set) var users: [Int: UInt32] = [:]
+    public private(set) var users: [Int: UInt32] = [:]
 
     static var own: ListeningSockets {
         var found = ListeningSockets()
@@ -14,9 +14,9 @@ package struct ListeningSockets: Sendable {
         return found
     }
 
-    package init() {}
+    public init() {}
 
-    package mutating func read(_ table: String) {
+    public mutating func read(_ table: String) {
         for line in table.split(separator: "\n").dropFirst() {
             let fields = line.split(separator: " ", omittingEmptySubsequences: true)
             // 0A is the state LISTEN.

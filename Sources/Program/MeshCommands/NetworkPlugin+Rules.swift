@@ -6,7 +6,7 @@ extension NetworkPlugin {
 
     /// The rules that Nomad asks for.
     /// - Parameter arguments: `CNI_ARGS`, which has `KEY=VALUE` pairs between semicolons.
-    package static func rules(arguments: String) throws(Failure) -> RedirectionRules {
+    public static func rules(arguments: String) throws(Failure) -> RedirectionRules {
         guard let pair = arguments.split(separator: ";").last(where: { $0.hasPrefix(self.key + "=") }) else {
             throw Failure(
                 .badVariable, "CNI_ARGS has no \(self.key): Nomad sets it for groups with a transparent_proxy block")

@@ -10,15 +10,15 @@ import Units
 ///
 /// The protocol is the Container Network Interface Specification 1.1.0: parameters are environment variables, the
 /// configuration comes on standard input, and the result or the error goes to standard output.
-package enum NetworkPlugin {
-    package static let name = "consul-cni"
+public enum NetworkPlugin {
+    public static let name = "consul-cni"
     /// Nomad takes the first word that looks like a version, and demands 1.4.2 or more. So Serai's own comes second.
     private static let version = "1.4.2"
     private static let versions = ["0.3.0", "0.3.1", "0.4.0", "1.0.0", "1.1.0"]
 
-    package struct Failure: Error, Equatable {
+    public struct Failure: Error, Equatable {
         /// The codes of the specification. Those from 100 on are the plugin's own.
-        package enum Code: Int, Sendable {
+        public enum Code: Int, Sendable {
             case unknownVersion = 1
             case badVariable = 4
             case notJSON = 6
@@ -26,8 +26,8 @@ package enum NetworkPlugin {
             case rulesNotSet = 100
         }
 
-        package var code: Code
-        package var text: String
+        public var code: Code
+        public var text: String
 
         init(_ code: Code, _ text: String) {
             self.code = code
@@ -36,7 +36,7 @@ package enum NetworkPlugin {
     }
 
     /// Returns the exit code.
-    package static func run(seraiVersion: String) async -> Int32 {
+    public static func run(seraiVersion: String) async -> Int32 {
         let variables = ProcessInfo.processInfo.environment
         guard let command = variables["CNI_COMMAND"], !command.isEmpty else {
             Output.line("\(self.name) \(self.version) (Serai v\(seraiVersion))")

@@ -2,7 +2,7 @@ import ArgumentParser
 import Terminal
 
 /// The flags of `connect envoy` for the address `envoy_prometheus_bind_addr`.
-package struct PrometheusOptions: ParsableArguments {
+public struct PrometheusOptions: ParsableArguments {
     @Option(
         name: .customLong("prometheus-scrape-path"),
         help: .init("Path of the metrics at envoy_prometheus_bind_addr; /metrics by default.", valueName: "path"))
@@ -24,7 +24,7 @@ package struct PrometheusOptions: ParsableArguments {
     @Option(name: .customLong("prometheus-ca-path"), help: .init("Folder with such files.", valueName: "folder"))
     var caPath = ""
 
-    package init() {}
+    public init() {}
 
     /// The flags that were given.
     var given: [String] {
@@ -34,7 +34,7 @@ package struct PrometheusOptions: ParsableArguments {
         ].filter { !$0.1.isEmpty }.map { "-prometheus-\($0.0)" }
     }
 
-    package func metrics() throws -> EnvoyBootstrap.Metrics {
+    public func metrics() throws -> EnvoyBootstrap.Metrics {
         var metrics = EnvoyBootstrap.Metrics()
         if !self.path.isEmpty {
             guard self.path.hasPrefix("/") else {

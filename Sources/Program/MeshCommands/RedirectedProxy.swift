@@ -1,4 +1,6 @@
+import APIClient
 import APIModel
+import JSON
 import MeshPolicy
 import Terminal
 import Units

@@ -1,39 +1,39 @@
 /// The rules of nftables that lead a machine's connections through the proxy of its service.
-package struct RedirectionRules: Sendable, Equatable {
-    package static let table = "serai_redirect"
+public struct RedirectionRules: Sendable, Equatable {
+    public static let table = "serai_redirect"
 
     /// The users whose connections are left alone: the proxy's own, the agent's, and others on demand.
-    package var users: [UInt32]
+    public var users: [UInt32]
     /// Where the proxy expects the connections of its service.
-    package var outboundPort: Int
+    public var outboundPort: Int
     /// Where it expects connections from outside.
-    package var inboundPort: Int
-    package var openInboundPorts: [Int] = []
-    package var openOutboundPorts: [Int] = []
+    public var inboundPort: Int
+    public var openInboundPorts: [Int] = []
+    public var openOutboundPorts: [Int] = []
     /// Addresses or networks.
-    package var openNetworks: [String] = []
+    public var openNetworks: [String] = []
     /// Where questions for names go, as address and port. Nil leaves them alone.
-    package var names: (address: String, port: Int)?
+    public var names: (address: String, port: Int)?
     /// False: the questions to every name server go to `names`, except those of `users`. True: only the questions to
     /// the address of `names` go to its port, and those of `users` too, because it is their name server as well.
-    package var redirectsOnlyNameServer = false
+    public var redirectsOnlyNameServer = false
 
     /// Only a proxy on a node with an IPv6 address has a listener for such connections.
-    package var redirectsIPv6: Bool = false
+    public var redirectsIPv6: Bool = false
 
-    package init(users: [UInt32], outboundPort: Int, inboundPort: Int) {
+    public init(users: [UInt32], outboundPort: Int, inboundPort: Int) {
         self.users = users
         self.outboundPort = outboundPort
         self.inboundPort = inboundPort
     }
 
-    package static func == (left: RedirectionRules, right: RedirectionRules) -> Bool { left.text == right.text }
+    public static func == (left: RedirectionRules, right: RedirectionRules) -> Bool { left.text == right.text }
 
     /// Removes the rules. It also works if there are none.
-    package static let removal = "add table inet \(table)\ndelete table inet \(table)\n"
+    public static let removal = "add table inet \(table)\ndelete table inet \(table)\n"
 
     /// Replaces the rules in one step.
-    package var text: String {
+    public var text: String {
         let exempt = ["meta skuid \(Self.set(self.users)) return"]
         var outbound = ["type nat hook output priority -100; policy accept;"]
         outbound += self.redirectsOnlyNameServer ? self.nameRules + exempt : exempt + self.nameRules

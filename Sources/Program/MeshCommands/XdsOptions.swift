@@ -6,7 +6,7 @@ import Terminal
 import TextFiles
 
 /// The flags of `connect envoy` that say how Envoy reaches the agent.
-package struct XdsOptions: ParsableArguments {
+public struct XdsOptions: ParsableArguments {
     @Option(
         name: .customLong("grpc-addr"),
         help: .init(
@@ -24,11 +24,11 @@ package struct XdsOptions: ParsableArguments {
         help: .init("Folder with such files (CONSUL_GRPC_CAPATH).", valueName: "folder"))
     var caPath: String?
 
-    package init() {}
+    public init() {}
 
     /// Chooses the agent's address, and whether Envoy speaks TLS there.
     /// - Parameter offered: where the agent listens. Nil if that is not known.
-    package func connection(
+    public func connection(
         _ offered: [XdsAddress]?, _ environment: CommandEnvironment
     ) throws -> (agent: EnvoyBootstrap.Agent, usesTLS: Bool) {
         let hasCA = self.ownAuthority(environment) != nil
@@ -75,7 +75,7 @@ package struct XdsOptions: ParsableArguments {
 }
 
 /// An address for xDS, as `-grpc-addr` and the agent write it.
-package struct XdsAddress: Sendable {
+public struct XdsAddress: Sendable {
     enum Scheme: String, CaseIterable { case http, https }
 
     /// Nil for a socket in the file system, and if the text has none.
@@ -84,7 +84,7 @@ package struct XdsAddress: Sendable {
 
     var port: Int? { if case .address(let address) = self.agent { address.port } else { nil } }
 
-    package init(_ written: String, usesTLS: Bool = false) throws {
+    public init(_ written: String, usesTLS: Bool = false) throws {
         self.scheme = Scheme.allCases.first { written.lowercased().hasPrefix("\($0.rawValue)://") }
         let text = written.dropFirst(self.scheme.map { $0.rawValue.count + 3 } ?? 0)
         if usesTLS { self.scheme = .https }

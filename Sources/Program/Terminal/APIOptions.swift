@@ -4,25 +4,25 @@ import Files
 import FoundationEssentials
 import Glibc
 
-package enum OutputFormat: String, ExpressibleByArgument, Sendable {
+public enum OutputFormat: String, ExpressibleByArgument, Sendable {
     case pretty
     case json
 }
 
 /// The options of every command that connects to an agent. For each variable `CONSUL_…` there is also a `SERAI_…` with
 /// the same suffix, which takes precedence.
-package struct APIOptions: ParsableArguments, Sendable {
-    package init() {}
+public struct APIOptions: ParsableArguments, Sendable {
+    public init() {}
 
     @Option(
         name: .customLong("http-addr"),
         help: .init(
             "The agent's HTTP API: host:port, http://…, https://… or unix://… (CONSUL_HTTP_ADDR).", valueName: "address"
         ))
-    package var address: String?
+    public var address: String?
 
     @Option(name: .customLong("token"), help: .init("The request's token (CONSUL_HTTP_TOKEN).", valueName: "token"))
-    package var token: String?
+    public var token: String?
 
     @Option(
         name: .customLong("token-file"),
@@ -36,12 +36,12 @@ package struct APIOptions: ParsableArguments, Sendable {
             PEM file with the CA of the agent's certificate, for https (CONSUL_CACERT). The default is the cluster's own CA, if \
             an agent runs on this machine, and the system's CAs.
             """, valueName: "file"))
-    package var caFile: String?
+    public var caFile: String?
 
     @Option(
         name: .customLong("ca-path"),
         help: .init("Folder with such files (CONSUL_CAPATH).", valueName: "folder"))
-    package var caPath: String?
+    public var caPath: String?
 
     @Option(
         name: .customLong("client-cert"),
@@ -61,24 +61,24 @@ package struct APIOptions: ParsableArguments, Sendable {
     @Option(
         name: .customLong("datacenter"),
         help: .init("Datacenter to ask; the agent's own by default.", valueName: "name"))
-    package var datacenter: String?
+    public var datacenter: String?
 
     @Option(
         name: .customLong("namespace"), help: .init("Only default exists (CONSUL_NAMESPACE).", valueName: "name"))
-    package var namespace: String?
+    public var namespace: String?
 
     @Option(
         name: .customLong("partition"), help: .init("Only default exists (CONSUL_PARTITION).", valueName: "name"))
-    package var partition: String?
+    public var partition: String?
 
     @Flag(name: .customLong("stale"), help: "Let any server answer, possibly with old data.")
-    package var stale = false
+    public var stale = false
 
     @Option(name: .customLong("format"), help: .init("pretty or json.", valueName: "form"))
-    package var format: OutputFormat = .pretty
+    public var format: OutputFormat = .pretty
 
     /// A client for the agent that these options and the environment specify.
-    package func client(sendsToken: Bool = true) throws -> APIClient {
+    public func client(sendsToken: Bool = true) throws -> APIClient {
         let environment = CommandEnvironment.process
         try Self.demandDefault(environment.value(self.namespace, or: "NAMESPACE"), "namespace")
         try Self.demandDefault(environment.value(self.partition, or: "PARTITION"), "partition")
@@ -101,7 +101,7 @@ package struct APIOptions: ParsableArguments, Sendable {
     }
 
     /// For a command that changes its working directory.
-    package mutating func makePathsAbsolute() {
+    public mutating func makePathsAbsolute() {
         let (environment, here) = (CommandEnvironment.process, FileManager.default.currentDirectoryPath)
         let paths: [(WritableKeyPath<APIOptions, String?>, String)] = [
             (\.caFile, "CACERT"), (\.caPath, "CAPATH"), (\.clientCertificate, "CLIENT_CERT"),
@@ -114,7 +114,7 @@ package struct APIOptions: ParsableArguments, Sendable {
         }
     }
 
-    package func tls() throws -> TLSFiles {
+    public func tls() throws -> TLSFiles {
         let environment = CommandEnvironment.process
         return TLSFiles(
             caFile: environment.value(self.caFile, or: "CACERT"),

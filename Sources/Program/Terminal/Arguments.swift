@@ -1,9 +1,9 @@
 /// Converts flags from Go's style, which Consul uses, to the parser's. Go accepts one or two dashes, `-flag=value` and
 /// `-flag=true`. The parser requires two dashes and accepts no value for a boolean flag.
-package enum Arguments {
+public enum Arguments {
     /// Boolean flags. The next argument is never their value, but they may be written as `-flag=true` or `-flag=false`.
     /// A test compares this list with the commands.
-    package static let switches: Set<String> = [
+    public static let switches: Set<String> = [
         "acquire", "all-datacenters", "allow", "allow-data-loss", "anonymous", "aws-s3-force-path-style", "back",
         "base64", "billable", "bootstrap", "cas",
         "child-exit-code", "confirm", "connect", "consul-is-lost", "deny", "destination", "detailed", "disable",
@@ -21,12 +21,12 @@ package enum Arguments {
 
     /// Boolean flags of one command. Other commands have a flag with the same name that takes a value, as in
     /// `services register -meta key=value`.
-    package static let switchesOfCommands: [String: Set<String>] = [
+    public static let switchesOfCommands: [String: Set<String>] = [
         "acl": ["meta"], "cluster": ["all", "once", "undo"], "connect": ["ipv6", "remove"], "intention": ["file"],
     ]
 
     /// Flags that are true unless written as `-flag=false`. The parser calls that `--no-flag`.
-    package static let onByDefault: Set<String> = ["archive", "shell"]
+    public static let onByDefault: Set<String> = ["archive", "shell"]
 
     /// Commands whose arguments are data or a user's command. After the first such argument, nothing is parsed as our flag.
     private static let dataVerbs: [[String]] = [
@@ -34,7 +34,7 @@ package enum Arguments {
     ]
 
     /// Parses the boolean values that Go accepts (`strconv.ParseBool`). Nil for all other text.
-    package static func truth(_ text: String) -> Bool? {
+    public static func truth(_ text: String) -> Bool? {
         switch text {
         case "1", "t", "T", "true", "TRUE", "True": true
         case "0", "f", "F", "false", "FALSE", "False": false
@@ -43,7 +43,7 @@ package enum Arguments {
     }
 
     /// Leaves the arguments of `agent` unchanged, because it parses its own flags.
-    package static func normalised(_ arguments: [String]) -> [String] {
+    public static func normalised(_ arguments: [String]) -> [String] {
         if arguments.first == "agent" { return arguments }
         let switches = self.switches.union(self.switchesOfCommands[arguments.first ?? ""] ?? [])
         let verb = self.dataVerbs.first { arguments.starts(with: $0) } ?? []

@@ -1,10 +1,10 @@
 import Units
 
 /// Converts an agent's address to a URL.
-package enum Endpoint {
+public enum Endpoint {
     /// Returns the scheme and authority for an `address` in Consul's forms: `host:port`, `http://…`, `https://…`,
     /// `unix://path`.
-    package static func base(of address: String, secure: Bool) throws -> String {
+    public static func base(of address: String, secure: Bool) throws -> String {
         var text = address
         while text.hasSuffix("/") { text.removeLast() }
         if text.hasPrefix("unix://") {

@@ -1,9 +1,9 @@
 import ArgumentParser
 
 /// Parses integers as Go's flags do (`strconv.ParseUint` with base 0): `16`, `0x10`, `0o20`, `020`, `0b1_0000`.
-package enum GoNumber {
+public enum GoNumber {
     /// Nil when the text is not a number, or has a sign.
-    package static func parse(_ text: String) -> UInt64? {
+    public static func parse(_ text: String) -> UInt64? {
         let lowered = text.lowercased()
         let radix = ["0x": 16, "0o": 8, "0b": 2][String(lowered.prefix(2))]
         var groups = lowered.dropFirst(radix == nil ? 0 : 2).split(separator: "_", omittingEmptySubsequences: false)
@@ -14,12 +14,12 @@ package enum GoNumber {
     }
 
     /// For use as the `transform` of an option.
-    package static func unsigned(_ text: String) throws -> UInt64 {
+    public static func unsigned(_ text: String) throws -> UInt64 {
         guard let number = self.parse(text) else { throw ValidationError("it is not a whole number") }
         return number
     }
 
-    package static func signed(_ text: String) throws -> Int {
+    public static func signed(_ text: String) throws -> Int {
         let size = text.hasPrefix("-") || text.hasPrefix("+") ? String(text.dropFirst()) : text
         guard let number = self.parse(size).flatMap({ Int(exactly: $0) }) else {
             throw ValidationError("it is not a whole number")

@@ -2,9 +2,9 @@ import ArgumentParser
 import Units
 
 /// The texts that explain how to use the command line.
-package enum Help {
+public enum Help {
     /// Shows flags with one dash, because that is how users type them here.
-    package static func singleDashed(_ text: String) -> String {
+    public static func singleDashed(_ text: String) -> String {
         var result = ""
         var before: Character = " "
         var rest = text[...]
@@ -21,7 +21,7 @@ package enum Help {
     }
 
     /// Moves the flags that nearly all commands share to the end. The parser puts them before those of the command.
-    package static func ownFlagsFirst(_ text: String) -> String {
+    public static func ownFlagsFirst(_ text: String) -> String {
         guard let start = text.firstRange(of: "\nHTTP API:\n"),
             let end = text[start.upperBound...].firstRange(of: "\n\n")
         else { return text }
@@ -32,7 +32,7 @@ package enum Help {
 
     /// Returns the known word that the user probably meant. It differs in at most two letters (changed, added, missing
     /// or swapped; one letter for words of less than four), or `word` is the beginning of exactly this one.
-    package static func nearest(_ word: String, of known: [String]) -> String? {
+    public static func nearest(_ word: String, of known: [String]) -> String? {
         let beginnings = known.filter { $0.hasPrefix(word) }
         if word.count > 1, beginnings.count == 1 { return beginnings[0] }
         let allowed = word.count < 4 ? 1 : 2
@@ -41,7 +41,7 @@ package enum Help {
     }
 
     /// One line for each command: `name    what it does`.
-    package static func list(_ commands: [any ParsableCommand.Type]) -> String {
+    public static func list(_ commands: [any ParsableCommand.Type]) -> String {
         let width = (commands.map { $0._commandName.count }.max() ?? 0) + 4
         return commands.map { command in
             "    " + command._commandName.padded(to: width) + command.configuration.abstract
@@ -50,7 +50,7 @@ package enum Help {
 
     /// The help for a command that was called without a subcommand or with an unknown one: the subcommands, and the one
     /// that was probably meant.
-    package static func verbs(of command: any ParsableCommand.Type, path: [String], unknown: String?) -> String {
+    public static func verbs(of command: any ParsableCommand.Type, path: [String], unknown: String?) -> String {
         let names = command.configuration.subcommands
         let path = ([Invocation.programName] + path).joined(separator: " ")
         let text =

@@ -1,7 +1,7 @@
 /// How the program was called.
-package enum Invocation {
+public enum Invocation {
     /// Returns `consul` when the program was called by that name.
-    package static var programName: String { self.fileName == "consul" ? "consul" : "serai" }
+    public static var programName: String { self.fileName == "consul" ? "consul" : "serai" }
 
-    package static var fileName: String? { CommandLine.arguments.first?.split(separator: "/").last.map(String.init) }
+    public static var fileName: String? { CommandLine.arguments.first?.split(separator: "/").last.map(String.init) }
 }

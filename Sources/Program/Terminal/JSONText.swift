@@ -3,22 +3,22 @@ import JSON
 import Units
 
 /// Writes JSON with sorted keys.
-package enum JSONText {
-    package static func list(_ items: [String]) -> String { (try? self.of(items)) ?? "[]" }
+public enum JSONText {
+    public static func list(_ items: [String]) -> String { (try? self.of(items)) ?? "[]" }
 
     /// Indented, with `[]` for an empty list.
-    package static func of(_ value: some Encodable) throws -> String {
+    public static func of(_ value: some Encodable) throws -> String {
         try self.indented(value).replacing("[\n\n]", with: "[]")
     }
 
-    package static func indented(_ value: some Encodable) throws -> String {
+    public static func indented(_ value: some Encodable) throws -> String {
         let encoder = JSONEncoder()
         encoder.outputFormatting = [.prettyPrinted, .sortedKeys, .withoutEscapingSlashes]
         return String(decoding: try encoder.encode(value), as: UTF8.self)
     }
 
     /// In one line, for a request.
-    package static func body(_ value: some Encodable) throws -> [UInt8] {
+    public static func body(_ value: some Encodable) throws -> [UInt8] {
         let encoder = JSONEncoder()
         encoder.outputFormatting = .sortedKeys
         return Array(try encoder.encode(value))
@@ -27,7 +27,7 @@ package enum JSONText {
 
 extension JSONValue {
     /// Converts nested dictionaries and lists of texts, numbers, truth values and `JSONValue`s.
-    package init(tree: Any) throws {
+    public init(tree: Any) throws {
         switch tree {
         case let value as JSONValue: self = value
         case let text as String: self = .string(text)

@@ -3,12 +3,12 @@ import Synchronization
 import Units
 
 /// Tells the user that an answer was made without a leader. Its rows may look healthy, because nothing can change them.
-package enum LeaderWarning {
+public enum LeaderWarning {
     private static let isShown: Atomic<Bool> = Atomic(false)
 
     /// Nil if the answer had a leader, or says nothing about one.
     /// - Parameter headers: with names in lower case.
-    package static func text(status: Int, headers: [String: String]) -> String? {
+    public static func text(status: Int, headers: [String: String]) -> String? {
         guard headers["x-consul-knownleader"] == "false" else { return nil }
         let milliseconds: UInt32 = UInt32(clamping: headers["x-consul-lastcontact"].flatMap { UInt64($0) } ?? 0)
         // Refusals have these headers, too, but no age.
@@ -19,7 +19,7 @@ package enum LeaderWarning {
     }
 
     /// Prints it once in a command, to standard error.
-    package static func show(for response: AgentReply) {
+    public static func show(for response: AgentReply) {
         guard let text = self.text(status: response.status, headers: response.headers),
             !self.isShown.exchange(true, ordering: .relaxed)
         else { return }

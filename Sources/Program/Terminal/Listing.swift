@@ -1,11 +1,11 @@
 /// Helpers for all commands that list something. With `-format json` they request `?pretty` and print the response unchanged.
-package enum Listing {
-    package static func query(_ api: APIOptions, _ query: [(String, String?)]) -> [(String, String?)] {
+public enum Listing {
+    public static func query(_ api: APIOptions, _ query: [(String, String?)]) -> [(String, String?)] {
         api.format == .json ? query + [("pretty", nil)] : query
     }
 
     /// Converts `k=v` pairs to the API's query parameter `node-meta=k:v`.
-    package static func meta(_ pairs: [String]) throws -> [(String, String?)] {
+    public static func meta(_ pairs: [String]) throws -> [(String, String?)] {
         try pairs.map { text in
             let (key, value) = try self.pair(text, flag: "node-meta")
             return ("node-meta", "\(key):\(value)")
@@ -13,7 +13,7 @@ package enum Listing {
     }
 
     /// Splits `key=value` into its two sides.
-    package static func pair(_ text: String, flag: String) throws -> (String, String) {
+    public static func pair(_ text: String, flag: String) throws -> (String, String) {
         guard let sign = text.firstIndex(of: "=") else {
             throw CommandFailure(
                 "invalid value \"\(text)\" for flag -\(flag): Missing \"=\" value in argument: \(text)")
@@ -21,7 +21,7 @@ package enum Listing {
         return (String(text[..<sign]), String(text[text.index(after: sign)...]))
     }
 
-    package static func pairs(_ map: [String: String]?) -> String {
+    public static func pairs(_ map: [String: String]?) -> String {
         (map ?? [:]).sorted { $0.key < $1.key }.map { "\($0.key)=\($0.value)" }.joined(separator: ", ")
     }
 }

@@ -6,15 +6,15 @@ import TextFiles
 import Units
 
 /// Writes results to standard output and errors to standard error.
-package enum Output {
+public enum Output {
     /// A terminal gets no control characters but line ends, tabs and the marks of `head`. Other readers get the text as it is.
-    package static func line(_ text: String) {
+    public static func line(_ text: String) {
         let shown: String = self.isTerminal ? self.withoutControls(text, but: [self.bold, self.plain]) : text
         write(Array((shown + "\n").utf8))
     }
 
     /// A name within a line. A terminal gets no line end from it either.
-    package static func name(_ text: String) -> String { self.isTerminal ? text.printable : text }
+    public static func name(_ text: String) -> String { self.isTerminal ? text.printable : text }
 
     private static let isTerminal: Bool = isatty(1) == 1
     private static let bold: String = "\u{1B}[1m"
@@ -26,9 +26,9 @@ package enum Output {
             .map { self.withoutControls(String($0), but: marks.dropFirst()) }.joined(separator: mark)
     }
 
-    package static func bytes(_ bytes: [UInt8]) { write(bytes) }
+    public static func bytes(_ bytes: [UInt8]) { write(bytes) }
 
-    package static func error(_ text: String) {
+    public static func error(_ text: String) {
         self.errorBytes(self.withoutControls(PlainText.showingSpaces(in: Secret.hidingShapes(in: text))) + "\n")
     }
 
@@ -38,7 +38,7 @@ package enum Output {
 
     /// The errno of the first failed write to standard output. After such a failure, a command still continues and
     /// releases what it holds, for example a lock.
-    package static var failure: Int32? { self.refusal.withLock { $0 } }
+    public static var failure: Int32? { self.refusal.withLock { $0 } }
 
     private static func write(_ bytes: [UInt8]) {
         if self.failure != nil { return }
@@ -47,7 +47,7 @@ package enum Output {
 
     /// The exit code of a command that ended with `code`. A command whose output could not be written has failed. If
     /// the reader has closed the pipe, SIGPIPE ends the process, as for other programs.
-    package static func ending(_ code: Int32) -> Int32 {
+    public static func ending(_ code: Int32) -> Int32 {
         guard code == 0, let failure else { return code }
         if failure == EPIPE {
             _ = signal(SIGPIPE, SIG_DFL)
@@ -58,7 +58,7 @@ package enum Output {
     }
 
     /// Aligns columns with two spaces between them, and no spaces at the end of a line. The first row is the header.
-    package static func table(_ rows: [[String]]) -> String {
+    public static func table(_ rows: [[String]]) -> String {
         let rows: [[String]] = rows.map { $0.map(\.printable) }
         var widths: [Int] = []
         for row in rows {
@@ -79,17 +79,17 @@ package enum Output {
     }
 
     /// Other people's text without the characters that steer a terminal.
-    package static func harmless(_ text: String, atMost count: Int = .max) -> String {
+    public static func harmless(_ text: String, atMost count: Int = .max) -> String {
         String(Substring(text.unicodeScalars.prefix(count))).printable + (text.unicodeScalars.count > count ? "…" : "")
     }
 
     /// Bold text, if standard output is a terminal and NO_COLOR is not set.
-    package static func head(_ text: String) -> String {
+    public static func head(_ text: String) -> String {
         guard self.isTerminal, (ProcessInfo.processInfo.environment["NO_COLOR"] ?? "").isEmpty else { return text }
         return self.bold + text + self.plain
     }
 
-    package static func print(table rows: [[String]]) {
+    public static func print(table rows: [[String]]) {
         let lines = table(rows).split(separator: "\n", maxSplits: 1, omittingEmptySubsequences: false)
         line(([head(String(lines[0]))] + lines.dropFirst().map(String.init)).joined(separator: "\n"))
     }

@@ -2,30 +2,30 @@ import Glibc
 
 /// Shows the progress of long operations, but only if standard error is a terminal. Programs that read standard error
 /// get none of it.
-package enum Progress {
+public enum Progress {
     static var isWatched: Bool { isatty(2) == 1 }
 
-    package static func note(_ text: String) {
+    public static func note(_ text: String) {
         if self.isWatched { Output.error(text) }
     }
 
     /// Overwrites the line of the last call. "" removes it.
-    package static func show(_ text: String) {
+    public static func show(_ text: String) {
         if self.isWatched { Output.errorBytes("\r\u{1B}[K" + text) }
     }
 }
 
 /// Shows the transferred bytes on one line, which is overwritten.
-package struct TransferProgress {
+public struct TransferProgress {
     private let what: String
     private var bytes = 0
     private var last = ContinuousClock.now
 
     private let total: Int?
 
-    package init(_ what: String, of total: Int? = nil) { (self.what, self.total) = (what, total) }
+    public init(_ what: String, of total: Int? = nil) { (self.what, self.total) = (what, total) }
 
-    package mutating func add(_ count: Int) {
+    public mutating func add(_ count: Int) {
         self.bytes += count
         guard Progress.isWatched, self.last.duration(to: .now) > .milliseconds(200) else { return }
         self.last = .now
@@ -33,7 +33,7 @@ package struct TransferProgress {
         Output.errorBytes("\r\(self.what): \(self.bytes / 1024) KiB\(share)")
     }
 
-    package func finish() {
+    public func finish() {
         if Progress.isWatched, self.bytes > 0 { Output.errorBytes("\r\u{1B}[K") }
     }
 }

@@ -2,12 +2,12 @@ import Files
 import Glibc
 
 /// Asks the person at the terminal.
-package enum Question {
+public enum Question {
     /// False if any standard stream is redirected, and for a job in the background. A program is at work then.
-    package static var canBeAsked: Bool { (0...2).allSatisfy { isatty($0) == 1 } && tcgetpgrp(0) == getpgrp() }
+    public static var canBeAsked: Bool { (0...2).allSatisfy { isatty($0) == 1 } && tcgetpgrp(0) == getpgrp() }
 
     /// True only for the answer `yes`. Ten minutes without an answer count as a no.
-    package static func isAgreed(_ question: String) -> Bool {
+    public static func isAgreed(_ question: String) -> Bool {
         Output.errorBytes(question)
         var input = pollfd(fd: 0, events: Int16(POLLIN), revents: 0)
         guard poll(&input, 1, 600_000) == 1, let line = try? OpenFile.standardInput.read(upTo: 256), !line.isEmpty

@@ -4,16 +4,16 @@ import Units
 import WebClient
 
 /// The TLS settings for an https connection to an agent: the CA to trust and the client's certificate.
-package struct TLSFiles: Sendable {
-    package var caFile: String?
-    package var caPath: String?
-    package var certificate: String?
-    package var key: String?
+public struct TLSFiles: Sendable {
+    public var caFile: String?
+    public var caPath: String?
+    public var certificate: String?
+    public var key: String?
     /// The name that the agent's certificate must have, if it differs from the host name of the connection.
     var serverName: String?
-    package var verify: Bool
+    public var verify: Bool
 
-    package func configuration() throws -> TLSConfiguration {
+    public func configuration() throws -> TLSConfiguration {
         var tls = WebClient.Settings().tls
         if let roots = try self.roots() {
             tls.trustRoots = .certificates(roots)
@@ -41,7 +41,7 @@ package struct TLSFiles: Sendable {
 
     /// Where an agent on this machine keeps the certificate of its cluster's CA: the folder that systemd creates for it, and
     /// the usual data directory, which other users can't read.
-    package static let clusterFiles = ["/run/serai/ca.pem", "/var/lib/serai/ca.pem"]
+    public static let clusterFiles = ["/run/serai/ca.pem", "/var/lib/serai/ca.pem"]
 
     /// Empty on other machines.
     private static func clusterAuthorities() -> [NIOSSLCertificate] {

@@ -4,12 +4,12 @@ import Glibc
 import Processes
 
 /// A command of the user. If the command reads standard input, it controls the terminal while it runs.
-package struct TerminalChild: Sendable {
+public struct TerminalChild: Sendable {
     private let process: ChildProcess
     private let tookTerminal: Bool
 
     /// Returns the words of `$SHELL -c LINE`. Consul runs commands in this way.
-    package static func shell(_ words: [String]) -> [String] {
+    public static func shell(_ words: [String]) -> [String] {
         let shell = ProcessInfo.processInfo.environment["SHELL"] ?? ""
         return [shell.isEmpty ? "/bin/sh" : shell, "-c", words.joined(separator: " ")]
     }
@@ -17,7 +17,7 @@ package struct TerminalChild: Sendable {
     /// - Parameters:
     ///   - more: variables that are added to the environment of this process.
     ///   - takesInput: whether the command gets the standard input of this process. Otherwise it gets `/dev/null`.
-    package init(_ words: [String], more: [String: String], takesInput: Bool) throws {
+    public init(_ words: [String], more: [String: String], takesInput: Bool) throws {
         // The user's shell may have opened files for the command, for example with `3>log`.
         let program = Program(
             words, environment: more, input: takesInput ? .inherited : .nothing, output: .inherited, inheritsFiles: true
@@ -39,13 +39,13 @@ package struct TerminalChild: Sendable {
         return true
     }
 
-    package var id: pid_t { self.process.id }
+    public var id: pid_t { self.process.id }
 
     /// Sends a signal to the command and its child processes.
-    package func send(_ signal: Int32) { self.process.send(signal) }
+    public func send(_ signal: Int32) { self.process.send(signal) }
 
     /// Calls `body` when the command has ended. `collect` is still necessary.
-    package func whenEnded(_ body: @escaping @Sendable () -> Void) {
+    public func whenEnded(_ body: @escaping @Sendable () -> Void) {
         let process = self.process
         DispatchQueue(label: "serai-child").async {
             process.waitForEnd()
@@ -54,7 +54,7 @@ package struct TerminalChild: Sendable {
     }
 
     /// Returns how the command ended. Afterwards the system may reuse the process id.
-    package func collect() -> ChildProcess.Ending {
+    public func collect() -> ChildProcess.Ending {
         let ending = self.process.collect()
         if self.tookTerminal { _ = tcsetpgrp(0, getpgrp()) }
         return ending

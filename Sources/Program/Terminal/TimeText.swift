@@ -2,9 +2,9 @@ import Glibc
 import JSON
 
 /// Shows the API's times to people.
-package enum TimeText {
+public enum TimeText {
     /// The two largest units, such as `3h 12m`.
-    package static func span(seconds: UInt64) -> String {
+    public static func span(seconds: UInt64) -> String {
         let parts = [
             (seconds / 86_400, "d"), (seconds / 3600 % 24, "h"), (seconds / 60 % 60, "m"), (seconds % 60, "s"),
         ]
@@ -16,7 +16,7 @@ package enum TimeText {
     /// - Parameters:
     ///   - format: as for `strftime`. Names are English.
     ///   - isLocal: true for this machine's time zone, false for UTC.
-    package static func of(_ time: String, format: String, isLocal: Bool) -> String? {
+    public static func of(_ time: String, format: String, isLocal: Bool) -> String? {
         guard let nanoseconds = RFC3339.parse(time) else { return nil }
         var seconds = time_t(nanoseconds / 1_000_000_000)
         var parts = tm()

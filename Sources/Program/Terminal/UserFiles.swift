@@ -1,17 +1,18 @@
 import Files
 import FoundationEssentials
+import Glibc
 import TextFiles
 
 /// Reads files from the command line. Errors contain the system's reason.
-package enum UserFiles {
+public enum UserFiles {
     /// Reads a text file in any of the forms that `PlainText` knows. `-` is standard input.
-    package static func text(_ path: String) throws(FileFailure) -> String { try self.read(path, PlainText.string) }
+    public static func text(_ path: String) throws(FileFailure) -> String { try self.read(path, PlainText.string) }
 
     /// The same for a parser that finds invalid UTF-8 itself, and names its position.
-    package static func document(_ path: String) throws(FileFailure) -> [UInt8] { try self.read(path, PlainText.bytes) }
+    public static func document(_ path: String) throws(FileFailure) -> [UInt8] { try self.read(path, PlainText.bytes) }
 
     /// The same for certificates and keys.
-    package static func pem(_ path: String) throws(FileFailure) -> [UInt8] { try self.read(path, PlainText.pem) }
+    public static func pem(_ path: String) throws(FileFailure) -> [UInt8] { try self.read(path, PlainText.pem) }
 
     private static func read<Text>(
         _ path: String, _ convert: ([UInt8]) throws(PlainTextError) -> Text
@@ -25,20 +26,20 @@ package enum UserFiles {
     }
 
     /// For raw values and backups. Reads until the end of the file instead of using its size, so that pipes work too: `<(…)`, `/dev/stdin`.
-    package static func read(_ path: String) throws(FileFailure) -> [UInt8] {
+    public static func read(_ path: String) throws(FileFailure) -> [UInt8] {
         try OpenFile(reading: path).readToEnd()
     }
 
-    package static func standardInput() throws(FileFailure) -> [UInt8] { try OpenFile.standardInput.readToEnd() }
+    public static func standardInput() throws(FileFailure) -> [UInt8] { try OpenFile.standardInput.readToEnd() }
 
     /// The system's reason for an error of `FileManager` or `Data`.
-    package static func reason(_ error: any Error) -> String {
+    public static func reason(_ error: any Error) -> String {
         guard let cause = (error as? CocoaError)?.underlying as? POSIXError else { return "\(error)" }
         return systemReason(cause.code.rawValue)
     }
 
     /// Replaces a file in one step, and creates its folder. Only its owner may read it.
-    package static func replace(_ path: String, with bytes: [UInt8]) throws(FileFailure) {
+    public static func replace(_ path: String, with bytes: [UInt8]) throws(FileFailure) {
         let folder = URL(fileURLWithPath: path).deletingLastPathComponent()
         try? FileManager.default.createDirectory(at: folder, withIntermediateDirectories: true)
         do { try OpenFile.replace(path, by: bytes, via: path + ".new-" + UUID().uuidString) } catch {

@@ -1,10 +1,10 @@
 import Terminal
 
 /// Consul's commands that are not supported here. The text gives the reason and, where possible, an alternative.
-package enum NotOffered {
+public enum NotOffered {
     private static let enterprise = "it belongs to Consul's enterprise edition"
 
-    package static let reasons: [String: String] = [
+    public static let reasons: [String: String] = [
         "troubleshoot":
             "use connect status: it shows which configuration each proxy has accepted, and upstreams without healthy instances",
         "peering": "there is no cluster peering yet",

@@ -9,10 +9,10 @@ import Units
 
 /// The command line. It also works when the file is called `consul`. Called `consul-cni`, the program is `NetworkPlugin`.
 @main
-package struct Serai: AsyncParsableCommand {
-    package init() {}
+public struct Serai: AsyncParsableCommand {
+    public init() {}
 
-    package static var configuration: CommandConfiguration {
+    public static var configuration: CommandConfiguration {
         CommandConfiguration(
             commandName: Invocation.programName,
             abstract: "Service catalog, keys, health and names, with Consul's API.",

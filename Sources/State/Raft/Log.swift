@@ -3,17 +3,17 @@ import Units
 
 /// The log from the algorithm's point of view: the terms of all entries on disk, stored as runs of equal terms, and the
 /// newest entries themselves.
-package struct Log: Sendable {
+public struct Log: Sendable {
     /// The first index on disk; `lastIndex + 1` when the log is empty.
-    package private(set) var firstIndex: LogIndex
-    package private(set) var lastIndex: LogIndex
-    package private(set) var termBeforeFirst: Term
+    public private(set) var firstIndex: LogIndex
+    public private(set) var lastIndex: LogIndex
+    public private(set) var termBeforeFirst: Term
     private var runs: [RestoredState.TermRun]
     /// The newest entries, without gaps, up to `lastIndex`.
     private var cache: Deque<Entry>
     private var cachedBytes: Int
 
-    package init(restored: RestoredState) {
+    public init(restored: RestoredState) {
         self.firstIndex = restored.firstIndex
         self.lastIndex = restored.lastIndex
         self.termBeforeFirst = restored.termBeforeFirst
@@ -26,12 +26,12 @@ package struct Log: Sendable {
             "tail ends at \(String(describing: restored.tail.last?.index)), log at \(self.lastIndex)")
     }
 
-    package var lastTerm: Term { self.term(at: self.lastIndex) ?? self.termBeforeFirst }
-    package var cacheFirst: LogIndex { LogIndex(self.lastIndex.rawValue + 1 - UInt64(self.cache.count)) }
+    public var lastTerm: Term { self.term(at: self.lastIndex) ?? self.termBeforeFirst }
+    public var cacheFirst: LogIndex { LogIndex(self.lastIndex.rawValue + 1 - UInt64(self.cache.count)) }
 
     /// Nil when the index is beyond the end of the log or has been compacted. The index just before the first entry
     /// still has a term.
-    package func term(at index: LogIndex) -> Term? {
+    public func term(at index: LogIndex) -> Term? {
         if index > self.lastIndex { return nil }
         if index < self.firstIndex { return index == self.firstIndex.previous ? self.termBeforeFirst : nil }
         return self.runs[self.run(of: index)].term
@@ -51,7 +51,7 @@ package struct Log: Sendable {
 
     /// The largest index at or below `index` whose term is at most `term`. Leader and follower use it to skip a whole
     /// conflicting term at once. Example: a leader with the terms 1 1 1 5 5 5 gets (6, term 3) and returns index 3.
-    package func lastIndex(notAbove index: LogIndex, termAtMost term: Term) -> LogIndex {
+    public func lastIndex(notAbove index: LogIndex, termAtMost term: Term) -> LogIndex {
         var index = min(index, self.lastIndex)
         while index >= self.firstIndex {
             let run = self.runs[self.run(of: index)]
@@ -62,7 +62,7 @@ package struct Log: Sendable {
         return index
     }
 
-    package mutating func append(_ entry: Entry) {
+    public mutating func append(_ entry: Entry) {
         invariant(entry.index == self.lastIndex.next, "append \(entry.index) after \(self.lastIndex)")
         invariant(entry.term >= self.lastTerm, "append of term \(entry.term) after \(self.lastTerm)")
         if self.runs.last?.term != entry.term {
@@ -73,7 +73,7 @@ package struct Log: Sendable {
         self.cachedBytes += entry.payload.byteCount
     }
 
-    package mutating func truncate(from index: LogIndex) {
+    public mutating func truncate(from index: LogIndex) {
         invariant(index >= self.firstIndex && index <= self.lastIndex, "truncate from \(index)")
         while let last = self.cache.last, last.index >= index {
             self.cachedBytes -= last.payload.byteCount
@@ -84,7 +84,7 @@ package struct Log: Sendable {
     }
 
     /// The entries up to `index` have been deleted from disk.
-    package mutating func compact(through index: LogIndex) {
+    public mutating func compact(through index: LogIndex) {
         guard index >= self.firstIndex, let term = self.term(at: index) else { return }
         self.termBeforeFirst = term
         self.firstIndex = index.next
@@ -103,7 +103,7 @@ package struct Log: Sendable {
     }
 
     /// A snapshot replaces the whole log.
-    package mutating func reset(to index: LogIndex, term: Term) {
+    public mutating func reset(to index: LogIndex, term: Term) {
         self.firstIndex = index.next
         self.lastIndex = index
         self.termBeforeFirst = term
@@ -114,7 +114,7 @@ package struct Log: Sendable {
 
     /// Removes the oldest cached entries while the cache exceeds `limit` bytes or `count` entries, but never entries
     /// above `needed`.
-    package mutating func trimCache(limit: Int, count: Int = .max, needed: LogIndex) {
+    public mutating func trimCache(limit: Int, count: Int = .max, needed: LogIndex) {
         while self.cachedBytes > limit || self.cache.count > count, let first = self.cache.first, first.index <= needed
         {
             self.cachedBytes -= first.payload.byteCount
@@ -123,7 +123,7 @@ package struct Log: Sendable {
     }
 
     /// The size in bytes of the cached commands above `index` and up to `last`. Uncommitted entries are always cached.
-    package func commandBytes(above index: LogIndex, through last: LogIndex) -> Int {
+    public func commandBytes(above index: LogIndex, through last: LogIndex) -> Int {
         let first = max(index.next, self.cacheFirst)
         let end = min(last, self.lastIndex)
         guard first <= end else { return 0 }
@@ -134,10 +134,10 @@ package struct Log: Sendable {
         return bytes
     }
 
-    package func isCached(_ index: LogIndex) -> Bool { index >= self.cacheFirst && index <= self.lastIndex }
+    public func isCached(_ index: LogIndex) -> Bool { index >= self.cacheFirst && index <= self.lastIndex }
 
     /// Cached entries starting at `index`: at most `maxCount` entries and `maxBytes` bytes, but at least one entry.
-    package func entries(from index: LogIndex, through last: LogIndex, maxCount: Int, maxBytes: Int) -> [Entry] {
+    public func entries(from index: LogIndex, through last: LogIndex, maxCount: Int, maxBytes: Int) -> [Entry] {
         guard self.isCached(index), index <= last else { return [] }
         var found: [Entry] = []
         var bytes = 0

@@ -7,7 +7,7 @@ import Units
 /// Longer than any host name.
 private let longestNode = 256
 
-package func checkKey(_ node: String, _ id: String) -> ByteKey { onNodeKey(node, id).withShortNode }
+public func checkKey(_ node: String, _ id: String) -> ByteKey { onNodeKey(node, id).withShortNode }
 
 /// The key prefix of all checks on a node.
 func checksPrefix(_ node: String) -> ByteKey { onNodePrefix(node).withShortNode }

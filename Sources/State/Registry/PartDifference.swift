@@ -1,3 +1,4 @@
+import PersistentMap
 import Units
 
 // The encoded difference between two parts: format version; a flag that says whether the reader must start from an empty

@@ -1,6 +1,6 @@
 /// SHA-256 (FIPS 180-4), for keys that nobody must be able to make equal. A pure module can't use OpenSSL, and `RowHasher` does not
 /// resist a search for collisions. Everything else uses the faster one in `Cryptography`.
-package func pureSHA256(_ message: [UInt8]) -> [UInt8] {
+public func pureSHA256(_ message: [UInt8]) -> [UInt8] {
     func turned(_ word: UInt32, _ bits: UInt32) -> UInt32 { word >> bits | word << (32 - bits) }
     let zeros = [UInt8](repeating: 0, count: (119 - message.count % 64) % 64)
     let padded = message + [0x80] + zeros + Registry.bigEndian(UInt64(message.count) * 8)

@@ -1,4 +1,5 @@
 import Protocol
+import Units
 
 // Network coordinates: one document for each node. It is deleted with the node.
 extension Registry {

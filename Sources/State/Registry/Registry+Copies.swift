@@ -1,3 +1,4 @@
+import PersistentMap
 import Protocol
 import Units
 

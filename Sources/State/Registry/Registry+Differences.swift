@@ -1,3 +1,4 @@
+import PersistentMap
 import Units
 
 extension Registry {

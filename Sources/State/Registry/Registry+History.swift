@@ -48,7 +48,7 @@ extension Registry {
     /// Continues this state at a later index, in another history, as if it had been restored there. This is no command: the
     /// result reaches other servers as a snapshot.
     /// - Parameter level: the lowest feature level from now on.
-    package mutating func beginHistory(
+    public mutating func beginHistory(
         named id: UInt64, ofCluster cluster: String, at index: LogIndex, term: Term, level: UInt32
     ) {
         self.applyEmpty(at: index, term: term)

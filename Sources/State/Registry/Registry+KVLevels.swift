@@ -1,3 +1,4 @@
+import PersistentMap
 import Units
 
 /// One row of a folder of keys. A folder is what keys have in common up to a `/`.

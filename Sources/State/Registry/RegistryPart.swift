@@ -1,3 +1,4 @@
+import PersistentMap
 import Units
 
 /// The rows of one topic at one index. They share their memory with the registry that they come from.

@@ -1,4 +1,5 @@
 import Protocol
+import SwiftProtobuf
 import Units
 
 /// Collects the results of one transaction, up to a limit. 128 operations could otherwise copy the whole state 128 times.

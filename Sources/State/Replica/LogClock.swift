@@ -7,28 +7,28 @@ import Units
 ///
 /// Only the first entry of a log takes its time from a wall clock. After a long outage, the log's time is behind real
 /// time. Only the journal shows that: its rows have the log's time.
-package struct LogClock: Sendable {
+public struct LogClock: Sendable {
     /// The newest known time in the log, in nanoseconds; zero when there is none.
     private var newest: UInt64
     /// The moment when this server learned of `newest`, or a later one.
     private var learnedAt: Instant
 
-    package init(newest: UInt64, at now: Instant) {
+    public init(newest: UInt64, at now: Instant) {
         self.newest = newest
         self.learnedAt = now
     }
 
     /// Takes a time from a snapshot, or from an entry that this server did not stamp during its present leadership.
-    package mutating func learn(_ newest: UInt64, at now: Instant) {
+    public mutating func learn(_ newest: UInt64, at now: Instant) {
         self.newest = newest
         self.learnedAt = now
     }
 
     /// The process was suspended for this long. Entries that it stamped before may leave only now, so the pause does
     /// not count as elapsed time.
-    package mutating func stoodStill(for time: Nanoseconds) { self.learnedAt = self.learnedAt + time }
+    public mutating func stoodStill(for time: Nanoseconds) { self.learnedAt = self.learnedAt + time }
 
-    package mutating func stamp(at now: Instant, wallTime: UInt64) -> UInt64 {
+    public mutating func stamp(at now: Instant, wallTime: UInt64) -> UInt64 {
         if self.newest == 0 { self.learn(wallTime, at: now) }
         return self.newest &+ now.since(self.learnedAt).rawValue
     }

@@ -17,7 +17,7 @@ public protocol ProposalCondition: AnyObject, Sendable {
 }
 
 /// The leader's state with its proposals applied. It is kept for the next condition, so that each proposal is applied once.
-package struct ForeseenState: Sendable {
+public struct ForeseenState: Sendable {
     var registry: Registry
     /// The copy shares less and less memory with the real state. It is made anew when that has reached this index.
     let expiry: UInt64

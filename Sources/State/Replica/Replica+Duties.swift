@@ -6,7 +6,7 @@ import Units
 
 /// The leader's state in memory: session timers, node leases and joining servers. Each new leader starts with new
 /// state, in which every lease has its full length.
-package struct LeaderDuties: Sendable {
+public struct LeaderDuties: Sendable {
     var term: Term
     var since: Instant
     var sessions = DeadlineQueue()

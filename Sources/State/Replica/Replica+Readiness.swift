@@ -1,8 +1,9 @@
 import Raft
+import Registry
 import Units
 
 /// Whether a server may answer reads from its state.
-package enum Readiness: Sendable {
+public enum Readiness: Sendable {
     /// The server does not know what is committed.
     case unknown
     /// The server has asked the leader; `token` identifies the question.

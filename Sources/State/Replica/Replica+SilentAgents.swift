@@ -1,11 +1,12 @@
 import Protocol
+import Raft
 import Registry
 import Units
 
 /// Measures how long the nodes of agents have been critical without interruption. Every server measures this, so that a new
 /// leader does not start from zero; only the leader acts on it. Time counts only while this server is running and knows a
 /// leader. Clock jumps, suspended processes and periods without a quorum, in which no agent can be heard, add nothing.
-package struct SilentAgents: Sendable {
+public struct SilentAgents: Sendable {
     private struct Silence {
         /// The index at which the check became critical. A sign of life since then would have changed it.
         var since: UInt64
@@ -22,7 +23,7 @@ package struct SilentAgents: Sendable {
     /// The checks that had reached the limit at the last measurement.
     private(set) var overdue: [HealthCheck] = []
 
-    package init(limit: Nanoseconds, at now: Instant) {
+    public init(limit: Nanoseconds, at now: Instant) {
         self.limit = limit
         self.interval = max(.seconds(1), min(.seconds(60), Nanoseconds(limit.rawValue / 8)))
         self.lookedAt = now

@@ -11,58 +11,58 @@ import Units
 public struct Replica: Sendable {
     public let id: NodeID
     public let settings: ReplicaSettings
-    public package(set) var raft: RaftNode
-    public package(set) var registry: Registry
+    public var raft: RaftNode
+    public var registry: Registry
     /// The index of the newest durable snapshot; zero when there is none.
-    public package(set) var snapshotIndex: LogIndex
-    package var readiness = Readiness.unknown
+    public var snapshotIndex: LogIndex
+    public var readiness = Readiness.unknown
 
-    package var proposals = Deque<PendingProposal>()
+    public var proposals = Deque<PendingProposal>()
     /// The envelope of the proposal that Raft is handling right now.
-    package var proposing: LogEnvelope?
-    package var foreseen: ForeseenState?
-    package var reads = Deque<PendingRead>()
-    package var snapshotInProgress = false
+    public var proposing: LogEnvelope?
+    public var foreseen: ForeseenState?
+    public var reads = Deque<PendingRead>()
+    public var snapshotInProgress = false
     /// True from `.rewriteSnapshot` until that snapshot begins.
-    package var mustRewriteSnapshot: Bool = false
+    public var mustRewriteSnapshot: Bool = false
     /// A snapshot removes the entries up to here, whatever `trailingLogs` is.
-    package var droppedThrough = LogIndex.zero
+    public var droppedThrough = LogIndex.zero
     /// After a failed snapshot: the index from which the next attempt is allowed.
-    package var snapshotRetryAt = LogIndex.zero
+    public var snapshotRetryAt = LogIndex.zero
     /// The size of all payloads that were applied since the last snapshot began, and the size of that snapshot, in bytes.
-    package var bytesSinceSnapshot: UInt64 = 0
-    package var snapshotBytes: UInt64 = 0
-    package var duties: LeaderDuties?
-    package var silentAgents: SilentAgents
-    package var clock: LogClock
+    public var bytesSinceSnapshot: UInt64 = 0
+    public var snapshotBytes: UInt64 = 0
+    public var duties: LeaderDuties?
+    public var silentAgents: SilentAgents
+    public var clock: LogClock
     /// Session renewals that wait until a quorum has confirmed this server's leadership. The key is the token of that question.
-    package var renewals: [UInt64: Renewal] = [:]
+    public var renewals: [UInt64: Renewal] = [:]
     /// The time of the latest call.
-    package var calledAt: Instant
-    package var touched: [Touch] = []
-    package var everythingTouched = false
-    package var changes: [LoggedChanges] = []
-    package var appliedInStep = false
-    package var knownLeader: NodeID?
-    package var knownTerm = Term.zero
-    package var wasLeader = false
-    package var halted = false
-    package var scratch: [Directive] = []
-    package var nextInternalToken: UInt64 = 1 << 63
+    public var calledAt: Instant
+    public var touched: [Touch] = []
+    public var everythingTouched = false
+    public var changes: [LoggedChanges] = []
+    public var appliedInStep = false
+    public var knownLeader: NodeID?
+    public var knownTerm = Term.zero
+    public var wasLeader = false
+    public var halted = false
+    public var scratch: [Directive] = []
+    public var nextInternalToken: UInt64 = 1 << 63
 
-    package struct PendingProposal: Sendable {
+    public struct PendingProposal: Sendable {
         var index: LogIndex
         var term: Term
         var token: UInt64
         var envelope: LogEnvelope
     }
 
-    package struct PendingRead: Sendable {
+    public struct PendingRead: Sendable {
         var index: LogIndex
         var tokens: [UInt64]
     }
 
-    package struct Renewal: Sendable {
+    public struct Renewal: Sendable {
         var token: UInt64
         var session: String
     }

@@ -38,7 +38,7 @@ public struct ReplicaSettings: Sendable, Equatable {
     /// - Parameters:
     ///   - entries, bytes: applied since the last snapshot, which had a size of `snapshotBytes`.
     ///   - rows: the number of rows in the state now.
-    package func snapshotIsDue(entries: Int, bytes: UInt64, rows: Int, snapshotBytes: UInt64) -> Bool {
+    public func snapshotIsDue(entries: Int, bytes: UInt64, rows: Int, snapshotBytes: UInt64) -> Bool {
         entries >= max(self.snapshotThreshold, rows / 2)
             || bytes >= max(UInt64(self.snapshotThresholdBytes.rawValue), snapshotBytes)
     }

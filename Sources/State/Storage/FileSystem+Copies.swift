@@ -2,7 +2,7 @@ import Glibc
 
 extension FileSystem {
     /// Replaces `to`. The copy is not durable before `sync`.
-    package func copy(_ from: String, to: String) throws(StorageError) {
+    public func copy(_ from: String, to: String) throws(StorageError) {
         try self.remove(to)
         try self.write(to, at: 0, [])
         var offset: UInt64 = 0
@@ -15,7 +15,7 @@ extension FileSystem {
 
 extension PosixFileSystem {
     /// Makes the next reading of a synced file come from the disk, not from the kernel's copy.
-    package func dropFromCache(_ path: String) {
+    public func dropFromCache(_ path: String) {
         let descriptor: Int32 = Glibc.open(path, O_RDONLY | O_CLOEXEC)
         if descriptor < 0 { return }
         posix_fadvise(descriptor, 0, 0, POSIX_FADV_DONTNEED)

@@ -1,4 +1,5 @@
 import CSQLite
+import Units
 
 extension LogStorage {
     /// Moves the write-ahead log into the database when it has reached the threshold. Call it after the responses have

@@ -1,9 +1,9 @@
 import CSQLite
 
 /// An error code of SQLite with its message. The code is an extended one, such as SQLITE_IOERR_FSYNC.
-package struct SQLiteFailure: Error {
-    package var code: CInt
-    package var message: String
+public struct SQLiteFailure: Error {
+    public var code: CInt
+    public var message: String
 
     private var primary: CInt { self.code & 0xFF }
     var isFull: Bool { self.primary == SQLITE_FULL }
@@ -19,7 +19,7 @@ package struct SQLiteFailure: Error {
 /// One connection to one database file.
 ///
 /// Only one thread at a time may use it, because it is opened with SQLITE_OPEN_NOMUTEX.
-package final class SQLiteFile {
+public final class SQLiteFile {
     let path: String
     let connection: OpaquePointer
     private var isAbandoned = false
@@ -36,7 +36,7 @@ package final class SQLiteFile {
     /// - Parameters:
     ///   - vfs: the name of the SQLite VFS; nil for the system's own file system.
     ///   - firstStatements: statements that run before anything reads the file (locking mode, page size).
-    package init(
+    public init(
         path: String, vfs: String? = nil, readOnly: Bool = false, firstStatements: [String] = []
     ) throws(SQLiteFailure) {
         self.path = path
@@ -84,7 +84,7 @@ package final class SQLiteFile {
         return !errors.isEmpty && errors.allSatisfy(NoRoom.says)
     }
 
-    package func execute(_ sql: String) throws(SQLiteFailure) {
+    public func execute(_ sql: String) throws(SQLiteFailure) {
         let code = sqlite3_exec(self.connection, sql, nil, nil, nil)
         if code != SQLITE_OK { throw self.failure(code) }
     }
@@ -99,13 +99,13 @@ package final class SQLiteFile {
     }
 
     /// The first column of the first row as text; nil when there is no row.
-    package func text(_ sql: String) throws(SQLiteFailure) -> String? {
+    public func text(_ sql: String) throws(SQLiteFailure) -> String? {
         let statement = try self.prepare(sql)
         return try statement.step() ? statement.text(0) : nil
     }
 
     /// The first column of the first row; nil when there is no row.
-    package func integer(_ sql: String) throws(SQLiteFailure) -> Int64? {
+    public func integer(_ sql: String) throws(SQLiteFailure) -> Int64? {
         let statement = try self.prepare(sql)
         return try statement.step() ? statement.integer(0) : nil
     }

@@ -3,34 +3,34 @@ import SystemPackage
 import Units
 
 /// The system's words for an error number, such as `No such file or directory`.
-package func systemReason(_ code: Int32 = errno) -> String { Errno(rawValue: code).description }
+public func systemReason(_ code: Int32 = errno) -> String { Errno(rawValue: code).description }
 
-package struct FileFailure: Error, Sendable, CustomStringConvertible {
+public struct FileFailure: Error, Sendable, CustomStringConvertible {
     /// What was tried, such as `open`. Empty if the content is at fault.
-    package let call: String
-    package let path: String
+    public let call: String
+    public let path: String
     /// The error number. 0 if the content is at fault.
-    package let code: Int32
-    package let reason: String
+    public let code: Int32
+    public let reason: String
 
-    package init(_ call: String, _ path: String, _ code: Int32 = errno) {
+    public init(_ call: String, _ path: String, _ code: Int32 = errno) {
         (self.call, self.path, self.code, self.reason) = (call, path, code, systemReason(code))
     }
 
-    package init(contentOf path: String, _ reason: String) {
+    public init(contentOf path: String, _ reason: String) {
         (self.call, self.path, self.code, self.reason) = ("", path, 0, reason)
     }
 
-    package var isMissing: Bool { self.code == ENOENT }
+    public var isMissing: Bool { self.code == ENOENT }
 
     /// The same wording as Go's: `open web.json: no such file or directory`.
-    package var text: String {
+    public var text: String {
         self.call.isEmpty
             ? "\(self.path): \(self.reason)"
             : "\(self.call) \(Secret.shown(path: self.path)): \(self.reason.lowercased())"
     }
 
-    package var description: String { self.text }
+    public var description: String { self.text }
 }
 
 /// Gives an error of swift-system its call and its path.

@@ -1,15 +1,15 @@
 import Glibc
 
 /// All calls block.
-package enum Folder {
+public enum Folder {
     /// Follows symbolic links.
-    package static func exists(_ path: String) -> Bool {
+    public static func exists(_ path: String) -> Bool {
         var status: stat = stat()
         return stat(path, &status) == 0 && status.st_mode & S_IFMT == S_IFDIR
     }
 
     /// In order of their bytes, without `.` and `..`. Foundation's listing would hide an error, and return a part.
-    package static func names(in path: String) throws(FileFailure) -> [String] {
+    public static func names(in path: String) throws(FileFailure) -> [String] {
         guard let stream = opendir(path) else { throw FileFailure("open", path) }
         defer { closedir(stream) }
         return try self.names(in: path) { readdir(stream) }
@@ -17,7 +17,7 @@ package enum Folder {
 
     /// `next` returns nil both at the end and after an error. Only `errno` tells them apart, and a success does not
     /// reset it (readdir(3)).
-    package static func names(in path: String, next: () -> UnsafeMutablePointer<dirent>?) throws(FileFailure)
+    public static func names(in path: String, next: () -> UnsafeMutablePointer<dirent>?) throws(FileFailure)
         -> [String]
     {
         var names: [String] = []
@@ -35,17 +35,17 @@ package enum Folder {
     }
 
     /// The paths of what is in a folder, in the same order, without subfolders.
-    package static func files(in path: String) throws(FileFailure) -> [String] {
+    public static func files(in path: String) throws(FileFailure) -> [String] {
         try self.names(in: path).map { path + (path.hasSuffix("/") ? "" : "/") + $0 }.filter { !self.exists($0) }
     }
 
     /// Returns when the disk has the names in the folder.
-    package static func synchronize(_ path: String) throws(FileFailure) {
+    public static func synchronize(_ path: String) throws(FileFailure) {
         try OpenFile(folder: path).synchronizeIfPossible()
     }
 
     /// Returns when the disk has the name of a file. A user who may enter its folder but not list it has created nothing there.
-    package static func synchronize(parentOf path: String) throws(FileFailure) {
+    public static func synchronize(parentOf path: String) throws(FileFailure) {
         let parent: String = path.split(separator: "/", omittingEmptySubsequences: false).dropLast().joined(
             separator: "/")
         do { try self.synchronize(parent.isEmpty ? (path.hasPrefix("/") ? "/" : ".") : parent) } catch {

@@ -2,8 +2,8 @@ import Glibc
 import SystemPackage
 
 /// A file that is closed when its last user is gone. All calls block.
-package final class OpenFile: Sendable {
-    package static let standardInput: OpenFile = OpenFile(.standardInput, path: "/dev/stdin")
+public final class OpenFile: Sendable {
+    public static let standardInput: OpenFile = OpenFile(.standardInput, path: "/dev/stdin")
 
     private let file: FileDescriptor
     private let path: String
@@ -20,16 +20,16 @@ package final class OpenFile: Sendable {
     }
 
     /// - Parameter waits: false if a pipe without a writer must not hold the thread.
-    package convenience init(reading path: String, waits: Bool = true) throws(FileFailure) {
+    public convenience init(reading path: String, waits: Bool = true) throws(FileFailure) {
         try self.init(path, .readOnly, waits ? [] : .nonBlocking)
     }
 
     /// An existing file is emptied, unless `mustBeNew` refuses it.
-    package convenience init(writing path: String, mustBeNew: Bool, mode: mode_t = 0o600) throws(FileFailure) {
+    public convenience init(writing path: String, mustBeNew: Bool, mode: mode_t = 0o600) throws(FileFailure) {
         try self.init(path, .writeOnly, [.create, mustBeNew ? .exclusiveCreate : .truncate], mode: mode)
     }
 
-    package convenience init(appending path: String, mode: mode_t) throws(FileFailure) {
+    public convenience init(appending path: String, mode: mode_t) throws(FileFailure) {
         try self.init(path, .writeOnly, [.create, .append], mode: mode)
     }
 
@@ -38,7 +38,7 @@ package final class OpenFile: Sendable {
     deinit { try? self.file.close() }
 
     /// A new file without a name. It is gone when this process ends.
-    package static func temporary() throws(FileFailure) -> OpenFile {
+    public static func temporary() throws(FileFailure) -> OpenFile {
         var path: [CChar] = Array(
             ((getenv("TMPDIR").map { String(cString: $0) } ?? "/tmp") + "/serai-XXXXXX").utf8CString)
         let descriptor: Int32 = mkstemp(&path)
@@ -51,13 +51,13 @@ package final class OpenFile: Sendable {
     // MARK: - Reading
 
     /// The text of a file that may be missing, such as one of `/proc`. Nil if it can't be read, or has more than 16 MiB.
-    package static func text(of path: String) -> String? {
+    public static func text(of path: String) -> String? {
         (try? OpenFile(reading: path).readToEnd(atMost: 16 << 20)).map { String(decoding: $0, as: UTF8.self) }
     }
 
     /// Empty at the end of the file.
     /// - Parameter offset: for a regular file. With it, the position of the next read stays.
-    package func read(upTo most: Int, at offset: Int? = nil) throws(FileFailure) -> [UInt8] {
+    public func read(upTo most: Int, at offset: Int? = nil) throws(FileFailure) -> [UInt8] {
         try attempt("read", self.path) {
             try [UInt8](unsafeUninitializedCapacity: most) { memory, count in
                 let piece: UnsafeMutableRawBufferPointer = UnsafeMutableRawBufferPointer(
@@ -71,7 +71,7 @@ package final class OpenFile: Sendable {
 
     /// Does not rely on the size, so that pipes work, too.
     /// - Throws: `EFBIG` if there are more bytes than `most`.
-    package func readToEnd(atMost most: Int = .max) throws(FileFailure) -> [UInt8] {
+    public func readToEnd(atMost most: Int = .max) throws(FileFailure) -> [UInt8] {
         var bytes: [UInt8] = []
         while bytes.count <= most {
             let piece: [UInt8] = try self.read(upTo: 64 * 1024)
@@ -82,10 +82,10 @@ package final class OpenFile: Sendable {
     }
 
     /// Nil for a pipe and the like.
-    package var size: Int? { self.regularStatus.map { Int($0.st_size) } }
+    public var size: Int? { self.regularStatus.map { Int($0.st_size) } }
 
     /// The permissions. Nil for a pipe and the like.
-    package var mode: mode_t? { self.regularStatus.map { $0.st_mode & 0o777 } }
+    public var mode: mode_t? { self.regularStatus.map { $0.st_mode & 0o777 } }
 
     private var regularStatus: stat? {
         var status: stat = stat()
@@ -94,7 +94,7 @@ package final class OpenFile: Sendable {
 
     // MARK: - Writing
 
-    package func write(_ bytes: [UInt8]) throws(FileFailure) {
+    public func write(_ bytes: [UInt8]) throws(FileFailure) {
         if let code = Self.write(bytes, to: self.file.rawValue) { throw FileFailure("write", self.path, code) }
     }
 
@@ -102,7 +102,7 @@ package final class OpenFile: Sendable {
     /// several threads don't mix.
     /// - Parameter waits: false to fail if the descriptor does not block and its reader is slow.
     /// - Returns: nil, or the error number.
-    package static func write(_ bytes: [UInt8], to descriptor: Int32, waits: Bool = true) -> Int32? {
+    public static func write(_ bytes: [UInt8], to descriptor: Int32, waits: Bool = true) -> Int32? {
         var rest: ArraySlice<UInt8> = bytes[...]
         while !rest.isEmpty {
             do {
@@ -119,23 +119,23 @@ package final class OpenFile: Sendable {
         return nil
     }
 
-    package func setMode(_ mode: mode_t) throws(FileFailure) {
+    public func setMode(_ mode: mode_t) throws(FileFailure) {
         if fchmod(self.file.rawValue, mode) != 0 { throw FileFailure("set mode", self.path) }
     }
 
     /// Returns when the disk has all that was written.
-    package func synchronize() throws(FileFailure) {
+    public func synchronize() throws(FileFailure) {
         if fsync(self.file.rawValue) != 0 { throw FileFailure("sync", self.path) }
     }
 
     /// The same for what others may have written. A file system that is read-only, or can't sync, has nothing to write.
-    package func synchronizeIfPossible() throws(FileFailure) {
+    public func synchronizeIfPossible() throws(FileFailure) {
         do { try self.synchronize() } catch { if error.code != EROFS, error.code != EINVAL { throw error } }
     }
 
     /// Replaces a file in one step. After a crash it has the old or the new content.
     /// - Parameter temporary: a path in the same folder that no other writer uses.
-    package static func replace(
+    public static func replace(
         _ path: String, by bytes: [UInt8], via temporary: String, mode: mode_t = 0o600
     ) throws(FileFailure) {
         unlink(temporary)

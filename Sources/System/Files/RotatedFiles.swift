@@ -2,8 +2,8 @@ import Glibc
 
 /// A file and its predecessors, named as by Consul: `audit.json` is the current one, and `audit-NANOSECONDS.json` are older.
 /// All calls block.
-package struct RotatedFiles: Sendable {
-    package let path: String
+public struct RotatedFiles: Sendable {
+    public let path: String
     private let folder: String
     private let stem: String
     private let ending: String
@@ -12,7 +12,7 @@ package struct RotatedFiles: Sendable {
     /// - Parameters:
     ///   - defaultEnding: that of the older files, if the name has none.
     ///   - digits: how long the number in the name of an older file may be.
-    package init(_ path: String, defaultEnding: String = "", digits: ClosedRange<Int> = 19...19) {
+    public init(_ path: String, defaultEnding: String = "", digits: ClosedRange<Int> = 19...19) {
         let start: String.Index = path.lastIndex(of: "/").map { path.index(after: $0) } ?? path.startIndex
         let dot: String.Index? = path[start...].lastIndex(of: ".")
         (self.path, self.digits) = (path, digits)
@@ -22,7 +22,7 @@ package struct RotatedFiles: Sendable {
     }
 
     /// The paths, oldest first.
-    package var older: [String] {
+    public var older: [String] {
         let names: [String] = (try? Folder.names(in: self.folder.isEmpty ? "." : self.folder)) ?? []
         return names.filter { name in
             guard name.hasPrefix("\(self.stem)-"), name.hasSuffix(self.ending) else { return false }
@@ -34,13 +34,13 @@ package struct RotatedFiles: Sendable {
 
     /// Makes the current file an older one, if there is one.
     /// - Parameter time: in nanoseconds since 1970.
-    package func rotate(at time: UInt64) throws(FileFailure) {
+    public func rotate(at time: UInt64) throws(FileFailure) {
         if rename(self.path, "\(self.folder)\(self.stem)-\(time)\(self.ending)") != 0, errno != ENOENT {
             throw FileFailure("rename", self.path)
         }
     }
 
-    package func removeOlder(keeping count: Int) {
+    public func removeOlder(keeping count: Int) {
         for path in self.older.dropLast(count) { unlink(path) }
     }
 }

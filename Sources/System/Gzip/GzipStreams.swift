@@ -3,7 +3,7 @@ import NIOCore
 import NIOPosix
 
 /// Compresses a stream in pieces (RFC 1952). Unchecked: a writer has one owner, which never makes two calls at once.
-package final class GzipWriter: @unchecked Sendable {
+public final class GzipWriter: @unchecked Sendable {
     /// zlib needs 268 KB for a stream. Each thread that compresses whole bodies allocates this once.
     private static let ofThread: ThreadSpecificVariable<GzipWriter> = ThreadSpecificVariable()
 
@@ -11,7 +11,7 @@ package final class GzipWriter: @unchecked Sendable {
 
     /// Nil when out of memory.
     /// - Parameter level: from 1, the fastest, to 9, the smallest.
-    package init?(level: Int32 = 1) {
+    public init?(level: Int32 = 1) {
         self.stream = .allocate(capacity: 1)
         self.stream.initialize(to: z_stream())
         if czlib_gzip_init(self.stream, level) != Z_OK {
@@ -26,13 +26,13 @@ package final class GzipWriter: @unchecked Sendable {
     }
 
     /// As fast as possible, for what is read once. Nil when out of memory.
-    package static func compress(_ body: ByteBuffer) -> ByteBuffer? {
+    public static func compress(_ body: ByteBuffer) -> ByteBuffer? {
         if self.ofThread.currentValue == nil { self.ofThread.currentValue = GzipWriter() }
         return self.ofThread.currentValue?.whole(body)
     }
 
     /// As small as possible, for what is read often. Nil when out of memory.
-    package static func pack(_ body: ByteBuffer) -> ByteBuffer? { GzipWriter(level: 9)?.whole(body) }
+    public static func pack(_ body: ByteBuffer) -> ByteBuffer? { GzipWriter(level: 9)?.whole(body) }
 
     private func whole(_ body: ByteBuffer) -> ByteBuffer? {
         guard body.readableBytes < 1 << 31, deflateReset(self.stream) == Z_OK else { return nil }
@@ -41,7 +41,7 @@ package final class GzipWriter: @unchecked Sendable {
     }
 
     /// Returns the output that is ready, which is often empty. With `isLast`, returns the complete rest.
-    package func write(_ bytes: [UInt8], isLast: Bool = false) -> ByteBuffer {
+    public func write(_ bytes: [UInt8], isLast: Bool = false) -> ByteBuffer {
         bytes.withUnsafeBytes { self.write($0, isLast: isLast, room: 65_536) }
     }
 
@@ -66,17 +66,17 @@ package final class GzipWriter: @unchecked Sendable {
 
 /// Decompresses at most `pieceMax` bytes at a time, whatever the compression ratio is.
 /// `@unchecked Sendable`: a reader has one owner, which may move between threads but never makes two calls at once.
-package final class GzipReader: @unchecked Sendable {
-    package struct Damaged: Error {}
+public final class GzipReader: @unchecked Sendable {
+    public struct Damaged: Error {}
 
-    package static let pieceMax = 256 * 1024
+    public static let pieceMax = 256 * 1024
 
     private let stream: UnsafeMutablePointer<z_stream>
     private var input: [UInt8] = []
     private var offset = 0
-    package private(set) var isAtEnd = false
+    public private(set) var isAtEnd = false
 
-    package init?() {
+    public init?() {
         self.stream = .allocate(capacity: 1)
         self.stream.initialize(to: z_stream())
         if czlib_gunzip_init(self.stream) != Z_OK {
@@ -91,13 +91,13 @@ package final class GzipReader: @unchecked Sendable {
     }
 
     /// Call this when `next` has returned nil.
-    package func feed(_ bytes: [UInt8]) { (self.input, self.offset) = (bytes, 0) }
+    public func feed(_ bytes: [UInt8]) { (self.input, self.offset) = (bytes, 0) }
 
     /// What follows the end: nothing, or the next one of several files that were compressed one after the other.
-    package var rest: [UInt8] { Array(self.input[self.offset...]) }
+    public var rest: [UInt8] { Array(self.input[self.offset...]) }
 
     /// Nil when more input is needed.
-    package func next() throws(Damaged) -> [UInt8]? {
+    public func next() throws(Damaged) -> [UInt8]? {
         if self.isAtEnd { return nil }
         var result = Z_OK
         let piece = [UInt8](unsafeUninitializedCapacity: Self.pieceMax) { target, count in

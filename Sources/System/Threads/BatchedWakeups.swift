@@ -6,7 +6,7 @@ import Units
 ///
 /// A loop that is woken for the first answer of a batch often takes the processor of the thread that has the others. It
 /// then sends one answer, sleeps, and is woken again.
-package final class BatchedWakeups {
+public final class BatchedWakeups {
     private var waiting: [(loop: any EventLoop, tasks: [@Sendable () -> Void])] = []
 
     /// Leads to the object that gathers on this thread, if there is one.
@@ -17,11 +17,11 @@ package final class BatchedWakeups {
         return key
     }()
 
-    package init() {}
+    public init() {}
 
     /// Tasks that `body` passes to `EventLoop.hop` begin after it has returned, in their order. So `body` must not wait for
     /// them. Calls must not be nested.
-    package func gather(_ body: () -> Void) {
+    public func gather(_ body: () -> Void) {
         pthread_setspecific(Self.key, Unmanaged.passUnretained(self).toOpaque())
         body()
         pthread_setspecific(Self.key, nil)
@@ -44,7 +44,7 @@ package final class BatchedWakeups {
 
 extension EventLoop {
     /// Like `execute`, but the task waits while this thread gathers its wakeups.
-    package func hop(_ task: @escaping @Sendable () -> Void) {
+    public func hop(_ task: @escaping @Sendable () -> Void) {
         if let wakeups = BatchedWakeups.ofThisThread { wakeups.add(task, for: self) } else { self.execute(task) }
     }
 }

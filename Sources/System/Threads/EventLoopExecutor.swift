@@ -2,12 +2,12 @@ import NIOCore
 
 /// Runs a task's jobs on an event loop. `Task.immediate` with this executor answers a request without a switch of threads if
 /// it waits for nothing.
-package final class EventLoopExecutor: TaskExecutor {
+public final class EventLoopExecutor: TaskExecutor {
     private let loop: any EventLoop
 
-    package init(_ loop: any EventLoop) { self.loop = loop }
+    public init(_ loop: any EventLoop) { self.loop = loop }
 
-    package func enqueue(_ job: consuming ExecutorJob) {
+    public func enqueue(_ job: consuming ExecutorJob) {
         let job = UnownedJob(job)
         self.loop.execute { job.runSynchronously(on: self.asUnownedTaskExecutor()) }
     }
@@ -15,7 +15,7 @@ package final class EventLoopExecutor: TaskExecutor {
 
 extension EventLoop {
     /// Runs `body` immediately if this is already the loop's thread.
-    package func run(_ body: @escaping @Sendable () -> Void) {
+    public func run(_ body: @escaping @Sendable () -> Void) {
         if self.inEventLoop { body() } else { self.hop(body) }
     }
 }

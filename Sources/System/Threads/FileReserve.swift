@@ -5,7 +5,7 @@ import NIOCore
 ///
 /// The kernel gives each new file the lowest free number (open(2)). So one file that is opened and closed again tells how many
 /// are in use, over all listeners and without a count of ours.
-package enum FileReserve: Int, Sendable {
+public enum FileReserve: Int, Sendable {
     /// The raw value is the part of the limit in percent from which on a new connection is refused. An HTTP client is told why.
     case httpClients = 75
     /// All connections of clients: HTTP, DNS and xDS.
@@ -14,9 +14,9 @@ package enum FileReserve: Int, Sendable {
     case nodes = 90
 
     /// The limit of open files.
-    package static var limit: Int { sysconf(Int32(_SC_OPEN_MAX)) }
+    public static var limit: Int { sysconf(Int32(_SC_OPEN_MAX)) }
 
-    package var isReached: Bool {
+    public var isReached: Bool {
         let next: Int32 = fcntl(STDERR_FILENO, F_DUPFD_CLOEXEC, 0)
         if next < 0 { return errno == EMFILE }
         close(next)
@@ -25,13 +25,13 @@ package enum FileReserve: Int, Sendable {
 
     /// Adds the handler that closes new connections at once while the reserve is reached. Call this on the listener's event loop.
     /// - Parameter warn: gets a text for the log, at most once a minute.
-    package func protect(_ listener: any Channel, warn: @escaping @Sendable (String) -> Void) -> EventLoopFuture<Void> {
+    public func protect(_ listener: any Channel, warn: @escaping @Sendable (String) -> Void) -> EventLoopFuture<Void> {
         listener.eventLoop.makeCompletedFuture {
             try listener.pipeline.syncOperations.addHandler(Doorkeeper(self, warn: warn))
         }
     }
 
-    package static var advice: String {
+    public static var advice: String {
         "most of the \(self.limit) files that this process may open are in use. Look for a program that leaks connections, "
             + "or raise the limit (LimitNOFILE, ulimit -n)"
     }

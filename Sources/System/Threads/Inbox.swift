@@ -4,8 +4,7 @@ import Units
 /// A bounded queue into one thread. Many threads post, and one takes everything at once, with one wake-up per batch.
 /// Each write passes through it, so the frequent calls are inlinable: other modules specialize them for their items.
 /// Unchecked: `items`, `closed` and `sleeping` are accessed only while the mutex is held.
-@usableFromInline
-package final class Inbox<Item: Sendable>: @unchecked Sendable {
+public final class Inbox<Item: Sendable>: @unchecked Sendable {
     @usableFromInline let mutex: UnsafeMutablePointer<pthread_mutex_t>
     @usableFromInline let condition: UnsafeMutablePointer<pthread_cond_t>
     @usableFromInline var items: [Item] = []
@@ -13,7 +12,7 @@ package final class Inbox<Item: Sendable>: @unchecked Sendable {
     @usableFromInline var sleeping = false
     @usableFromInline let limit: Int
 
-    package init(limit: Int) {
+    public init(limit: Int) {
         self.limit = limit
         self.mutex = .allocate(capacity: 1)
         self.condition = .allocate(capacity: 1)
@@ -39,7 +38,7 @@ package final class Inbox<Item: Sendable>: @unchecked Sendable {
     ///   - wakes: false if the caller calls `wake` after it has posted all items.
     @discardableResult
     @inlinable
-    package func post(_ item: Item, always: Bool = false, wakes: Bool = true) -> Bool {
+    public func post(_ item: Item, always: Bool = false, wakes: Bool = true) -> Bool {
         pthread_mutex_lock(self.mutex)
         guard !self.closed, always || self.items.count < self.limit else {
             pthread_mutex_unlock(self.mutex)
@@ -55,7 +54,7 @@ package final class Inbox<Item: Sendable>: @unchecked Sendable {
 
     /// Wakes the thread if it sleeps although there are items.
     @inlinable
-    package func wake() {
+    public func wake() {
         pthread_mutex_lock(self.mutex)
         let wake = self.sleeping && !self.items.isEmpty
         if wake { self.sleeping = false }
@@ -65,7 +64,7 @@ package final class Inbox<Item: Sendable>: @unchecked Sendable {
 
     /// Returns all posted items in order. Empty if `timeout` passed first. Nil once the queue is closed and empty.
     @inlinable
-    package func take(timeout: Nanoseconds) -> [Item]? {
+    public func take(timeout: Nanoseconds) -> [Item]? {
         pthread_mutex_lock(self.mutex)
         if self.items.isEmpty, !self.closed, timeout > .zero {
             var until = timespec()
@@ -88,21 +87,21 @@ package final class Inbox<Item: Sendable>: @unchecked Sendable {
         return ended ? nil : taken
     }
 
-    package var isClosed: Bool {
+    public var isClosed: Bool {
         pthread_mutex_lock(self.mutex)
         defer { pthread_mutex_unlock(self.mutex) }
         return self.closed
     }
 
     /// Empties the queue and opens it again after `close`.
-    package func reopen() {
+    public func reopen() {
         pthread_mutex_lock(self.mutex)
         self.items = []
         self.closed = false
         pthread_mutex_unlock(self.mutex)
     }
 
-    package func close() {
+    public func close() {
         pthread_mutex_lock(self.mutex)
         self.closed = true
         self.sleeping = false

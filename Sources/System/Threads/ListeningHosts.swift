@@ -1,7 +1,7 @@
 import Glibc
 
 /// For Consul, as for each Go program, `0.0.0.0` means all addresses of both families.
-package enum ListeningHosts {
+public enum ListeningHosts {
     /// False without IPv6, and if a socket for IPv6 gets no IPv4 (`bindv6only` in ipv6(7)).
     private static let hasBothFamilies: Bool = {
         let file: Int32 = socket(AF_INET6, Int32(SOCK_STREAM.rawValue | SOCK_CLOEXEC.rawValue), 0)
@@ -12,12 +12,12 @@ package enum ListeningHosts {
     }()
 
     /// The address to bind.
-    package static func of(_ written: String) -> String {
+    public static func of(_ written: String) -> String {
         written == "0.0.0.0" && self.hasBothFamilies ? "::" : written
     }
 
     /// The addresses to bind, each once. No other IP address can be bound beside one that stands for all.
-    package static func of(_ written: [String]) -> [String] {
+    public static func of(_ written: [String]) -> [String] {
         var seen: Set<String> = []
         let hosts: [String] = written.map(self.of).filter { seen.insert($0).inserted }
         guard self.hasBothFamilies, seen.contains("::") else { return hosts }

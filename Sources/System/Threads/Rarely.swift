@@ -2,12 +2,12 @@ import NIOCore
 import Synchronization
 
 /// Allows a warning at most once a minute.
-package final class Rarely: Sendable {
+public final class Rarely: Sendable {
     private let next: Mutex<NIODeadline> = Mutex(.distantPast)
 
-    package init() {}
+    public init() {}
 
-    package func isDue() -> Bool {
+    public func isDue() -> Bool {
         self.next.withLock { next in
             let now: NIODeadline = .now()
             if now < next { return false }

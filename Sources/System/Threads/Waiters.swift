@@ -2,7 +2,7 @@ import Synchronization
 import Units
 
 /// Tasks that wait until something changes. Clients cause these waits, so their number has a limit.
-package final class Waiters: Sendable {
+public final class Waiters: Sendable {
     private struct State {
         var waiting: [UInt64: CheckedContinuation<Void, Never>] = [:]
         var last: UInt64 = 0
@@ -11,14 +11,14 @@ package final class Waiters: Sendable {
     private let state = Mutex(State())
     private let most: Int
 
-    package init(atMost most: Int) { self.most = most }
+    public init(atMost most: Int) { self.most = most }
 
     /// Returns after `wakeAll`, when the time is over, or when the task is cancelled. With too many waiters it returns after
     /// a second at the latest.
     ///
     /// It runs on the caller's actor. So a change after the caller's last check wakes it.
     /// - Parameter pause: sleeps.
-    package func wait(
+    public func wait(
         _ time: Nanoseconds, isolation: isolated (any Actor)? = #isolation,
         pause: @escaping @Sendable (Nanoseconds) async throws -> Void
     ) async {
@@ -50,7 +50,7 @@ package final class Waiters: Sendable {
 
     private func end(_ id: UInt64) { self.state.withLock { $0.waiting.removeValue(forKey: id) }?.resume() }
 
-    package func wakeAll() {
+    public func wakeAll() {
         let waiting = self.state.withLock { state in
             defer { state.waiting = [:] }
             return state.waiting

@@ -2,10 +2,10 @@ import Glibc
 import Units
 
 /// Starts a thread with a name that is visible in `top -H`. Blocking work must not run on Swift's cooperative thread pool.
-package final class WorkerThread: Sendable {
+public final class WorkerThread: Sendable {
     private let finished = Inbox<Bool>(limit: 1)
 
-    package init(name: String, _ body: @escaping @Sendable () -> Void) {
+    public init(name: String, _ body: @escaping @Sendable () -> Void) {
         let finished = self.finished
         let start = ThreadStart {
             Self.setName(name)
@@ -37,7 +37,7 @@ package final class WorkerThread: Sendable {
     }
 
     /// Waits until the thread has ended, or until `timeout` has passed.
-    package func join(timeout: Nanoseconds) {
+    public func join(timeout: Nanoseconds) {
         let slices = max(1, timeout.rawValue / 10_000_000)
         for _ in 0..<slices where self.finished.take(timeout: .milliseconds(10)) == nil { return }
     }

@@ -2,8 +2,8 @@ import Foundation
 
 /// The file `docs/reference/compatibility.tsv`: Consul's features, whether Serai has them, and the differences. It is written by hand.
 /// Tests compare its lines with the program's behaviour, and tables in the pages beside it are generated from it.
-package struct CompatibilityList: Sendable {
-    package enum Kind: String, Sendable {
+public struct CompatibilityList: Sendable {
+    public enum Kind: String, Sendable {
         /// Methods and a path, for example `GET PUT /v1/kv/*`. A star stands for the rest of the path or for one part of it.
         case route
         case parameter
@@ -15,7 +15,7 @@ package struct CompatibilityList: Sendable {
         case watch
     }
 
-    package enum State: String, Sendable {
+    public enum State: String, Sendable {
         case same
         case differs
         case missing = "not offered"
@@ -23,26 +23,26 @@ package struct CompatibilityList: Sendable {
         case added
     }
 
-    package struct Line: Sendable {
-        package var kind: Kind
-        package var name: String
-        package var state: State
+    public struct Line: Sendable {
+        public var kind: Kind
+        public var name: String
+        public var state: State
         /// The difference, the reason why the feature is missing, or its purpose. Empty when there is no difference.
-        package var remark: String
+        public var remark: String
 
-        package var isOffered: Bool { self.state != .missing }
+        public var isOffered: Bool { self.state != .missing }
     }
 
-    package struct Malformed: Error {
+    public struct Malformed: Error {
         /// Line numbers start at 1.
-        package var number: Int
-        package var reason: String
+        public var number: Int
+        public var reason: String
     }
 
-    package var lines: [Line] = []
+    public var lines: [Line] = []
 
     /// The first line contains the names of the columns.
-    package init(_ text: String) throws(Malformed) {
+    public init(_ text: String) throws(Malformed) {
         var known: Set<String> = []
         for (number, line) in text.split(separator: "\n").enumerated().dropFirst() {
             let cells = line.split(separator: "\t", omittingEmptySubsequences: false).map(String.init)
@@ -60,14 +60,14 @@ package struct CompatibilityList: Sendable {
     }
 
     /// Reads the list from the project's sources.
-    package static func read() throws -> CompatibilityList {
+    public static func read() throws -> CompatibilityList {
         let path = self.documents.appendingPathComponent("compatibility.tsv")
         return try CompatibilityList(String(contentsOf: path, encoding: .utf8))
     }
 
-    package static func read(_ kind: Kind) throws -> [Line] { try self.read().lines.filter { $0.kind == kind } }
+    public static func read(_ kind: Kind) throws -> [Line] { try self.read().lines.filter { $0.kind == kind } }
 
-    package static var documents: URL {
+    public static var documents: URL {
         URL(fileURLWithPath: #filePath).deletingLastPathComponent().deletingLastPathComponent()
             .deletingLastPathComponent().deletingLastPathComponent().appendingPathComponent("docs/reference")
     }

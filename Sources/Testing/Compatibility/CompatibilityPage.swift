@@ -1,6 +1,6 @@
 extension CompatibilityList {
     /// The generated part of each page in Markdown, by the page's name.
-    package var pages: [(name: String, text: String)] {
+    public var pages: [(name: String, text: String)] {
         let commands = self.remarks(.added) { $0.kind == .command }
         return [
             ("compatibility.md", self.features),

@@ -5,7 +5,7 @@ import Units
 // I26 are explained in docs/internals/simulation.md.
 extension Invariants {
     /// A node starts with the contents of its disk.
-    package func started(slot: Int, status: NodeStatus, restored: RestoredState) {
+    public func started(slot: Int, status: NodeStatus, restored: RestoredState) {
         self.subjects[slot].isUp = true
         self.subjects[slot].status = status
         self.subjects[slot].applied = self.subjects[slot].snapshot
@@ -27,7 +27,7 @@ extension Invariants {
     }
 
     /// A node has crashed and lost everything that was not on disk yet.
-    package func crashed(slot: Int) {
+    public func crashed(slot: Int) {
         self.subjects[slot].pending.removeAll()
         self.subjects[slot].log = self.subjects[slot].durable
         self.subjects[slot].hard = self.subjects[slot].durableHard
@@ -37,12 +37,12 @@ extension Invariants {
     }
 
     /// The data directory was deleted. The next server in this slot is a new one.
-    package func wiped(slot: Int, newID: NodeID) {
+    public func wiped(slot: Int, newID: NodeID) {
         self.rememberDisk(slot: slot)
         self.subjects[slot] = Subject(id: newID)
     }
 
-    package func found(slot: Int, _ entry: Entry, _ configuration: Configuration) {
+    public func found(slot: Int, _ entry: Entry, _ configuration: Configuration) {
         let chain = LogMirror.chain(after: 0, entry)
         self.subjects[slot].durable.append(term: entry.term.rawValue, chain: chain)
         self.subjects[slot].log = self.subjects[slot].durable
@@ -53,7 +53,7 @@ extension Invariants {
     }
 
     /// A disk lost its newest entries while its node was down, and the disk knows this.
-    package func lostTail(slot: Int, last: UInt64, quarantine: UInt64, restartsAfterSnapshot meta: SnapshotMeta?) {
+    public func lostTail(slot: Int, last: UInt64, quarantine: UInt64, restartsAfterSnapshot meta: SnapshotMeta?) {
         if self.subjects[slot].beforeLoss == nil { self.subjects[slot].beforeLoss = self.subjects[slot].durable }
         if let meta, self.subjects[slot].durable.lastIndex != last || self.subjects[slot].durable.baseIndex < last {
             self.subjects[slot].durable = LogMirror(
@@ -73,7 +73,7 @@ extension Invariants {
         self.subjects[slot].quarantine = quarantine
     }
 
-    package func emitted(slot: Int, _ batch: PersistBatch) {
+    public func emitted(slot: Int, _ batch: PersistBatch) {
         let subject = self.subjects[slot]
         if subject.lastBatch != 0, batch.id != subject.lastBatch + 1 {
             self.fail("I10", "s\(slot) emits batch \(batch.id) after \(subject.lastBatch)")
@@ -112,7 +112,7 @@ extension Invariants {
 
     /// I9: a leader appends a configuration only if the previous one is committed, and also an entry of its own term.
     /// This runs after the step, when the node's commit index is known.
-    package func checkConfigurations(slot: Int, _ batch: PersistBatch) {
+    public func checkConfigurations(slot: Int, _ batch: PersistBatch) {
         let subject = self.subjects[slot]
         guard subject.status.role == .leader else { return }
         for entry in batch.entries where entry.term.rawValue == subject.status.term {
@@ -129,7 +129,7 @@ extension Invariants {
     }
 
     /// The oldest batch is now on disk.
-    package func persisted(slot: Int, batch: UInt64) {
+    public func persisted(slot: Int, batch: UInt64) {
         guard let first = self.subjects[slot].pending.first, first.id == batch else {
             self.fail("I10", "s\(slot) persisted batch \(batch) out of turn")
             return
@@ -169,7 +169,7 @@ extension Invariants {
     }
 
     /// A snapshot replaces the state and the log. Later entries are kept only if the log agrees with the snapshot.
-    package func installed(slot: Int, _ meta: SnapshotMeta, chain: UInt64, keepsSuffix: Bool) {
+    public func installed(slot: Int, _ meta: SnapshotMeta, chain: UInt64, keepsSuffix: Bool) {
         let index = meta.index.rawValue
         if index > self.committed || chain != self.committedChain(at: index) {
             self.fail("I4", "s\(slot) installs a snapshot at \(index) that is no committed state")
@@ -195,7 +195,7 @@ extension Invariants {
     }
 
     /// The node's own snapshot is durable, and its log now begins after `through`.
-    package func compacted(slot: Int, snapshot: UInt64, through: UInt64) {
+    public func compacted(slot: Int, snapshot: UInt64, through: UInt64) {
         if snapshot < self.subjects[slot].snapshot || through > snapshot {
             self.fail(
                 "I8", "s\(slot) has snapshot \(snapshot) after \(self.subjects[slot].snapshot), compacted to \(through)"
@@ -208,7 +208,7 @@ extension Invariants {
 
     // MARK: - I10 and I11: messages that leave a node
 
-    package func sending(slot: Int, _ message: Message) {
+    public func sending(slot: Int, _ message: Message) {
         let subject = self.subjects[slot]
         let durable = subject.durableHard
         switch message.body {

@@ -5,26 +5,26 @@ import Units
 // was being written.
 extension Invariants {
     /// A node has crashed. Data that was being written may or may not be there after the restart.
-    package func vanished(slot: Int) {
+    public func vanished(slot: Int) {
         self.subjects[slot].isUp = false
         self.subjects[slot].log = self.subjects[slot].durable
         self.subjects[slot].hard = self.subjects[slot].durableHard
     }
 
     /// Bits were flipped on the node's disk, or an old copy was restored.
-    package func damaged(slot: Int) {
+    public func damaged(slot: Int) {
         self.subjects[slot].isDamaged = true
         self.subjects[slot].isDamageUnseen = true
     }
 
     /// The disk was repaired, and has recorded this.
-    package func repaired(slot: Int) { self.subjects[slot].isDamaged = false }
+    public func repaired(slot: Int) { self.subjects[slot].isDamaged = false }
 
     /// After a restart, a server must find everything that was durable, optionally followed by a prefix of the batches
     /// that were being written. If the disk has lost more, it must know this, and the server must be in quarantine.
     ///
     /// - Parameter findings: the problems that the storage reports.
-    package func recovered(slot: Int, _ restored: RestoredState, findings: [String]) {
+    public func recovered(slot: Int, _ restored: RestoredState, findings: [String]) {
         let before = self.subjects[slot]
         let snapshot = restored.snapshot?.index.rawValue ?? 0
         let (last, hard) = (restored.lastIndex.rawValue, restored.hardState)
@@ -59,7 +59,7 @@ extension Invariants {
     }
 
     /// The disk must return the same entries that were written.
-    package func checkEntries(slot: Int, _ entries: [Entry]) {
+    public func checkEntries(slot: Int, _ entries: [Entry]) {
         let log = self.subjects[slot].durable
         for entry in entries {
             guard let before = log.chain(at: entry.index.rawValue - 1), let here = log.chain(at: entry.index.rawValue),
@@ -124,7 +124,7 @@ extension Invariants {
 
     /// A replica begins to answer stale reads. Its state must contain everything that was committed before it started,
     /// because its clients may have seen that.
-    package func showsState(slot: Int, applied: UInt64) {
+    public func showsState(slot: Int, applied: UInt64) {
         guard let floor = self.subjects[slot].committedAtStart else { return }
         self.subjects[slot].committedAtStart = nil
         if applied < floor {
@@ -133,7 +133,7 @@ extension Invariants {
     }
 
     /// A replica has applied entries up to this index. This is only visible at the end of a step.
-    package func appliedThrough(slot: Int, _ index: UInt64, stateHash: UInt64) {
+    public func appliedThrough(slot: Int, _ index: UInt64, stateHash: UInt64) {
         let subject = self.subjects[slot]
         if index < subject.applied { self.fail("I7", "s\(slot) goes from applied \(subject.applied) back to \(index)") }
         if index > subject.status.commit {

@@ -3,9 +3,9 @@ import Units
 
 /// Knows everything that any node has written, sent, committed or applied, and reports the first violation. It also
 /// sees the disks of crashed nodes.
-package final class Invariants {
+public final class Invariants {
     /// What is known about one server slot.
-    package struct Subject {
+    public struct Subject {
         var id: NodeID
         /// The log as the node sees it, which is everything that it asked the disk to write.
         var log = LogMirror()
@@ -16,16 +16,16 @@ package final class Invariants {
         /// The batches that are being written, oldest first.
         var pending: [PersistBatch] = []
         var lastBatch: UInt64 = 0
-        package internal(set) var status = NodeStatus(
+        public internal(set) var status = NodeStatus(
             role: .follower, term: 0, leader: nil, commit: 0, last: 0, configuration: 0, persisted: 0)
-        package internal(set) var applied: UInt64 = 0
+        public internal(set) var applied: UInt64 = 0
         var snapshot: UInt64 = 0
         /// The disk must be repaired up to this index before the server counts again. Nil if the disk is intact.
-        package internal(set) var quarantine: UInt64?
+        public internal(set) var quarantine: UInt64?
         /// Level 1: true if the disk was damaged in a way that does not happen to an intact disk.
         var isDamaged = false
         /// True if the server has not started since the damage.
-        package internal(set) var isDamageUnseen = false
+        public internal(set) var isDamageUnseen = false
         /// The log before the disk lost entries. They were confirmed before the loss, so they must be restored before
         /// the node votes again.
         var beforeLoss: LogMirror?
@@ -33,19 +33,19 @@ package final class Invariants {
         /// The highest commit index of all servers when this one started. Nil after it has answered stale reads.
         var committedAtStart: UInt64?
         /// The configurations in the log with their indexes, oldest first.
-        package internal(set) var configurations: [(index: UInt64, configuration: Configuration)] = []
+        public internal(set) var configurations: [(index: UInt64, configuration: Configuration)] = []
 
-        package var lastIndex: UInt64 { self.log.lastIndex }
+        public var lastIndex: UInt64 { self.log.lastIndex }
     }
 
-    package private(set) var finding: Finding?
-    package var now: UInt64 = 0
-    package internal(set) var subjects: [Subject] = []
+    public private(set) var finding: Finding?
+    public var now: UInt64 = 0
+    public internal(set) var subjects: [Subject] = []
     /// True if the disk was full. Then the second copy of the term and vote may be older than the first.
-    package var witnessMayLag = false
+    public var witnessMayLag = false
 
     // The single history of the cluster: the committed entries by index, starting with 1, and the state after each of them.
-    package private(set) var committedTerms: [UInt64] = [0]
+    public private(set) var committedTerms: [UInt64] = [0]
     private(set) var committedChains: [UInt64] = [0]
     private(set) var committingTerms: [UInt64] = [0]
     private var stateHashes: [UInt64?] = [0]
@@ -56,22 +56,22 @@ package final class Invariants {
     private(set) var leaderLogs: [UInt64: LogMirror] = [:]
     /// The disks of servers that no longer exist. Entries that they confirmed in time still count.
     private var wipedDisks: [(id: NodeID, log: LogMirror)] = []
-    package private(set) var leaderChanges = 0
+    public private(set) var leaderChanges = 0
     /// The highest committed index at the start of each linearizable read.
     private var readFloors: [Int: UInt64] = [:]
 
-    package var committed: UInt64 { UInt64(self.committedTerms.count - 1) }
+    public var committed: UInt64 { UInt64(self.committedTerms.count - 1) }
 
-    package init() {}
+    public init() {}
 
     /// The new server gets the next slot.
-    package func addServer(_ id: NodeID) { self.subjects.append(Subject(id: id)) }
+    public func addServer(_ id: NodeID) { self.subjects.append(Subject(id: id)) }
 
-    package func fail(_ invariant: String, _ text: @autoclosure () -> String) {
+    public func fail(_ invariant: String, _ text: @autoclosure () -> String) {
         if self.finding == nil { self.finding = Finding(invariant, text(), time: self.now) }
     }
 
-    package func committedChain(at index: UInt64) -> UInt64? {
+    public func committedChain(at index: UInt64) -> UInt64? {
         index <= self.committed ? self.committedChains[Int(index)] : nil
     }
 
@@ -96,7 +96,7 @@ package final class Invariants {
 
     // MARK: - I1 and I3: leaders
 
-    package func becameLeader(slot: Int, term: UInt64) {
+    public func becameLeader(slot: Int, term: UInt64) {
         self.leaderChanges += 1
         let subject = self.subjects[slot]
         for leader in self.leaders where leader.term == term && leader.id != subject.id {
@@ -128,7 +128,7 @@ package final class Invariants {
 
     // MARK: - I6, I7 and I8: the reported status
 
-    package func observed(slot: Int, _ status: NodeStatus) {
+    public func observed(slot: Int, _ status: NodeStatus) {
         let before = self.subjects[slot].status
         if status == before { return }
         self.subjects[slot].status = status
@@ -239,7 +239,7 @@ package final class Invariants {
         self.wipedDisks.append((subject.id, subject.beforeLoss ?? subject.durable))
     }
 
-    package func quarantineLifted(slot: Int) {
+    public func quarantineLifted(slot: Int) {
         self.subjects[slot].quarantine = nil
         self.subjects[slot].beforeLoss = nil
     }
@@ -247,7 +247,7 @@ package final class Invariants {
     // MARK: - I4 and I5: the state machine
 
     /// - Parameter stateHash: the hash of the whole state after this entry.
-    package func applied(slot: Int, _ entry: Entry, stateHash: UInt64) {
+    public func applied(slot: Int, _ entry: Entry, stateHash: UInt64) {
         let index = entry.index.rawValue
         let subject = self.subjects[slot]
         if index != subject.applied + 1 {
@@ -264,7 +264,7 @@ package final class Invariants {
         self.checkState(slot: slot, index: index, stateHash: stateHash)
     }
 
-    package func checkState(slot: Int, index: UInt64, stateHash: UInt64) {
+    public func checkState(slot: Int, index: UInt64, stateHash: UInt64) {
         while self.stateHashes.count <= Int(index) { self.stateHashes.append(nil) }
         if let known = self.stateHashes[Int(index)] {
             if known != stateHash { self.fail("I5", "s\(slot) has another state than others at \(index)") }
@@ -275,9 +275,9 @@ package final class Invariants {
 
     // MARK: - I18: read indexes
 
-    package func readAsked(attempt: Int) { self.readFloors[attempt] = self.committed }
+    public func readAsked(attempt: Int) { self.readFloors[attempt] = self.committed }
 
-    package func readReady(slot: Int, attempt: Int, index: UInt64) {
+    public func readReady(slot: Int, attempt: Int, index: UInt64) {
         guard let floor = self.readFloors.removeValue(forKey: attempt) else {
             self.fail("I18", "s\(slot) answers a read that nobody asked, or twice")
             return

@@ -1,19 +1,19 @@
 import Units
 
 /// What a node reports about itself after each step.
-package struct NodeStatus: Equatable {
-    package enum Role: UInt8 { case follower, candidate, leader }
-    package var role: Role
-    package var term: UInt64
-    package var leader: NodeID?
-    package var commit: UInt64
-    package var last: UInt64
+public struct NodeStatus: Equatable {
+    public enum Role: UInt8 { case follower, candidate, leader }
+    public var role: Role
+    public var term: UInt64
+    public var leader: NodeID?
+    public var commit: UInt64
+    public var last: UInt64
     /// The index of the configuration that the node reports to use.
-    package var configuration: UInt64
+    public var configuration: UInt64
     /// The index up to which the node reports its log to be on disk.
-    package var persisted: UInt64
+    public var persisted: UInt64
 
-    package init(
+    public init(
         role: Role, term: UInt64, leader: NodeID?, commit: UInt64, last: UInt64, configuration: UInt64,
         persisted: UInt64
     ) {

@@ -1,5 +1,7 @@
 import Raft
 import RaftInvariants
+import Registry
+import Replica
 import Units
 
 /// Runs seeds. Each run has a phase with faults, then repairs all faults, and then checks that the cluster recovers.

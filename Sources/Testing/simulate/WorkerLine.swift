@@ -1,3 +1,4 @@
+import RaftInvariants
 import Simulation
 
 /// The lines that a worker prints for its parent.

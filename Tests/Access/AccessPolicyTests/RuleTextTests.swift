@@ -1,5 +1,6 @@
 import AccessPolicy
 import Testing
+import Units
 
 /// The rules of a text, or the error.
 private func read(_ text: String) -> String {

@@ -1,4 +1,5 @@
 import AccessPolicy
+import FoundationEssentials
 import Protocol
 import Registry
 import Testing

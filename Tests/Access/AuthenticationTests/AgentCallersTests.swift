@@ -2,6 +2,7 @@ import AccessPolicy
 import Authentication
 import ClusterAPI
 import FakeServer
+import FoundationEssentials
 import Protocol
 import Synchronization
 import Testing

@@ -4,6 +4,7 @@ import Cryptography
 import Foundation
 import IdentityProviders
 import Testing
+import Units
 
 @Suite("Logins in a browser", .timeLimit(.minutes(1))) struct BrowserLoginTests {
     private static let issuer = "https://provider.test"

@@ -1,6 +1,8 @@
 import AccessPolicy
+import Cryptography
 import IdentityProviders
 import Testing
+import Units
 
 @Suite("Service accounts of Kubernetes") struct KubernetesTests {
     private static let reviews = "https://kube.test:6443/apis/authentication.k8s.io/v1/tokenreviews"

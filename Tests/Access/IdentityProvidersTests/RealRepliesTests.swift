@@ -5,6 +5,7 @@ import Gzip
 import IdentityProviders
 import NIOCore
 import Testing
+import Units
 
 @Suite("What providers send, and what operators paste") struct RealRepliesTests {
     private static let claims = #"{"iss":"https://id.test","iat":1700000000,"exp":1800000000}"#

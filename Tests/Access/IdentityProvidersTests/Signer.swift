@@ -2,6 +2,7 @@ import Cryptography
 import Foundation
 import Processes
 import Testing
+import Units
 
 /// The key of an identity provider. The openssl command makes it and signs with it.
 struct Signer {

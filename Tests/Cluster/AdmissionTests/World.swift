@@ -1,6 +1,7 @@
 import Admission
 import Certificates
 import ClusterAPI
+import FoundationEssentials
 import Protocol
 import Registry
 import Testing

@@ -1,5 +1,7 @@
+import Certificates
 import ClusterAPI
 import FakeServer
+import FoundationEssentials
 import Protocol
 import Registry
 import Synchronization

@@ -1,5 +1,6 @@
 import Certificates
 import Cluster
+import FoundationEssentials
 import Protocol
 import Registry
 import Testing

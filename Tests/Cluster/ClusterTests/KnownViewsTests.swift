@@ -1,5 +1,6 @@
 import Cluster
 import ClusterAPI
+import FoundationEssentials
 import Protocol
 import Registry
 import Testing

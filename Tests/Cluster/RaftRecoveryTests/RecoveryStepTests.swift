@@ -1,5 +1,6 @@
 import Certificates
 import FaultDisk
+import FoundationEssentials
 import Protocol
 import Raft
 import RaftRecovery

@@ -1,3 +1,4 @@
+import Certificates
 import Logging
 import NIOConcurrencyHelpers
 import Testing

@@ -2,6 +2,7 @@ import DNSCodec
 import DNSServer
 import Protocol
 import Testing
+import Units
 
 /// Aliases for other names in our domains.
 struct AliasTests {

@@ -4,6 +4,7 @@ import DNSCodec
 import DNSServer
 import FakeServer
 import PreparedQueries
+import Protocol
 import Registry
 import Synchronization
 import TestSupport

@@ -1,7 +1,9 @@
+import Certificates
 import ClusterAPI
 import DNSCodec
 import DNSServer
 import FakeServer
+import FoundationEssentials
 import MeshPolicy
 import Protocol
 import Registry

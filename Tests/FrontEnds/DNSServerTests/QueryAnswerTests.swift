@@ -1,7 +1,9 @@
 import DNSCodec
 import DNSServer
+import FoundationEssentials
 import PreparedQueries
 import Protocol
+import Synchronization
 import Testing
 
 struct QueryAnswerTests {

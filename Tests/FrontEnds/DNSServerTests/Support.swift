@@ -1,8 +1,10 @@
 import APIModel
+import Certificates
 import ClusterAPI
 import DNSCodec
 import DNSServer
 import FakeServer
+import FoundationEssentials
 import Logging
 import Protocol
 import Registry

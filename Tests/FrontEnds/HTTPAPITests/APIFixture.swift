@@ -4,6 +4,7 @@ import AllRoutes
 import Audit
 import Authentication
 import ClusterAPI
+import FoundationEssentials
 import HTTPAPI
 import Logging
 import MeshRoutes

@@ -1,4 +1,5 @@
 import ClusterAPI
+import FoundationEssentials
 import HTTPAPI
 import Protocol
 import TestSupport

@@ -1,3 +1,4 @@
+import AccessPolicy
 import Compatibility
 import HTTPAPI
 import TestSupport

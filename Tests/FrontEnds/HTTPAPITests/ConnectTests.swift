@@ -1,5 +1,7 @@
 import Certificates
+import ClusterAPI
 import Foundation
+import MeshCA
 import Protocol
 import TestSupport
 import Testing

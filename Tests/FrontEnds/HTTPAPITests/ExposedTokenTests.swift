@@ -1,3 +1,4 @@
+import AccessPolicy
 import ClusterAPI
 import HTTPAPI
 import Logging

@@ -1,6 +1,7 @@
 import APIModel
 import Backups
 import ClusterAPI
+import FoundationEssentials
 import HTTPAPI
 import LocalAgent
 import NIOCore

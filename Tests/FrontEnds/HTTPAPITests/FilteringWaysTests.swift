@@ -1,3 +1,5 @@
+import HTTPAPI
+import Protocol
 import TestSupport
 import Testing
 

@@ -3,6 +3,7 @@ import HTTPAPI
 import Protocol
 import TestSupport
 import Testing
+import Units
 
 /// A client agent forwards whole requests, and a server answers them through the same routes.
 @Suite(.inOneRole("each test asks a server and an agent")) struct ForwardingTests {

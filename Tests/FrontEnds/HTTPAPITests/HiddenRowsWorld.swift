@@ -1,6 +1,7 @@
 import ClusterAPI
 import HTTPAPI
 import LocalAgent
+import MeshRoutes
 import Synchronization
 import TestSupport
 import Testing

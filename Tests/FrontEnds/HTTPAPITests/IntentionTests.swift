@@ -1,4 +1,5 @@
 import HTTPAPI
+import MeshPolicy
 import TestSupport
 import Testing
 

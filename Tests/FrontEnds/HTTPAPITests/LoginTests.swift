@@ -1,5 +1,6 @@
 import AccessPolicy
 import ClusterAPI
+import FoundationEssentials
 import HTTPAPI
 import Protocol
 import Synchronization

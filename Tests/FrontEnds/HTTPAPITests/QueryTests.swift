@@ -1,3 +1,5 @@
+import FoundationEssentials
+import HTTPAPI
 import Protocol
 import Registry
 import TestSupport

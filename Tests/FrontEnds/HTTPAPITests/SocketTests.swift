@@ -1,3 +1,4 @@
+import ClusterAPI
 import HTTPAPI
 import Logging
 import NIOCore

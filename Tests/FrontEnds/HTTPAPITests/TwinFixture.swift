@@ -1,3 +1,4 @@
+import AccessPolicy
 import Audit
 import ClusterAPI
 import Glibc

@@ -1,9 +1,12 @@
+import AccessPolicy
 import Audit
+import ClusterAPI
 import Foundation
 import HTTPAPI
 import Logging
 import Protocol
 import Registry
+import Synchronization
 import TestSupport
 import Testing
 import Units

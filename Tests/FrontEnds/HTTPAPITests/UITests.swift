@@ -1,4 +1,5 @@
 import HTTPAPI
+import NIOCore
 import TestSupport
 import Testing
 

@@ -1,4 +1,5 @@
 import ClusterAPI
+import HTTPAPI
 import Protocol
 import Registry
 import TestSupport

@@ -1,5 +1,6 @@
 import Certificates
 import ClusterAPI
+import FoundationEssentials
 import Logging
 import MeshCA
 import Protocol

@@ -1,4 +1,5 @@
 import MeshPolicy
+import Registry
 import Testing
 
 struct DecisionTests {

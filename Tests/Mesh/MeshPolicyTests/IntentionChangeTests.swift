@@ -1,5 +1,7 @@
+import FoundationEssentials
 import HCL
 import MeshPolicy
+import Protocol
 import Registry
 import Testing
 

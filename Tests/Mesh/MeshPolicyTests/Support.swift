@@ -1,3 +1,4 @@
+import FoundationEssentials
 import HCL
 import MeshPolicy
 import Protocol

@@ -1,5 +1,7 @@
+import FoundationEssentials
 import JSON
 import MeshPolicy
+import Protocol
 import Registry
 import Testing
 import Units

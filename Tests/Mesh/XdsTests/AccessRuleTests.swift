@@ -1,6 +1,7 @@
 import EnvoyProtocol
 import JSON
 import MeshPolicy
+import SwiftProtobuf
 import Testing
 import Units
 import Xds

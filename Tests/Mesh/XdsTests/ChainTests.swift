@@ -1,6 +1,7 @@
 import EnvoyProtocol
 import MeshPolicy
 import Registry
+import SwiftProtobuf
 import Testing
 import Units
 import Xds

@@ -1,3 +1,4 @@
+import EnvoyProtocol
 import MeshPolicy
 import Testing
 import Units

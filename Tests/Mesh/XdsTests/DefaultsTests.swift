@@ -1,5 +1,6 @@
 import EnvoyProtocol
 import MeshPolicy
+import SwiftProtobuf
 import Testing
 import Units
 import Xds

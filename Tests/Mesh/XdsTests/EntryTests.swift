@@ -1,4 +1,5 @@
 import EnvoyProtocol
+import FoundationEssentials
 import GRPC
 import LocalAgent
 import Logging

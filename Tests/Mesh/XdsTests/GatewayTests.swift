@@ -2,6 +2,7 @@ import EnvoyProtocol
 import MeshPolicy
 import Protocol
 import Registry
+import SwiftProtobuf
 import Testing
 import Xds
 

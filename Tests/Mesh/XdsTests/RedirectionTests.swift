@@ -1,4 +1,5 @@
 import EnvoyProtocol
+import JSON
 import MeshPolicy
 import Protocol
 import Registry

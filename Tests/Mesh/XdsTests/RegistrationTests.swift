@@ -1,3 +1,4 @@
+import FoundationEssentials
 import MeshPolicy
 import Protocol
 import Registry

@@ -1,6 +1,7 @@
 import AccessPolicy
 import Certificates
 import EnvoyProtocol
+import FoundationEssentials
 import GRPC
 import LocalAgent
 import Logging

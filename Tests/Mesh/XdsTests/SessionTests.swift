@@ -1,4 +1,5 @@
 import EnvoyProtocol
+import SwiftProtobuf
 import Testing
 import Xds
 

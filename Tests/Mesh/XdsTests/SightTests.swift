@@ -1,7 +1,10 @@
 import AccessPolicy
 import EnvoyProtocol
+import FoundationEssentials
 import GRPC
+import LocalAgent
 import Logging
+import MeshPolicy
 import NIOPosix
 import Protocol
 import Registry

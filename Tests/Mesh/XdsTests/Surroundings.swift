@@ -5,6 +5,7 @@ import FakeServer
 import FoundationEssentials
 import LocalAgent
 import MeshCA
+import MeshPolicy
 import Protocol
 import Registry
 import Synchronization

@@ -1,8 +1,10 @@
+import APIModel
 import ConsulTakeover
 import Foundation
 import JSON
 import LocalAgent
 import Testing
+import Units
 
 final class ConsulFolderTests {
     private let path = FileManager.default.temporaryDirectory.appendingPathComponent(UUID().uuidString).path

@@ -6,6 +6,7 @@ import MessagePack
 import Migration
 import Protocol
 import Registry
+import SwiftProtobuf
 import Testing
 import Units
 

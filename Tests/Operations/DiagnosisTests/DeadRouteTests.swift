@@ -1,5 +1,6 @@
 import AccessPolicy
 import Diagnosis
+import FoundationEssentials
 import HCL
 import MeshPolicy
 import Protocol

@@ -3,6 +3,7 @@ import Foundation
 import Journal
 import Logging
 import Protocol
+import Raft
 import Registry
 import Storage
 import TestSupport

@@ -1,4 +1,5 @@
 import Agent
+import AgentConfig
 import Audit
 import Testing
 import Units

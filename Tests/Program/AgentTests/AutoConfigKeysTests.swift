@@ -1,4 +1,6 @@
+import AccessPolicy
 import AgentConfig
+import AutoConfig
 import Certificates
 import Foundation
 import ServerDiscovery

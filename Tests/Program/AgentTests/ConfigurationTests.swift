@@ -1,8 +1,16 @@
 import APIModel
 import Agent
 import AgentConfig
+import Certificates
+import ClusterAPI
+import DNSServer
 import Foundation
+import HTTPAPI
+import LocalAgent
+import MeshPolicy
+import Raft
 import Registry
+import Replica
 import Testing
 import Units
 

@@ -1,4 +1,5 @@
 import AgentConfig
+import Replica
 import Testing
 
 @Suite("What the declaration of a key decides")

@@ -1,5 +1,8 @@
 import Agent
+import AgentConfig
 import Foundation
+import HTTPAPI
+import Sockets
 import Testing
 
 @Suite("Configuration as people have it")

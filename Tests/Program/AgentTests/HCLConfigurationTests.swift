@@ -1,5 +1,9 @@
+import APIModel
 import Agent
 import AgentConfig
+import DNSServer
+import Foundation
+import HTTPAPI
 import Testing
 import Units
 

@@ -1,4 +1,5 @@
 import Agent
+import AgentConfig
 import Certificates
 import HTTPAPI
 import NIOCore

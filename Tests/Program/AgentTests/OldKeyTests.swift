@@ -1,5 +1,7 @@
 import AgentConfig
+import ClusterAPI
 import Testing
+import Units
 
 @Suite("Keys that Consul has renamed")
 struct OldKeyTests {

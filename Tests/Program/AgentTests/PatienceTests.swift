@@ -7,6 +7,7 @@ import NIOCore
 import NIOPosix
 import Synchronization
 import Testing
+import Units
 
 /// Tests that slow clients and servers do not delay an agent.
 @Suite(.serialized, .timeLimit(.minutes(2))) struct PatienceTests {

@@ -1,6 +1,8 @@
 import Agent
 import AgentConfig
 import Foundation
+import HTTPAPI
+import LocalAgent
 import Testing
 import Units
 

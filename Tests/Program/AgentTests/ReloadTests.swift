@@ -2,6 +2,7 @@ import APIModel
 import Agent
 import AgentConfig
 import Foundation
+import HTTPAPI
 import LocalAgent
 import TestSupport
 import Testing

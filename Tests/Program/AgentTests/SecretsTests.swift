@@ -3,6 +3,7 @@ import AgentConfig
 import ClusterAPI
 import Foundation
 import Testing
+import Units
 import WebClient
 
 @Suite struct SecretsTests {

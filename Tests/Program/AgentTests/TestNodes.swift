@@ -6,6 +6,8 @@ import Foundation
 import Glibc
 import Logging
 import NIOPosix
+import Raft
+import Replica
 import TestSupport
 import Testing
 import Units

@@ -1,4 +1,5 @@
 import AgentConfig
+import Certificates
 import JSON
 import Testing
 import VaultCA

@@ -5,6 +5,7 @@ import NIOHTTP1
 import NIOPosix
 import NIOSSL
 import Synchronization
+import Units
 
 /// A web server on a free loopback port. The path determines the response.
 final class TestWebServer: Sendable {

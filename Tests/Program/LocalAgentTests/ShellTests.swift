@@ -3,6 +3,7 @@ import LocalAgent
 import Protocol
 import TestSupport
 import Testing
+import Units
 
 /// The actor around `AgentCore`: its tasks, timers and waiting callers.
 @Suite(.timeLimit(.minutes(1))) struct ShellTests {

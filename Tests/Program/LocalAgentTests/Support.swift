@@ -1,5 +1,6 @@
 import APIModel
 import AccessPolicy
+import Certificates
 import ClusterAPI
 import FakeServer
 import LocalAgent

@@ -1,5 +1,6 @@
 import Files
 import Foundation
+import HCL
 import HTTPAPI
 import Processes
 import SnapshotArchive

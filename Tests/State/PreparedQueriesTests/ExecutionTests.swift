@@ -1,4 +1,6 @@
+import FoundationEssentials
 import PreparedQueries
+import Protocol
 import Registry
 import Testing
 

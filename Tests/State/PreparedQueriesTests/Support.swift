@@ -1,3 +1,4 @@
+import FoundationEssentials
 import PreparedQueries
 import Protocol
 import Registry

@@ -1,5 +1,7 @@
+import FoundationEssentials
 import Protocol
 import Registry
+import SwiftProtobuf
 import Testing
 import Units
 

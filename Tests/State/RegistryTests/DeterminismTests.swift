@@ -2,6 +2,7 @@ import FoundationEssentials
 import Protocol
 import Registry
 import SwiftProtobuf
+import TestSupport
 import Testing
 import Units
 

@@ -1,5 +1,6 @@
 import Protocol
 import Registry
+import TestSupport
 import Testing
 import Units
 

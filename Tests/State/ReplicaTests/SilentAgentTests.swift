@@ -2,6 +2,7 @@ import Protocol
 import Raft
 import Registry
 import Replica
+import SwiftProtobuf
 import Testing
 import Units
 

@@ -1,3 +1,5 @@
+import Raft
+import RaftInvariants
 import Simulation
 import Testing
 

@@ -1,3 +1,5 @@
+import Units
+
 // The field names and texts are Consul's, because clients compare them.
 extension AuthMethodSettings {
     private static let algorithms: Set<String> = [

@@ -120,7 +120,7 @@ extension AuthMethodSettings.Kind {
             ]))
     ])
 
-    package func filter(_ selector: String) throws(FilterError) -> RowFilter<ProvenIdentity> {
+    public func filter(_ selector: String) throws(FilterError) -> RowFilter<ProvenIdentity> {
         let schema =
             switch self {
             case .jwt, .oidc: Self.claims

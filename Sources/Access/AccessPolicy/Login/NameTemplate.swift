@@ -1,5 +1,5 @@
 /// Text with variables, such as `web-${value.team}`. `$${` stands for `${`.
-package struct NameTemplate {
+public struct NameTemplate {
     private enum Part {
         case text(String)
         /// The column is that of the name's first character, from 1.
@@ -8,7 +8,7 @@ package struct NameTemplate {
 
     private var parts: [Part] = []
 
-    package init(_ text: String) throws(AccessRecordError) {
+    public init(_ text: String) throws(AccessRecordError) {
         let characters = Array(text)
         var plain = ""
         var place = 0
@@ -44,7 +44,7 @@ package struct NameTemplate {
     }
 
     /// Throws if there is no value for a variable.
-    package func filled(_ value: (String) -> String?) throws(AccessRecordError) -> String {
+    public func filled(_ value: (String) -> String?) throws(AccessRecordError) -> String {
         var text = ""
         for part in self.parts {
             switch part {

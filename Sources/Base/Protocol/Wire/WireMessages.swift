@@ -2,24 +2,24 @@
 // exactly this type. `wireBytes` is nil for 2 GiB or more; `init(wire:)` throws SwiftProtobuf's errors.
 
 extension LogEnvelope {
-    package var wireBytes: [UInt8]? { WireWriter.bytes(of: self) }
-    package init(wire: UnsafeRawBufferPointer) throws { self = try WireReader.message(wire) }
+    public var wireBytes: [UInt8]? { WireWriter.bytes(of: self) }
+    public init(wire: UnsafeRawBufferPointer) throws { self = try WireReader.message(wire) }
 }
 
 extension PeerFrame {
-    package init(wire: UnsafeRawBufferPointer) throws { self = try WireReader.message(wire) }
+    public init(wire: UnsafeRawBufferPointer) throws { self = try WireReader.message(wire) }
 }
 
 extension PeerRaftMessage {
-    package var wireBytes: [UInt8]? { WireWriter.bytes(of: self) }
+    public var wireBytes: [UInt8]? { WireWriter.bytes(of: self) }
 }
 
 extension PeerRequest {
-    package var wireBytes: [UInt8]? { WireWriter.bytes(of: self) }
+    public var wireBytes: [UInt8]? { WireWriter.bytes(of: self) }
 }
 
 extension PeerResponse {
-    package var wireBytes: [UInt8]? { WireWriter.bytes(of: self) }
+    public var wireBytes: [UInt8]? { WireWriter.bytes(of: self) }
 }
 
 /// The low three bits of a field's tag, as far as `WireWriter` and `WireReader` know them.

@@ -1,5 +1,6 @@
 import Logging
 import Protocol
+import Raft
 import RaftRecovery
 import Synchronization
 import Transport
@@ -105,7 +106,7 @@ extension AgentLink {
     }
 
     /// The servers that the cluster last reported, and the one in use. Before that, those of the configuration.
-    package var otherServers: [String] {
+    public var otherServers: [String] {
         self.state.withLock { state in
             let inUse: [String] = state.server.map { [$0] } ?? []
             return Set((state.written.isEmpty ? state.core.candidates.addresses : state.written) + inUse).sorted()
@@ -121,7 +122,7 @@ extension AgentLink {
     }
 
     /// Calls any server. A connection that is opened for this is closed after the last such call.
-    package func call(
+    public func call(
         _ request: PeerRequest, at address: String, timeout: Nanoseconds
     ) async throws(TransportError) -> PeerResponse {
         guard let wire = self.state.withLock({ $0.wire }) else { throw self.withoutCertificate(at: address) }

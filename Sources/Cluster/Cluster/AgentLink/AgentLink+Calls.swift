@@ -1,5 +1,6 @@
 import Certificates
 import ClusterAPI
+import FoundationEssentials
 import Logging
 import Protocol
 import Raft
@@ -227,7 +228,7 @@ extension AgentLink: ClusterAccess, RequestForwarder {
 
     public var coordinate: Coordinate? { self.coordinates.coordinate }
     /// Full syncs and repeated reports come this many times as far apart as in a small cluster: 5 from about 8,000 agents on.
-    package var intervalFactor: UInt64 {
+    public var intervalFactor: UInt64 {
         min(1 + self.state.withLock { $0.core.spreadTime }.rawValue / 2_000_000_000, 5)
     }
     public var isInCatalog: Bool { self.state.withLock { $0.core.isInCatalog } }

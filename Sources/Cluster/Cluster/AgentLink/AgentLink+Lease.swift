@@ -18,7 +18,7 @@ extension AgentLink {
     }
 
     /// Calls `observer` with the link's present standing, and then with each event. It must return quickly.
-    package func observe(_ observer: @escaping @Sendable (LinkEvent) -> Void) {
+    public func observe(_ observer: @escaping @Sendable (LinkEvent) -> Void) {
         self.inputs.continuation.yield(.observe(observer))
     }
 

@@ -1,4 +1,5 @@
 import ClusterAPI
+import Protocol
 import Synchronization
 import Transport
 import Units

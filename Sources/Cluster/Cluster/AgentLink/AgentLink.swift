@@ -1,5 +1,6 @@
 import Certificates
 import ClusterAPI
+import FoundationEssentials
 import Logging
 import NIOCore
 import Protocol
@@ -136,7 +137,7 @@ public final class AgentLink: Sendable {
     }
 
     /// Joins as a new node that stores nothing. It needs no thread and no file, so one process can hold thousands.
-    package static func startInMemory(_ settings: AgentLinkSettings, group: any EventLoopGroup, logger: Logger)
+    public static func startInMemory(_ settings: AgentLinkSettings, group: any EventLoopGroup, logger: Logger)
         -> AgentLink
     {
         let key: NodeKey = NodeKey.generate()

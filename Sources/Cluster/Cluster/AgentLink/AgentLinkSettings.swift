@@ -36,7 +36,7 @@ public struct AgentLinkSettings: Sendable {
     /// Ends the process after an error that a retry can't solve.
     public var fatal: @Sendable (String) -> Void
     /// The agent stands still in this before each round of a search. For a process with thousands of agents.
-    package var beforeSearch: (@Sendable () async -> Void)?
+    public var beforeSearch: (@Sendable () async -> Void)?
 
     public init(
         dataDirectory: String, nodeName: String, advertiseAddress: String, join: [String],

@@ -39,7 +39,7 @@ extension LinkCore {
     private static let lastChance: Nanoseconds = .seconds(12)
 
     /// True if the known addresses may be outdated. False during a usual election, which all agents notice at once.
-    package func needsCandidates(at now: Instant) -> Bool {
+    public func needsCandidates(at now: Instant) -> Bool {
         guard let search = self.search else { return false }
         return self.isAway || now.since(search.began) > Self.shortSearch
     }
@@ -52,7 +52,7 @@ extension LinkCore {
         return next.due <= now
     }
 
-    package mutating func lookedUp(_ number: UInt64, places: [String], at now: Instant) -> [Directive] {
+    public mutating func lookedUp(_ number: UInt64, places: [String], at now: Instant) -> [Directive] {
         guard var search = self.search, search.lookUps.remove(number) != nil else { return [] }
         let new: [String] = places.filter { !search.places.contains($0) && $0 != self.server }
         search.places += new

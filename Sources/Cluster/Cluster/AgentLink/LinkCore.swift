@@ -7,8 +7,8 @@ import Units
 /// Decides which server a client agent uses, when it renews its lease, and when the servers have another history. This value
 /// has no clock and no network, so the simulator runs it, too. The shell follows the directives in order, and calls `tick` at
 /// `nextDeadline`.
-package struct LinkCore: Sendable {
-    package enum Directive: Sendable {
+public struct LinkCore: Sendable {
+    public enum Directive: Sendable {
         /// Resolve this name, and call `lookedUp`.
         case lookUp(String, number: UInt64)
         /// Ask for the lease, and call `answered` within `answerTime`.
@@ -22,7 +22,7 @@ package struct LinkCore: Sendable {
     }
 
     /// An event for the log.
-    package enum Trace: Sendable {
+    public enum Trace: Sendable {
         case lost(String, reason: String)
         case leaving(String, reason: String)
         case notAccepted(String, reason: String)
@@ -52,8 +52,8 @@ package struct LinkCore: Sendable {
         let seen: LogIndex
     }
 
-    package static let leaseInterval: Nanoseconds = .seconds(2)
-    package static let leaseTimeout: Nanoseconds = .seconds(2)
+    public static let leaseInterval: Nanoseconds = .seconds(2)
+    public static let leaseTimeout: Nanoseconds = .seconds(2)
     /// The server accepts the lease but answers with this code, without an error text, if the node is not in the catalog.
     static let unknownNode: UInt32 = 404
     /// After this time without a server, the servers count as away. An election takes less.
@@ -61,12 +61,12 @@ package struct LinkCore: Sendable {
     /// How long a former server may still answer pending requests.
     private static let farewell: Nanoseconds = .seconds(10)
 
-    package var candidates: ServerCandidates
+    public var candidates: ServerCandidates
     /// The wall clock minus the clock of `now`, in nanoseconds.
     var wallClockOffset: UInt64 = 0
     /// True if the node was in the catalog according to the last answer to a lease.
-    package private(set) var isInCatalog: Bool = true
-    package private(set) var isAway: Bool = false
+    public private(set) var isInCatalog: Bool = true
+    public private(set) var isAway: Bool = false
     private(set) var newHistory: NewHistory?
     private(set) var chosen: Chosen?
     /// Nil while the server in use works.
@@ -81,7 +81,7 @@ package struct LinkCore: Sendable {
     /// True if a server without a leader has answered in the last round of the search.
     var hearsLeaderless: Bool = false
     /// See `Registry.spreadTime`. Zero until a server has said it.
-    package private(set) var spreadTime: Nanoseconds = .zero
+    public private(set) var spreadTime: Nanoseconds = .zero
     /// When the last accepted request for the lease was sent.
     private(set) var renewedAt: Instant = .start
     var random: SplitMix64
@@ -95,35 +95,35 @@ package struct LinkCore: Sendable {
     private var lastNumber: UInt64 = 0
 
     /// - Parameter position: what the agent had seen before this start.
-    package init(candidates: ServerCandidates, position: HistoryPosition, seed: UInt64) {
+    public init(candidates: ServerCandidates, position: HistoryPosition, seed: UInt64) {
         self.candidates = candidates
         self.position = position
         self.random = SplitMix64(seed: seed)
     }
 
-    package var server: String? { self.chosen?.address }
+    public var server: String? { self.chosen?.address }
 
     /// Renewals are most of the work of idle servers. So the interval grows with the cluster, to 4 s at about 8,000 agents.
-    package static func leaseInterval(for spreadTime: Nanoseconds) -> Nanoseconds {
+    public static func leaseInterval(for spreadTime: Nanoseconds) -> Nanoseconds {
         Self.leaseInterval + min(Nanoseconds(spreadTime.rawValue / 200_000_000 * 50_000_000), .seconds(2))
     }
 
     /// The servers of a large cluster are slow while thousands of agents connect. Those that gave up would begin again.
-    package var answerTime: Nanoseconds { Self.leaseTimeout + self.extraPatience }
+    public var answerTime: Nanoseconds { Self.leaseTimeout + self.extraPatience }
     private var extraPatience: Nanoseconds { min(self.spreadTime + self.spreadTime, .milliseconds(2500)) }
 
     /// The event that describes the present, for somebody who has missed the earlier ones.
-    package var standing: LinkEvent { self.server.map { .using($0) } ?? (self.isAway ? .away : .lost) }
+    public var standing: LinkEvent { self.server.map { .using($0) } ?? (self.isAway ? .away : .lost) }
 
     /// Why no server is in use.
-    package var withoutServer: ClusterError {
+    public var withoutServer: ClusterError {
         guard let refusal = self.refusals.min(by: { $0.key < $1.key }) else {
             return self.hearsLeaderless ? .noLeader : .noServers
         }
         return .notAccepted("The connection to the server at \(refusal.key) is refused: \(refusal.value)")
     }
 
-    package var nextDeadline: Instant? {
+    public var nextDeadline: Instant? {
         [self.chosen?.renewAt, self.search?.nextDeadline, self.awayAt, self.retiring.values.min()]
             .compactMap { $0 }.min()
     }
@@ -132,15 +132,15 @@ package struct LinkCore: Sendable {
 
     /// The shell calls this before each other input. A lower index does not count: views may take the rows of a server that was
     /// set back before it accepts the lease.
-    package mutating func note(shown index: LogIndex) { self.shownIndex = max(self.shownIndex, index) }
+    public mutating func note(shown index: LogIndex) { self.shownIndex = max(self.shownIndex, index) }
 
     /// Begins the first search.
-    package mutating func start(at now: Instant) -> [Directive] {
+    public mutating func start(at now: Instant) -> [Directive] {
         self.loseServer(at: now)
         return self.tick(at: now)
     }
 
-    package mutating func tick(at now: Instant) -> [Directive] {
+    public mutating func tick(at now: Instant) -> [Directive] {
         if let chosen = self.chosen, let due = chosen.renewAt, due <= now {
             self.chosen?.renewAt = nil
             self.askLease(of: chosen.address, isFirst: !chosen.isCaughtUp, at: now)
@@ -156,12 +156,12 @@ package struct LinkCore: Sendable {
     }
 
     /// The connection to this address has ended.
-    package mutating func lost(_ address: String, reason: String, at now: Instant) -> [Directive] {
+    public mutating func lost(_ address: String, reason: String, at now: Instant) -> [Directive] {
         if self.server == address { self.drop(address, reason: reason, at: now) }
         return self.tick(at: now)
     }
 
-    package mutating func answered(
+    public mutating func answered(
         _ number: UInt64, _ result: Result<PeerResponse, TransportError>, at now: Instant
     ) -> [Directive] {
         guard let call = self.calls.removeValue(forKey: number) else { return [] }

@@ -1,18 +1,18 @@
 /// The servers' addresses that an agent knows, in the order for the next search.
-package struct ServerCandidates: Sendable {
+public struct ServerCandidates: Sendable {
     /// Configured or joined addresses. They stay, whatever the cluster reports.
     private var given: Set<String>
     /// Those that only a search has found.
     private var found: Set<String> = []
-    package private(set) var addresses: [String]
+    public private(set) var addresses: [String]
     private static let limit = 64
 
-    package init(given: [String]) {
+    public init(given: [String]) {
         self.given = Set(given)
         self.addresses = given
     }
 
-    package mutating func give(_ address: String) {
+    public mutating func give(_ address: String) {
         self.given.insert(address)
         self.found.remove(address)
         self.append([address])
@@ -20,7 +20,7 @@ package struct ServerCandidates: Sendable {
 
     /// Replaces the addresses that the cluster reported earlier with its current servers. Old addresses would delay
     /// every search, and finally leave no space for new ones.
-    package mutating func learn(_ servers: [String]) {
+    public mutating func learn(_ servers: [String]) {
         if servers.isEmpty { return }
         self.addresses.removeAll { !self.given.contains($0) && !servers.contains($0) }
         self.found = []
@@ -28,7 +28,7 @@ package struct ServerCandidates: Sendable {
     }
 
     /// Replaces the addresses of the last search. They stay until the cluster reports its servers.
-    package mutating func find(_ servers: [String]) {
+    public mutating func find(_ servers: [String]) {
         self.addresses.removeAll { self.found.contains($0) && !servers.contains($0) }
         self.found = Set(servers.filter { self.found.contains($0) || !self.addresses.contains($0) })
         self.append(servers)
@@ -41,7 +41,7 @@ package struct ServerCandidates: Sendable {
     }
 
     /// Moves an address to the end after an attempt, so that the next search begins with another one.
-    package mutating func asked(_ address: String) {
+    public mutating func asked(_ address: String) {
         guard let position = self.addresses.firstIndex(of: address) else { return }
         self.addresses.append(self.addresses.remove(at: position))
     }

@@ -1,6 +1,7 @@
 import AccessPolicy
 import Certificates
 import ClusterAPI
+import FoundationEssentials
 import Leases
 import Protocol
 import Registry
@@ -43,7 +44,7 @@ extension AgentService {
 
     /// Calls `reply` once, on any thread.
     /// - Returns: a function to call when the agent no longer waits.
-    package func answer(_ request: PeerViewRequest, reply: @escaping @Sendable (PeerResponse) -> Void)
+    public func answer(_ request: PeerViewRequest, reply: @escaping @Sendable (PeerResponse) -> Void)
         -> @Sendable () -> Void
     {
         func refuse(_ status: UInt32, _ text: String) -> @Sendable () -> Void {
@@ -73,7 +74,7 @@ extension AgentService {
     }
 
     /// The same for a caller with a task.
-    package func answer(_ request: PeerViewRequest) async -> PeerResponse {
+    public func answer(_ request: PeerViewRequest) async -> PeerResponse {
         let answers = AsyncStream.makeStream(of: PeerResponse.self)
         let cancel: @Sendable () -> Void = self.answer(request) { answers.continuation.yield($0) }
         for await answer in answers.stream { return answer }

@@ -9,7 +9,7 @@ import Units
 import Views
 
 /// The server's parts that its agents need, in addition to those of the router.
-package protocol AgentPorts: RouterPorts {
+public protocol AgentPorts: RouterPorts {
     var clusterID: String { get }
     var viewCache: ViewCache { get }
     /// True while access control is on.
@@ -19,7 +19,7 @@ package protocol AgentPorts: RouterPorts {
 }
 
 /// Keeps the leases of a server's client agents, and answers their views.
-package struct AgentService<Ports: AgentPorts>: Sendable {
+public struct AgentService<Ports: AgentPorts>: Sendable {
     let ports: Ports
     var router: RequestRouter<Ports> { RequestRouter(self.ports) }
 
@@ -28,13 +28,13 @@ package struct AgentService<Ports: AgentPorts>: Sendable {
     /// Shorter than the time for which an agent waits for its lease.
     private static var catchingUpTime: Nanoseconds { .milliseconds(1500) }
 
-    package init(_ ports: Ports) { self.ports = ports }
+    public init(_ ports: Ports) { self.ports = ports }
 
     // MARK: - Leases
 
     /// Before it accepts a new agent, a server catches up with the leader. So it never tells the agent anything older than
     /// another server has told it, and the agent can tell a server that lags from one with another history.
-    package func answer(_ keep: PeerLeaseKeep, from agent: NodeID) async -> PeerResponse {
+    public func answer(_ keep: PeerLeaseKeep, from agent: NodeID) async -> PeerResponse {
         let answer: PeerResponse = self.renew(keep, from: agent)
         guard keep.isFirst, answer.error.isEmpty else { return answer }
         let isCaughtUp: Bool = (try? await self.router.view(.default, timeout: Self.catchingUpTime)) != nil
@@ -82,7 +82,7 @@ package struct AgentService<Ports: AgentPorts>: Sendable {
     /// Tells the leader which agents are alive. Call this once a second.
     /// - Parameter address: this server's. With "" it takes no part in the spreading of agents.
     /// - Returns: the leader, once for each time that this server finds that it can't call it.
-    package func reportLeases(from address: String) -> Member? {
+    public func reportLeases(from address: String) -> Member? {
         let now: Instant = self.ports.surroundings.now()
         var request: PeerRequest = PeerRequest()
         (request.leaseReport.names, request.leaseReport.number) = self.ports.withLeases {
@@ -128,7 +128,7 @@ package struct AgentService<Ports: AgentPorts>: Sendable {
     }
 
     /// At the leader: these agents are alive.
-    package func answer(_ report: PeerLeaseReport) -> PeerResponse {
+    public func answer(_ report: PeerLeaseReport) -> PeerResponse {
         self.take(leasesOf: report.names)
         var response: PeerResponse = PeerResponse()
         response.ack.spreadMs = self.ports.withLeases { $0.hasOlderServer } ? 0 : 1
@@ -152,7 +152,7 @@ package struct AgentService<Ports: AgentPorts>: Sendable {
     /// Gives the state's history an id, if it has none. After a failure, the leader's next call tries again.
     /// - Returns: why the id was not written.
     @discardableResult
-    package func nameHistory() async -> ClusterError? {
+    public func nameHistory() async -> ClusterError? {
         guard let id = HistoryID(self.ports.surroundings.random(.max)), let view = self.ports.view(mustBeReady: true),
             let document = view.reading({ $0.naming(id, ofCluster: self.ports.clusterID) })
         else { return nil }

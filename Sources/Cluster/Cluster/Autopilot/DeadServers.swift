@@ -2,16 +2,16 @@ import ClusterAPI
 import Units
 
 /// Decides which dead server may be removed. The leader uses this with its own observations.
-package enum DeadServers {
-    package struct Candidate: Sendable, Equatable {
-        package var id: UInt64
-        package var name: String
-        package var isVoter: Bool
+public enum DeadServers {
+    public struct Candidate: Sendable, Equatable {
+        public var id: UInt64
+        public var name: String
+        public var isVoter: Bool
         /// The index of the entry that added this server to the cluster.
-        package var joined: UInt64
-        package var state: State
+        public var joined: UInt64
+        public var state: State
 
-        package init(id: UInt64, name: String, isVoter: Bool, joined: UInt64, state: State) {
+        public init(id: UInt64, name: String, isVoter: Bool, joined: UInt64, state: State) {
             self.id = id
             self.name = name
             self.isVoter = isVoter
@@ -20,7 +20,7 @@ package enum DeadServers {
         }
     }
 
-    package enum State: Sendable, Equatable {
+    public enum State: Sendable, Equatable {
         /// Healthy for this long without interruption.
         case healthy(Nanoseconds)
         /// The server answers late or is behind, or it has only just stopped answering.
@@ -34,7 +34,7 @@ package enum DeadServers {
     /// - Fewer than half of the voters are dead, with the half rounded down (Consul's rule). So one of four may be
     ///   removed, but none of three.
     /// - Most voters are healthy, and the minimum number of voters in the settings remains.
-    package static func toRemove(from servers: [Candidate], _ settings: AutopilotSettings) -> Candidate? {
+    public static func toRemove(from servers: [Candidate], _ settings: AutopilotSettings) -> Candidate? {
         guard settings.cleanupDeadServers else { return nil }
         let voters = servers.filter(\.isVoter)
         var dead = 0

@@ -7,7 +7,7 @@ import Units
 
 /// Records since when checks have been critical, for services with a time limit for that. A new leader starts again
 /// from zero, so a service may be removed late, but never early.
-package struct OverdueServices {
+public struct OverdueServices {
     private var since: [String: Instant] = [:]
     private var lookedAt = Instant.start
     /// This is called once a second. After a longer pause, the process was suspended and may have missed that a check passed.
@@ -16,10 +16,10 @@ package struct OverdueServices {
     private let minimum: Nanoseconds
 
     /// - Parameter minimum: a shorter limit is raised to this.
-    package init(minimum: Nanoseconds) { self.minimum = minimum }
+    public init(minimum: Nanoseconds) { self.minimum = minimum }
 
     /// - Returns: the checks whose time limit is over.
-    package mutating func look(_ registry: Registry, at now: Instant) -> [HealthCheck] {
+    public mutating func look(_ registry: Registry, at now: Instant) -> [HealthCheck] {
         if now.since(self.lookedAt) > Self.longestPause { self.forget() }
         self.lookedAt = now
         var seen: [String: Instant] = [:]

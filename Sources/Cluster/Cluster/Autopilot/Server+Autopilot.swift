@@ -1,6 +1,8 @@
 import ClusterAPI
+import Logging
 import Protocol
 import Registry
+import Replica
 import Synchronization
 import Units
 

@@ -3,7 +3,7 @@ import Units
 
 /// The time of each server's last change between healthy and unhealthy. Only the leader keeps this. Like in Consul, a
 /// new leader starts again from zero.
-package struct ServerStability: Sendable, Equatable {
+public struct ServerStability: Sendable, Equatable {
     private struct State: Equatable {
         var isHealthy: Bool
         var since: Instant
@@ -13,10 +13,10 @@ package struct ServerStability: Sendable, Equatable {
 
     private var states: [UInt64: State] = [:]
 
-    package init() {}
+    public init() {}
 
     /// Stores the current health of all servers. Servers that are not in the list are forgotten.
-    package mutating func note(_ servers: [(id: UInt64, isHealthy: Bool)], at now: Instant, wallTime: UInt64) {
+    public mutating func note(_ servers: [(id: UInt64, isHealthy: Bool)], at now: Instant, wallTime: UInt64) {
         var states: [UInt64: State] = [:]
         for server in servers {
             let known = self.states[server.id]
@@ -28,13 +28,13 @@ package struct ServerStability: Sendable, Equatable {
     }
 
     /// How long a server has been healthy without interruption. Nil when it is not healthy.
-    package func healthyTime(of id: UInt64, at now: Instant) -> Nanoseconds? {
+    public func healthyTime(of id: UInt64, at now: Instant) -> Nanoseconds? {
         guard let state = self.states[id], state.isHealthy else { return nil }
         return now.since(state.since)
     }
 
     /// The data for other servers, in order of the ids.
-    package var message: [PeerServerStability] {
+    public var message: [PeerServerStability] {
         self.states.sorted { $0.key < $1.key }.map { id, state in
             var stability = PeerServerStability()
             stability.id = id

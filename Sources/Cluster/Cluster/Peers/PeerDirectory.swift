@@ -1,3 +1,4 @@
+import Certificates
 import ClusterAPI
 import Raft
 import Synchronization
@@ -6,7 +7,7 @@ import Units
 
 /// The addresses of the other servers by id. A server introduces itself on each connection, and its certificate proves
 /// its identity. The configuration contains the address a moment later, when the leader has written it.
-package final class PeerDirectory: Sendable {
+public final class PeerDirectory: Sendable {
     private struct State {
         /// The feature level of each server.
         var levels: [NodeID: UInt32] = [:]
@@ -26,11 +27,11 @@ package final class PeerDirectory: Sendable {
     private let state = Mutex(State())
     private let start = SystemClock.now()
 
-    package init() {}
+    public init() {}
 
     /// - Returns: the server's previous address if it has changed.
     @discardableResult
-    package func introduce(_ id: NodeID, at address: String, level: UInt32) -> String? {
+    public func introduce(_ id: NodeID, at address: String, level: UInt32) -> String? {
         self.state.withLock { state in
             let before = state.moved[id] ?? state.configured[id]
             state.levels[id] = level
@@ -58,7 +59,7 @@ package final class PeerDirectory: Sendable {
     }
 
     /// Applies addresses from the configuration that are newer than what the servers reported. Call this often.
-    package func follow(_ configuration: Configuration) {
+    public func follow(_ configuration: Configuration) {
         let members = configuration.allMembers
         self.state.withLock { state in
             for member in members where state.configured[member.id] != member.address {
@@ -70,7 +71,7 @@ package final class PeerDirectory: Sendable {
     }
 
     /// Nil when the address is unknown or is the one in the configuration.
-    package func address(of id: NodeID) -> String? { self.state.withLock { $0.moved[id] } }
+    public func address(of id: NodeID) -> String? { self.state.withLock { $0.moved[id] } }
 
     func reached(_ id: NodeID, at now: Instant) { self.state.withLock { $0.reached[id] = now } }
 
@@ -87,7 +88,7 @@ package final class PeerDirectory: Sendable {
     func featureLevel(of id: NodeID) -> UInt32? { self.state.withLock { $0.levels[id] } }
 
     /// All addresses at which servers were ever reported, because a missing one may return there.
-    package var addresses: [String] {
+    public var addresses: [String] {
         self.state.withLock { state in
             Set([state.said, state.configured, state.moved].flatMap(\.values)).sorted()
         }

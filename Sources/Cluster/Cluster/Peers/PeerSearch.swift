@@ -3,7 +3,7 @@ import Raft
 import Units
 
 /// What `PeerSearch` needs from its server: connections, name lookups, and changes of the configuration.
-package protocol PeerSearchPorts: Sendable {
+public protocol PeerSearchPorts: Sendable {
     var nodeID: NodeID { get }
     /// The address at which the others reach this server.
     var ownAddress: String { get }
@@ -28,13 +28,13 @@ package protocol PeerSearchPorts: Sendable {
     func record(_ moved: [Member]) async
 }
 
-package struct PeerStanding: Sendable {
-    package var configuration: Configuration
-    package var isLeader: Bool
+public struct PeerStanding: Sendable {
+    public var configuration: Configuration
+    public var isLeader: Bool
     /// True if this server is the leader or knows it.
-    package var knowsLeader: Bool
+    public var knowsLeader: Bool
 
-    package init(configuration: Configuration, isLeader: Bool, knowsLeader: Bool) {
+    public init(configuration: Configuration, isLeader: Bool, knowsLeader: Bool) {
         self.configuration = configuration
         self.isLeader = isLeader
         self.knowsLeader = knowsLeader
@@ -43,12 +43,12 @@ package struct PeerStanding: Sendable {
 
 extension PeerSearchPorts {
     /// A peer's address: the one that it last reported, or else the one in the configuration.
-    package func address(of id: NodeID) -> String? {
+    public func address(of id: NodeID) -> String? {
         self.peers.address(of: id) ?? self.standing.configuration.member(id)?.address
     }
 
     /// The configuration with the current addresses.
-    package var currentConfiguration: Configuration {
+    public var currentConfiguration: Configuration {
         var configuration = self.standing.configuration
         func moved(_ members: [Member]) -> [Member] {
             members.map { member in
@@ -77,10 +77,10 @@ extension PeerSearchPorts {
 /// Peers are identified by their ids, because a server with the same disk may return at another address, and so may all
 /// of them at once. Each proves its identity when it connects. The leader writes new addresses into the configuration,
 /// so that the next start finds them there. Addresses don't affect the votes.
-package struct PeerSearch<Ports: PeerSearchPorts>: Sendable {
+public struct PeerSearch<Ports: PeerSearchPorts>: Sendable {
     private let ports: Ports
 
-    package init(_ ports: Ports) { self.ports = ports }
+    public init(_ ports: Ports) { self.ports = ports }
 
     /// How often this server checks whether it reaches the others, as long as it misses one or a leader. Else once a second.
     private static var glance: Nanoseconds { .milliseconds(250) }
@@ -90,7 +90,7 @@ package struct PeerSearch<Ports: PeerSearchPorts>: Sendable {
     private static var longestPause: Nanoseconds { .seconds(30) }
 
     /// Searches while no leader is known, and occasionally while a peer can't be reached. Runs until cancelled.
-    package func run() async {
+    public func run() async {
         var pause = Self.shortPause
         var nextSearch = Instant.start
         var hasAll = false
@@ -145,7 +145,7 @@ package struct PeerSearch<Ports: PeerSearchPorts>: Sendable {
     }
 
     /// Closes the connections that the search tried, except those to members. Otherwise they would retry forever.
-    package func close(_ tried: Set<String>) {
+    public func close(_ tried: Set<String>) {
         let members = self.ports.standing.configuration.allMembers
         let used = Set(members.compactMap { self.ports.address(of: $0.id) })
         for address in tried where !used.contains(address) { self.ports.close(address) }

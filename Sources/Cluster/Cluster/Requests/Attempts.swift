@@ -4,14 +4,14 @@ import Raft
 import Units
 
 /// Counts the attempts of a request and limits their time.
-package struct Attempts: Sendable {
+public struct Attempts: Sendable {
     let deadline: Instant
     private var holdUntil: Instant
     private var mayApply = false
     private var lastReason: RefusalReason = .notLeader(nil)
     private var pauses: UInt64 = 0
 
-    package init(now: Instant, timeout: Nanoseconds) {
+    public init(now: Instant, timeout: Nanoseconds) {
         self.deadline = now + timeout
         self.holdUntil = now + min(timeout, Server.holdTime)
     }
@@ -35,14 +35,14 @@ package struct Attempts: Sendable {
 
     /// Call this when the server that had the request until now was lost. The time limit for finding another one then
     /// starts again. `mayApply` is true for a write.
-    package mutating func wasLost(at now: Instant, mayApply: Bool) {
+    public mutating func wasLost(at now: Instant, mayApply: Bool) {
         if mayApply { self.mayApply = true }
         self.holdUntil = max(self.holdUntil, min(self.deadline, now + Server.holdTime))
     }
 
     /// Returns false if the answer says only that the last attempt did nothing, while an earlier attempt of the same
     /// write may have been applied. Another attempt then gets the earlier one's result.
-    package func isFinal(_ response: PeerResponse) -> Bool {
+    public func isFinal(_ response: PeerResponse) -> Bool {
         guard self.mayApply else { return true }
         return response.error.isEmpty && !response.http.headers.contains { $0.name == ForwardedHeader.notPlaced }
     }
@@ -51,7 +51,7 @@ package struct Attempts: Sendable {
     var end: Instant { self.mayApply ? self.deadline : self.holdUntil }
 
     /// Waits a little before the next attempt. Throws when the time is over.
-    package mutating func pause(
+    public mutating func pause(
         at now: Instant, in surroundings: ClusterSurroundings = .process
     ) async throws(ClusterError) {
         if now >= self.end {

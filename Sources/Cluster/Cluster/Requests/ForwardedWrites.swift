@@ -4,7 +4,7 @@ import Transport
 import Units
 
 /// A connection for calls.
-package protocol CallConnection: Sendable {
+public protocol CallConnection: Sendable {
     associatedtype CallNumber: Sendable
     /// `completion` is called once on any thread. Returns nil if it was already called.
     func call(
@@ -19,7 +19,7 @@ extension PeerConnection: CallConnection {}
 
 /// The writes that are being forwarded to another server. They are cancelled as soon as that server is known to have
 /// lost its leadership. Otherwise they would wait for a silently disconnected leader until its connection times out.
-package final class ForwardedWrites<Connection: CallConnection>: Sendable {
+public final class ForwardedWrites<Connection: CallConnection>: Sendable {
     private struct Write: Sendable {
         var leader: NodeID
         var connection: Connection
@@ -34,11 +34,11 @@ package final class ForwardedWrites<Connection: CallConnection>: Sendable {
 
     private let state = Mutex(State())
 
-    package init() {}
+    public init() {}
 
     /// Sends a request to `leader`. The result is `.cancelled` if another server becomes the leader. `completion` is
     /// called once on any thread and must return quickly.
-    package func call(
+    public func call(
         _ request: PeerRequest, to leader: NodeID, over connection: Connection, timeout: Nanoseconds,
         isStillLeader: @Sendable () -> Bool,
         completion: @escaping @Sendable (Result<PeerResponse, TransportError>) -> Void
@@ -60,7 +60,7 @@ package final class ForwardedWrites<Connection: CallConnection>: Sendable {
     }
 
     /// Call this when another server has become the leader, or there is none.
-    package func giveUp(exceptTo leader: NodeID?) {
+    public func giveUp(exceptTo leader: NodeID?) {
         let former = self.state.withLock { state in
             state.open.filter { $0.value.leader != leader }.sorted { $0.key < $1.key }.map(\.value)
         }

@@ -7,7 +7,7 @@ import Transport
 import Units
 
 /// The server's parts that a router needs: its replica, the published state, and the connection to the leader.
-package protocol RouterPorts: AnyObject, Sendable {
+public protocol RouterPorts: AnyObject, Sendable {
     var nodeID: NodeID { get }
     var surroundings: ClusterSurroundings { get }
     var requests: RequestTracker { get }
@@ -37,14 +37,14 @@ package protocol RouterPorts: AnyObject, Sendable {
 ///
 /// The fast paths, for a write and for a state to read from, make their first attempt on the caller's thread. The
 /// thread that gets the outcome sends the answer. A task for further attempts is created only if the first one fails.
-package struct RequestRouter<Ports: RouterPorts>: Sendable {
+public struct RequestRouter<Ports: RouterPorts>: Sendable {
     private let ports: Ports
 
-    package init(_ ports: Ports) { self.ports = ports }
+    public init(_ ports: Ports) { self.ports = ports }
 
     // MARK: - Writes
 
-    package func propose(
+    public func propose(
         _ command: LogCommand, identity: String, timeout: Nanoseconds, number: RequestNumber?,
         by author: WriteAuthor? = nil, completion: @escaping @Sendable (Result<LogResult, ClusterError>) -> Void
     ) {
@@ -67,7 +67,7 @@ package struct RequestRouter<Ports: RouterPorts>: Sendable {
         }
     }
 
-    package func propose(
+    public func propose(
         _ command: LogCommand, identity: String, timeout: Nanoseconds, number: RequestNumber?
     ) async throws(ClusterError) -> LogResult {
         try await Self.waiting {
@@ -76,7 +76,7 @@ package struct RequestRouter<Ports: RouterPorts>: Sendable {
     }
 
     /// Retries until the command is applied, always with the same client and sequence numbers.
-    package func replicate(
+    public func replicate(
         _ envelope: LogEnvelope, by author: WriteAuthor? = nil, timeout: Nanoseconds
     ) async throws(ClusterError) -> LogResult {
         try await Self.waiting { self.replicate(envelope, by: author, timeout: timeout, completion: $0) }
@@ -150,7 +150,7 @@ package struct RequestRouter<Ports: RouterPorts>: Sendable {
     }
 
     /// Executes a write that another server forwarded, with one attempt at this server's replica.
-    package func answer(
+    public func answer(
         _ envelope: LogEnvelope, by author: WriteAuthor? = nil, reply: @escaping @Sendable (PeerResponse) -> Void
     ) {
         let deadline = self.ports.surroundings.now() + .seconds(30)
@@ -161,7 +161,7 @@ package struct RequestRouter<Ports: RouterPorts>: Sendable {
 
     // MARK: - Reads
 
-    package func view(
+    public func view(
         _ consistency: Consistency, timeout: Nanoseconds,
         completion: @escaping @Sendable (Result<ReadView, ClusterError>) -> Void
     ) {
@@ -172,7 +172,7 @@ package struct RequestRouter<Ports: RouterPorts>: Sendable {
         }
     }
 
-    package func view(_ consistency: Consistency, timeout: Nanoseconds) async throws(ClusterError) -> ReadView {
+    public func view(_ consistency: Consistency, timeout: Nanoseconds) async throws(ClusterError) -> ReadView {
         try await Self.waiting { self.view(consistency, timeout: timeout, completion: $0) }
     }
 
@@ -208,7 +208,7 @@ package struct RequestRouter<Ports: RouterPorts>: Sendable {
         if !taken { completion(ports.isRunning ? .failure(.overloaded(leaderOnly: false)) : nil) }
     }
 
-    package func waitForChange(
+    public func waitForChange(
         of watches: [WatchKey], after index: LogIndex, timeout: Nanoseconds
     ) async throws(ClusterError) {
         if self.ports.isStopping { throw .shuttingDown }
@@ -217,7 +217,7 @@ package struct RequestRouter<Ports: RouterPorts>: Sendable {
         }
     }
 
-    package func waitForChange(
+    public func waitForChange(
         of watches: [WatchKey], after index: LogIndex, timeout: Nanoseconds,
         completion: @escaping @Sendable (Result<Void, ClusterError>) -> Void
     ) -> @Sendable () -> Void {
@@ -233,7 +233,7 @@ package struct RequestRouter<Ports: RouterPorts>: Sendable {
 
     // MARK: - Sessions
 
-    package func renewSession(_ id: String) async throws(ClusterError) -> Bool {
+    public func renewSession(_ id: String) async throws(ClusterError) -> Bool {
         var attempts = Attempts(now: self.ports.surroundings.now(), timeout: .seconds(10))
         while true {
             if let leader = self.ports.leader {
@@ -268,7 +268,7 @@ package struct RequestRouter<Ports: RouterPorts>: Sendable {
     }
 
     /// Executes a renewal that another server forwarded.
-    package func answerRenewal(of id: String) async -> PeerResponse {
+    public func answerRenewal(of id: String) async -> PeerResponse {
         let deadline = self.ports.surroundings.now() + .seconds(5)
         guard let found = await self.renewHere(id, deadline: deadline) else {
             return RefusalWire.response(to: .notLeader(nil), mayApply: false)

@@ -4,10 +4,10 @@ import Synchronization
 
 /// Gives numbers to this process's writes, so that the state machine applies each only once, however often it is
 /// retried. The client id is the same for the whole process.
-package final class RequestTracker: Sendable {
-    package struct Ticket: Sendable {
-        package var client: UInt64
-        package var sequence: UInt64
+public final class RequestTracker: Sendable {
+    public struct Ticket: Sendable {
+        public var client: UInt64
+        public var sequence: UInt64
     }
 
     private struct State {
@@ -19,9 +19,9 @@ package final class RequestTracker: Sendable {
     private let client: UInt64
     private let state = Mutex(State())
 
-    package init(client: UInt64) { self.client = client }
+    public init(client: UInt64) { self.client = client }
 
-    package func begin() -> Ticket {
+    public func begin() -> Ticket {
         self.state.withLock { state in
             state.finished.append(false)
             return Ticket(client: self.client, sequence: state.first + UInt64(state.finished.count) - 1)
@@ -29,7 +29,7 @@ package final class RequestTracker: Sendable {
     }
 
     /// Call this when the result has arrived, or when nobody needs it and it will not be requested again.
-    package func end(_ ticket: Ticket) {
+    public func end(_ ticket: Ticket) {
         self.state.withLock { state in
             state.finished[Int(ticket.sequence - state.first)] = true
             while state.finished.first == true {
@@ -40,7 +40,7 @@ package final class RequestTracker: Sendable {
     }
 
     /// Adds the number to an envelope for one attempt.
-    package func stamp(_ envelope: inout LogEnvelope, _ ticket: Ticket) {
+    public func stamp(_ envelope: inout LogEnvelope, _ ticket: Ticket) {
         envelope.client = ticket.client
         envelope.sequence = ticket.sequence
         envelope.lowestOutstanding = self.state.withLock { $0.first }

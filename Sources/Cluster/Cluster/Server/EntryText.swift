@@ -3,8 +3,8 @@ import Raft
 import SwiftProtobuf
 
 /// Describes a log entry briefly for operators. Values are omitted, because they may be secrets.
-package enum EntryText {
-    package static func of(_ payload: Payload) -> String {
+public enum EntryText {
+    public static func of(_ payload: Payload) -> String {
         switch payload {
         case .noop: "no-op"
         case .configuration(let configuration): "configuration: " + self.of(configuration)
@@ -12,7 +12,7 @@ package enum EntryText {
         }
     }
 
-    package static func of(_ configuration: Configuration) -> String {
+    public static func of(_ configuration: Configuration) -> String {
         func names(_ members: [Member]) -> String { members.map(\.name).joined(separator: ", ") }
         var text = "voters \(names(configuration.voters))"
         if let outgoing = configuration.outgoing { text += "; outgoing \(names(outgoing))" }

@@ -1,4 +1,5 @@
 import Admission
+import FoundationEssentials
 import Logging
 import Protocol
 import Raft

@@ -43,7 +43,7 @@ extension Server {
 
     /// Returns this server if its disk is full, and the members that report the same within half a second. The members
     /// are asked at most once a second, because without a leader all requests fail at the same time.
-    package func fullDisks() async -> [FullDisk] {
+    public func fullDisks() async -> [FullDisk] {
         let now = self.surroundings.now()
         let look = self.lookForFullDisks.withLock { last in
             if let last, now.since(last.began) < .seconds(1) { return last.task }

@@ -1,4 +1,5 @@
 import Admission
+import Certificates
 import Protocol
 import Raft
 import Registry

@@ -12,9 +12,9 @@ import Units
 
 // How a server admits nodes with join tokens, and how the leader removes servers that are shut out.
 extension Server: JoinTokenIssuer {
-    package var tokenPin: [UInt8] { self.authority.pin }
+    public var tokenPin: [UInt8] { self.authority.pin }
 
-    package func clusterSecret() async throws(ClusterError) -> ClusterSecret {
+    public func clusterSecret() async throws(ClusterError) -> ClusterSecret {
         let path = "\(self.settings.dataDirectory)/\(ClusterSecret.fileName)"
         do {
             return try await self.files.run { try ClusterSecret.load(from: path) }
@@ -24,7 +24,7 @@ extension Server: JoinTokenIssuer {
     }
 
     /// From now on, each join with a token gets a line there.
-    package func auditJoins(in audit: AuditTrail?) { self.handlers.withLock { $0.audit = audit } }
+    public func auditJoins(in audit: AuditTrail?) { self.handlers.withLock { $0.audit = audit } }
 
     /// Answers a client agent that shows a join token. It signs first, so that a faulty request does not spend the token.
     func admit(_ request: PeerSignCertificate, from address: String) async -> PeerResponse {
@@ -42,7 +42,7 @@ extension Server: JoinTokenIssuer {
         } ?? signed
     }
 
-    package var gate: Gate {
+    public var gate: Gate {
         let servers: [(NodeID, String)] = self.currentConfiguration.allMembers.map { ($0.id, $0.name) }
         return Gate(self, servers: Dictionary(servers) { $1 }, logger: self.logger)
     }

@@ -1,6 +1,8 @@
+import Certificates
 import ClusterAPI
 import Leases
 import Logging
+import Raft
 import Registry
 import Synchronization
 import Units
@@ -8,10 +10,10 @@ import Units
 extension Server: AgentPorts {
     var agentService: AgentService<Server> { AgentService(self) }
 
-    package var clusterID: String { self.presentAuthority.withLock { $0.clusterID } }
-    package var guardsViews: Bool { self.settings.hasAccessControl }
+    public var clusterID: String { self.presentAuthority.withLock { $0.clusterID } }
+    public var guardsViews: Bool { self.settings.hasAccessControl }
 
-    package func withLeases<Value: Sendable>(_ body: (inout AgentLeases) -> Value) -> Value {
+    public func withLeases<Value: Sendable>(_ body: (inout AgentLeases) -> Value) -> Value {
         self.agents.withLock { body(&$0) }
     }
 

@@ -1,6 +1,7 @@
 import ClusterAPI
 import Cryptography
 import Files
+import FoundationEssentials
 import Glibc
 import Logging
 import Protocol
@@ -88,7 +89,7 @@ enum BackupTrailer {
 extension Server {
     /// Writes the state as a snapshot file. With `stale`, uses this server's own state without asking the leader.
     /// - Parameter thread: does the work; nil for the thread of the server's other files.
-    package func backup(stale: Bool, on thread: BlockingThread? = nil) async throws(ClusterError) -> Backup {
+    public func backup(stale: Bool, on thread: BlockingThread? = nil) async throws(ClusterError) -> Backup {
         let thread = thread ?? self.files
         let view = try await self.view(stale ? .stale : .consistent, timeout: .seconds(10))
         let registry = view.registry
@@ -143,7 +144,7 @@ extension Server {
 
     /// The same for any state. It is made by a function, so that its memory is free before the log brings it back.
     /// All later indexes are above `indexFloor`, unless that is 0.
-    package func restore(
+    public func restore(
         stateOf make: () async throws(ClusterError) -> (state: Registry, indexFloor: UInt64)
     ) async throws(ClusterError) {
         var restored = try await self.encode(try await make())
@@ -177,7 +178,7 @@ extension Server {
     }
 
     /// The state in a backup, and when the backup was made. It refuses what `restore` refuses.
-    package func read(
+    public func read(
         backup next: @Sendable () async throws -> [UInt8]?
     ) async throws(ClusterError) -> (state: Registry, made: UInt64?) {
         try await self.receive(next, on: self.files) {
@@ -187,7 +188,7 @@ extension Server {
 
     /// Throws unless a restore of the backup would bring back a state with this `StateHashes.restorable`. It needs little
     /// memory.
-    package func verify(
+    public func verify(
         _ next: @Sendable () async throws -> [UInt8]?, hash: [UInt8], on thread: BlockingThread
     ) async throws(ClusterError) {
         let found = try await self.receive(next, on: thread) { try $0.restorableHash(ofArchive: $1) }

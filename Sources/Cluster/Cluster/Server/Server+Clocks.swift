@@ -41,7 +41,7 @@ extension ClockComparison {
     private static let tolerance: UInt64 = 600_000
 
     /// - Parameter others: by name, how far the clocks of the other servers are ahead of this one's, in milliseconds.
-    package init(own: String, others: [String: Int64]) {
+    public init(own: String, others: [String: Int64]) {
         let clocks: [(name: String, ahead: Int64)] =
             [(own, 0)] + others.sorted { $0.key < $1.key }.map { ($0.key, $0.value) }
         func differing(from time: Int64) -> [(name: String, ahead: Int64)] {

@@ -1,6 +1,8 @@
 import ClusterAPI
 import Leases
+import Logging
 import Protocol
+import Raft
 import Registry
 import Synchronization
 import Units
@@ -24,7 +26,7 @@ extension Server {
     }
 
     /// Their addresses.
-    package var otherServers: [String] {
+    public var otherServers: [String] {
         let members = self.loop.published.withLock { $0.configuration.allMembers }
         return members.filter { $0.id != self.nodeID }.compactMap { self.address(of: $0.id) }
     }

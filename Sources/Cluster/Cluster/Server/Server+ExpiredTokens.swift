@@ -1,5 +1,6 @@
 import Authentication
 import ClusterAPI
+import Synchronization
 import Units
 
 extension Server {

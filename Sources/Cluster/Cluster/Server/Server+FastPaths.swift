@@ -3,6 +3,7 @@ import Protocol
 import Raft
 import Registry
 import Replica
+import Synchronization
 import Transport
 import Units
 
@@ -10,16 +11,16 @@ import Units
 extension Server: RouterPorts {
     var router: RequestRouter<Server> { RequestRouter(self) }
 
-    package var isRunning: Bool { self.loop.isRunning }
+    public var isRunning: Bool { self.loop.isRunning }
 
-    package func view(mustBeReady: Bool) -> ReadView? {
+    public func view(mustBeReady: Bool) -> ReadView? {
         let now = self.surroundings.now()
         return self.loop.published.withLock { $0.view(mustBeReady: mustBeReady, at: now) }
     }
 
-    package func ask(_ item: LoopItem) -> Bool { self.loop.ask(item) }
+    public func ask(_ item: LoopItem) -> Bool { self.loop.ask(item) }
 
-    package func forward(
+    public func forward(
         _ request: PeerRequest, to leader: Member, timeout: Nanoseconds,
         completion: @escaping @Sendable (Result<PeerResponse, TransportError>) -> Void
     ) {
@@ -32,7 +33,7 @@ extension Server: RouterPorts {
         }
     }
 
-    package func call(_ request: PeerRequest, of member: Member, timeout: Nanoseconds) async -> PeerResponse? {
+    public func call(_ request: PeerRequest, of member: Member, timeout: Nanoseconds) async -> PeerResponse? {
         await self.pool.ask(request, of: self.address(of: member.id) ?? member.address, timeout: timeout)
     }
 }

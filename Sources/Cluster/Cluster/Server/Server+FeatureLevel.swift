@@ -1,4 +1,5 @@
 import ClusterAPI
+import Logging
 import Protocol
 import Raft
 import Registry
@@ -15,7 +16,7 @@ extension Server {
     /// The level of this version. 2 added documents. 3 added steady tidying, and the removal of leases from backups.
     /// 4 added the limits on results and on copies in checks, and sealed tokens in prepared queries.
     /// 5 added Vault as the root of the mesh. 6 added copies of rows, and indexes above the log's positions.
-    package static let featureLevel = Registry.copiesLevel
+    public static let featureLevel = Registry.copiesLevel
 
     /// A new cluster has nothing to return to, so its level is raised immediately. Returns when a level is
     /// set that has documents, or when the log is no longer new. So an upgrade leaves a small cluster its way back, too.

@@ -4,6 +4,7 @@ import Raft
 import Registry
 import Storage
 import Synchronization
+import Threads
 import Units
 
 extension LogSummary {

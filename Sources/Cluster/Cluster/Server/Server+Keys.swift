@@ -14,9 +14,9 @@ import Units
 // The cluster's key on this server, and the certificate that the server makes from it.
 extension Server: KeyRotationPorts, KeyAccess {
     /// It changes when the cluster's key is replaced, so don't keep it.
-    package var authority: CertificateAuthority { self.presentAuthority.withLock { $0 } }
+    public var authority: CertificateAuthority { self.presentAuthority.withLock { $0 } }
     var keyRotation: KeyRotation { KeyRotation(self, logger: self.logger) }
-    package var leaderID: NodeID? { self.leader?.member.id }
+    public var leaderID: NodeID? { self.leader?.member.id }
 
     /// Has an element after each change of `credentials`. Only one task may read it.
     public var credentialChanges: AsyncStream<Void> { self.credentialNotices.stream }
@@ -36,14 +36,14 @@ extension Server: KeyRotationPorts, KeyAccess {
         return try await self.keyRotation.status(after: order)
     }
 
-    package var keyServers: [KeyServer] {
+    public var keyServers: [KeyServer] {
         let configuration = self.standing.configuration
         return configuration.allMembers.map { member in
             KeyServer(id: member.id, name: member.name, isVoter: configuration.voters.contains { $0.id == member.id })
         }
     }
 
-    package var keyConnections: [PeerKeyConnection] {
+    public var keyConnections: [PeerKeyConnection] {
         (self.life.withLock { $0.listener }?.peers ?? []).map { peer in
             var connection = PeerKeyConnection()
             (connection.name, connection.ofServer) = (peer.remote.identity.name, peer.remote.identity.role == .server)
@@ -53,14 +53,14 @@ extension Server: KeyRotationPorts, KeyAccess {
         }
     }
 
-    package func ask(_ keys: PeerKeyRequest, of server: NodeID, timeout: Nanoseconds) async -> PeerResponse? {
+    public func ask(_ keys: PeerKeyRequest, of server: NodeID, timeout: Nanoseconds) async -> PeerResponse? {
         guard let address = self.address(of: server) else { return nil }
         var request = PeerRequest()
         request.keys = keys
         return try? await self.pool.call(request, to: address, timeout: timeout)
     }
 
-    package func adopt(_ offered: ClusterSecret) async throws {
+    public func adopt(_ offered: ClusterSecret) async throws {
         try await self.files.run {
             let before = self.authority.secret
             let secret = before.merged(with: offered)

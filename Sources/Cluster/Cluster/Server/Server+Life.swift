@@ -1,6 +1,7 @@
 import Admission
 import Certificates
 import ClusterAPI
+import Journal
 import KeyRotation
 import Leases
 import Logging
@@ -12,6 +13,7 @@ import Registry
 import Replica
 import Storage
 import Synchronization
+import Threads
 import Transport
 import Units
 
@@ -335,7 +337,7 @@ extension Server {
     }
 
     /// Issues a new certificate when `RenewalTimes` says so. Connections use it from their next handshake on.
-    package func renewCertificateIfDue(_ times: inout RenewalTimes, now: UnixSeconds) async {
+    public func renewCertificateIfDue(_ times: inout RenewalTimes, now: UnixSeconds) async {
         let current = self.security.credentials
         if times.attemptIsDue(current, now: now) {
             do {
@@ -350,7 +352,7 @@ extension Server {
 
     // MARK: - Shutdown
 
-    package var isStopping: Bool { self.life.withLock { $0.isStopping } }
+    public var isStopping: Bool { self.life.withLock { $0.isStopping } }
 
     /// Transfers the leadership to another voter, if this server is the leader and there is one. Requests are still served.
     public func handOver() async {

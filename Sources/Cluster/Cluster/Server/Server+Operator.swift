@@ -99,7 +99,7 @@ extension Server {
 
     /// A server that leaves asks again if the leader changes meanwhile, and may be out of the configuration by then. It must
     /// hear that it has left: with its old log, it would never ask to join again.
-    package func administer(_ admin: PeerRaftAdmin, askedBy id: NodeID, named name: String) async -> PeerResponse {
+    public func administer(_ admin: PeerRaftAdmin, askedBy id: NodeID, named name: String) async -> PeerResponse {
         guard admin.kind == .remove, admin.nodeID == id.rawValue, !self.currentConfiguration.contains(id) else {
             return await self.administer(admin)
         }

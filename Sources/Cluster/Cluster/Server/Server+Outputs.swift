@@ -3,6 +3,7 @@ import ClusterAPI
 import Protocol
 import Raft
 import Registry
+import Synchronization
 import Transport
 import Units
 
@@ -37,7 +38,7 @@ extension Server {
 
     /// True if the report concerns only the node's own name, and that name does not belong to an earlier incarnation of
     /// the node.
-    package static func concernsOwnNode(
+    public static func concernsOwnNode(
         _ report: PeerOutputReport, of peer: NodeIdentity, in registry: Registry
     ) -> Bool {
         let owner = registry.node(named: peer.name).value?.id ?? ""

@@ -1,3 +1,4 @@
+import Certificates
 import ClusterAPI
 import Logging
 import Protocol
@@ -9,9 +10,9 @@ import Units
 
 // The connections and the configuration of this server, for `PeerSearch`.
 extension Server: PeerSearchPorts {
-    package var ownAddress: String { self.settings.address }
+    public var ownAddress: String { self.settings.address }
 
-    package var standing: PeerStanding {
+    public var standing: PeerStanding {
         self.loop.published.withLock {
             PeerStanding(
                 configuration: $0.configuration, isLeader: $0.isLeader, knowsLeader: $0.isLeader || $0.leader != nil)
@@ -25,25 +26,25 @@ extension Server: PeerSearchPorts {
             metadata: ["name": "\(peer.identity.name)", "from": "\(before)", "to": "\(peer.rpcAddress)"])
     }
 
-    package func server(at address: String) -> NodeID? {
+    public func server(at address: String) -> NodeID? {
         (try? self.pool.connection(to: address))?.remote?.identity.nodeID
     }
 
-    package var connectedAddresses: [String] { self.pool.addresses }
-    package func close(_ address: String) { self.pool.close(address) }
+    public var connectedAddresses: [String] { self.pool.addresses }
+    public func close(_ address: String) { self.pool.close(address) }
 
-    package func places(_ addresses: [String]) async -> [String] {
+    public func places(_ addresses: [String]) async -> [String] {
         let found = self.settings.search?.look(logger: self.logger).addresses ?? []
         return await ResolvedAddresses.of(self.joinAddresses.withLock { $0 } + addresses + found).found
     }
 
     private static let probeTimeout = Nanoseconds.seconds(1)
 
-    package func servers(knownAt address: String) async -> [String] {
+    public func servers(knownAt address: String) async -> [String] {
         (try? await self.meet(address, within: Self.probeTimeout)) ?? []
     }
 
-    package func record(_ moved: [Member]) async {
+    public func record(_ moved: [Member]) async {
         let reason = await self.administerHere(.change(MembershipChange(readdress: moved)), timeout: .seconds(5))
         let list = moved.map { "\($0.name) \($0.address)" }.joined(separator: ", ")
         if let reason {

@@ -1,9 +1,11 @@
+import Certificates
 import ClusterAPI
 import Diagnosis
 import Logging
 import Protocol
 import Raft
 import RaftRecovery
+import Registry
 import Storage
 import Synchronization
 import Transport
@@ -115,7 +117,7 @@ extension Server {
     func noteRecovery() { self.restores.withLock { $0.last = NewHistory(noticed: self.surroundings.now()) } }
 
     /// For `serai doctor`: this server if it is from before a recovery, or those that the leader has last found.
-    package var recoveryRemarks: Remarks {
+    public var recoveryRemarks: Remarks {
         let returned = self.life.withLock { $0.returned }
         let names = self.generations.successor != nil ? [self.identity.nodeName] : returned.map(\.name)
         guard let newest = self.generations.newest, !names.isEmpty else { return Remarks(findings: [], notes: []) }

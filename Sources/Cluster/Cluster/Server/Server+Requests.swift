@@ -3,6 +3,7 @@ import Admission
 import Authentication
 import Certificates
 import ClusterAPI
+import FoundationEssentials
 import KeyRotation
 import Leases
 import Logging
@@ -135,7 +136,7 @@ extension Server {
         Self.mayWrite(command, peer, in: self.loop.published.withLock { $0.registry })
     }
 
-    package static func mayWrite(
+    public static func mayWrite(
         _ command: LogCommand, _ peer: NodeIdentity, in registry: @autoclosure () -> Registry
     ) -> Bool {
         Self.concernsOwnNode(command, of: peer)
@@ -144,7 +145,7 @@ extension Server {
 
     /// True if the command uses the node's own name and id. A registration with another node's id would take over that
     /// node's name.
-    package static func concernsOwnNode(_ command: LogCommand, of peer: NodeIdentity) -> Bool {
+    public static func concernsOwnNode(_ command: LogCommand, of peer: NodeIdentity) -> Bool {
         switch command.kind {
         // A lease is a session, and older servers skip it. Only a server, which knows the versions of the others, may
         // request one.
@@ -266,7 +267,7 @@ extension Server {
     }
 
     /// `peer` is nil for an agent that shows a join token.
-    package func sign(_ request: PeerSignCertificate, for peer: NodeIdentity?) -> PeerResponse {
+    public func sign(_ request: PeerSignCertificate, for peer: NodeIdentity?) -> PeerResponse {
         let ledger = Ledger(self.loop.published.withLock { $0.registry })
         if let text = ledger.refusal(ofNode: String(request.name.prefix(128)), id: NodeID(request.nodeID)) {
             return .failure(403, text)

@@ -1,9 +1,12 @@
 import Authentication
 import ClusterAPI
+import Logging
+import Protocol
 import Registry
 import Replica
 import Storage
 import Synchronization
+import Threads
 import Units
 
 // Seals secrets that are readable in the state. The leader writes them again under the cluster's key. Then each server erases

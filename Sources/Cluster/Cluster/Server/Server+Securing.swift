@@ -3,8 +3,11 @@ import ClusterAPI
 import Diagnosis
 import Logging
 import RaftRecovery
+import Registry
+import Replica
 import Storage
 import Synchronization
+import Threads
 import Transport
 import Units
 

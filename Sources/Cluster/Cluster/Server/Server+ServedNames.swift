@@ -1,6 +1,8 @@
 import Certificates
 import ClusterAPI
+import Raft
 import Registry
+import Synchronization
 import Transport
 import Units
 

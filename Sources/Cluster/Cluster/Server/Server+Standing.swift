@@ -1,14 +1,16 @@
 import ClusterAPI
 import Diagnosis
+import Leases
 import Protocol
 import Raft
+import Registry
 import Synchronization
 import Transport
 import Units
 
 // What `serai doctor` needs of a server. Nothing here waits for the replica's thread or the disk, because they may hang.
 extension Server {
-    package var raftStanding: ServerStanding {
+    public var raftStanding: ServerStanding {
         let now: Instant = SystemClock.now()
         let published: Published = self.loop.published.withLock { $0 }
         let configuration: Configuration = self.currentConfiguration
@@ -39,21 +41,21 @@ extension Server {
         return standing
     }
 
-    package var leaderInTerm: (name: String, term: UInt64)? {
+    public var leaderInTerm: (name: String, term: UInt64)? {
         self.loop.published.withLock { published in published.leaderMember.map { ($0.name, published.term.rawValue) } }
     }
 
-    package var leasedAgents: [String] { self.agents.withLock { $0.alive(at: SystemClock.now()) } }
+    public var leasedAgents: [String] { self.agents.withLock { $0.alive(at: SystemClock.now()) } }
 
-    package func lastCall(from id: String) -> Instant? {
+    public func lastCall(from id: String) -> Instant? {
         self.currentConfiguration.allMembers.first { $0.id.uuid == id }.flatMap { self.peers.lastCall(from: $0.id) }
     }
 
-    package func connection(to address: String) throws(TransportError) -> PeerConnection {
+    public func connection(to address: String) throws(TransportError) -> PeerConnection {
         try self.pool.connection(to: address)
     }
 
-    package func call(
+    public func call(
         _ request: PeerRequest, at address: String, timeout: Nanoseconds
     ) async throws(TransportError) -> PeerResponse {
         try await self.pool.call(request, to: address, timeout: timeout)

@@ -26,8 +26,8 @@ public final class Server: Sendable {
     let settings: ServerSettings
     /// Only the thread `files` changes it.
     let presentAuthority: Mutex<CertificateAuthority>
-    package let sealer: Sealer
-    package let keyMemory = KeyRotation.Memory()
+    public let sealer: Sealer
+    public let keyMemory = KeyRotation.Memory()
     let credentialNotices = AsyncStream.makeStream(of: Void.self, bufferingPolicy: .bufferingNewest(1))
     public let tokenSecrets: TokenSecrets
     let security: TransportSecurity
@@ -37,13 +37,13 @@ public final class Server: Sendable {
     let snapshotLoop: SnapshotLoop
     let journal: Journal
     let pool: PeerPool
-    package let surroundings = ClusterSurroundings.process
-    package let requests: RequestTracker
+    public let surroundings = ClusterSurroundings.process
+    public let requests: RequestTracker
     /// Kept while this server is the leader.
     let stability = Mutex(ServerStability())
     let forwarded = ForwardedWrites<PeerConnection>()
-    package let watches: WatchHub
-    package let viewCache: ViewCache = ViewCache()
+    public let watches: WatchHub
+    public let viewCache: ViewCache = ViewCache()
     let outputStore = OutputStore(life: .random(in: 1 ... .max))
     let coordinates = CoordinateTracker(.process)
     let logger: Logger
@@ -57,7 +57,7 @@ public final class Server: Sendable {
     /// The last answer of `shutOutServers`, and the index of its documents.
     let listedShutOuts: Mutex<(index: UInt64, ids: [UInt64])> = Mutex((0, []))
     let restores: Mutex<Restores> = Mutex(Restores())
-    package let peers: PeerDirectory
+    public let peers: PeerDirectory
     /// Addresses given by the operator. The server searches there at the start and whenever other servers can't be reached.
     let joinAddresses: Mutex<[String]>
     let lookForFullDisks = Mutex<(began: Instant, task: Task<[FullDisk], Never>)?>(nil)
@@ -170,10 +170,10 @@ public final class Server: Sendable {
     }
 
     /// Answers a client agent that asks for its first certificate with a JWT.
-    package typealias IntroductionHandler =
+    public typealias IntroductionHandler =
         @Sendable (PeerSignCertificate, Introduction, _ address: String) async -> PeerResponse
 
-    package func takeIntroductions(_ handler: @escaping IntroductionHandler) {
+    public func takeIntroductions(_ handler: @escaping IntroductionHandler) {
         self.handlers.withLock { $0.introductions = handler }
     }
 
@@ -192,7 +192,7 @@ public final class Server: Sendable {
 
     public var isLeader: Bool { self.loop.published.withLock { $0.isLeader } }
 
-    package var leader: (member: Member, isSelf: Bool)? {
+    public var leader: (member: Member, isSelf: Bool)? {
         let known = self.loop.published.withLock { $0.knownLeader(to: self.nodeID) }
         guard var known, !known.isSelf else { return known }
         // The leader may have moved since its address was written into the configuration.

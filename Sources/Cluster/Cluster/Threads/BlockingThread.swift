@@ -3,12 +3,12 @@ import Threads
 import Units
 
 /// A thread for blocking calls (files, SQLite). They run one at a time, in order.
-package final class BlockingThread: Sendable {
+public final class BlockingThread: Sendable {
     private let inbox: Inbox<@Sendable () -> Void>
     private let thread: WorkerThread
 
     /// `limit`: the number of waiting calls. Further calls are refused.
-    package init(name: String, limit: Int = 8192) {
+    public init(name: String, limit: Int = 8192) {
         let inbox = Inbox<@Sendable () -> Void>(limit: limit)
         self.inbox = inbox
         self.thread = WorkerThread(name: name) {
@@ -22,7 +22,7 @@ package final class BlockingThread: Sendable {
 
     /// Runs `body` on the thread, and throws its errors. Throws `ClusterError.overloaded` if too many calls wait, and
     /// `.shuttingDown` after `close`.
-    package func run<Value: Sendable>(_ body: @escaping @Sendable () throws -> Value) async throws -> Value {
+    public func run<Value: Sendable>(_ body: @escaping @Sendable () throws -> Value) async throws -> Value {
         try await withCheckedThrowingContinuation { continuation in
             let taken = self.inbox.post { continuation.resume(with: Result { try body() }) }
             if !taken {
@@ -33,5 +33,5 @@ package final class BlockingThread: Sendable {
     }
 
     /// Earlier calls are still run. Later calls are refused.
-    package func close() { self.inbox.close() }
+    public func close() { self.inbox.close() }
 }

@@ -7,7 +7,7 @@ import Synchronization
 import Units
 
 /// Requests from other threads to the replica's thread.
-package enum LoopItem: Sendable {
+public enum LoopItem: Sendable {
     case input(ReplicaInput)
     case messages([Message])
     case propose(LogEnvelope, by: WriteAuthor?, deadline: Instant, reply: @Sendable (ProposeOutcome) -> Void)
@@ -18,31 +18,31 @@ package enum LoopItem: Sendable {
     case stop
 }
 
-package enum Administration: Sendable {
+public enum Administration: Sendable {
     case join(Member)
     case change(MembershipChange)
     case transfer(to: NodeID?)
 }
 
-package enum ProposeOutcome: Sendable {
+public enum ProposeOutcome: Sendable {
     case applied(LogResult)
     /// `mayApply`: the write may be in the log. A retry must carry the same sequence number.
     case refused(RefusalReason, mayApply: Bool)
 }
-package enum ReadOutcome: Sendable { case readable, refused(RefusalReason) }
-package enum RenewOutcome: Sendable { case renewed(found: Bool), refused(RefusalReason) }
+public enum ReadOutcome: Sendable { case readable, refused(RefusalReason) }
+public enum RenewOutcome: Sendable { case renewed(found: Bool), refused(RefusalReason) }
 
 /// State that other threads may read. Published after each batch.
-package struct Published: Sendable {
+public struct Published: Sendable {
     var state: SharedRegistry
-    package var registry: Registry { self.state.registry }
-    package var isReady = false
-    package var leader: NodeID?
-    package var isLeader = false
+    public var registry: Registry { self.state.registry }
+    public var isReady = false
+    public var leader: NodeID?
+    public var isLeader = false
     var term = Term.zero
     /// The candidate that this server voted for in `term`.
     var vote: NodeID?
-    package var configuration = Configuration.empty
+    public var configuration = Configuration.empty
     var lastLeaderContact = Instant.start
     var caughtUpAt: Instant = .start
     var isQuarantined: Bool = false
@@ -51,18 +51,18 @@ package struct Published: Sendable {
     /// Why the server stopped. Nil while it runs.
     var halted: String?
 
-    package init(_ registry: Registry) { self.state = SharedRegistry(registry) }
+    public init(_ registry: Registry) { self.state = SharedRegistry(registry) }
 
     var leaderMember: Member? { self.leader.flatMap { self.configuration.member($0) } }
 
     /// The leader, as far as the server `id` knows. Without an address if it is that server itself.
-    package func knownLeader(to id: NodeID) -> (member: Member, isSelf: Bool)? {
+    public func knownLeader(to id: NodeID) -> (member: Member, isSelf: Bool)? {
         if self.isLeader { return (Member(id: id), true) }
         return self.leaderMember.map { ($0, false) }
     }
 
     /// Returns nil if `mustBeReady` is set and the server may not show its state yet, and after the server has halted.
-    package func view(mustBeReady: Bool, at now: Instant) -> ReadView? {
+    public func view(mustBeReady: Bool, at now: Instant) -> ReadView? {
         if mustBeReady, !self.isReady { return nil }
         if self.halted != nil { return nil }
         return ReadView(
@@ -88,7 +88,7 @@ package struct Published: Sendable {
 
 /// Everyone who waits for answers of the replica. Each gets exactly one answer. The state that an answer refers to is
 /// visible before the answer is sent.
-package struct PendingRequests {
+public struct PendingRequests {
     private enum Waiter {
         case propose(@Sendable (ProposeOutcome) -> Void)
         case read(@Sendable (ReadOutcome) -> Void)
@@ -124,11 +124,11 @@ package struct PendingRequests {
     private var nextExpiry = Instant.start
     private var lastContactPublished = Instant.start
 
-    package init() {}
+    public init() {}
 
     /// Registers the waiting caller of a request, and returns the replica's input for it. Nil for items that are not
     /// such requests.
-    package mutating func input(for item: LoopItem) -> ReplicaInput? {
+    public mutating func input(for item: LoopItem) -> ReplicaInput? {
         switch item {
         case .propose(let envelope, let author, let deadline, let reply):
             let token = self.register(.propose(reply), deadline: deadline)
@@ -159,7 +159,7 @@ package struct PendingRequests {
 
     /// Runs after each batch. Publishes the new state first and sends the answers afterwards.
     /// - Parameter replica: is only read. Without `inout`, the caller would copy it for each batch: 4 % of a single write.
-    package mutating func tell(
+    public mutating func tell(
         _ directives: [ReplicaDirective], of replica: inout Replica, published: borrowing Mutex<Published>,
         watches: WatchHub, leadershipChanged: () -> Void
     ) {
@@ -173,7 +173,7 @@ package struct PendingRequests {
     }
 
     /// Publishes the state before the first batch.
-    package static func publish(_ replica: Replica, to published: borrowing Mutex<Published>, watches: WatchHub) {
+    public static func publish(_ replica: Replica, to published: borrowing Mutex<Published>, watches: WatchHub) {
         Self.publish(replica, Publication(), published, watches)
     }
 
@@ -221,10 +221,10 @@ package struct PendingRequests {
     }
 
     /// True if somebody waits for an answer.
-    package var isWaiting: Bool { !self.waiters.isEmpty }
+    public var isWaiting: Bool { !self.waiters.isEmpty }
 
     /// Runs ten times a second, and refuses the requests whose deadline has passed.
-    package mutating func expire(at now: Instant) {
+    public mutating func expire(at now: Instant) {
         guard now >= self.nextExpiry else { return }
         self.nextExpiry = now + .milliseconds(100)
         let late = self.waiters.filter { $0.value.deadline <= now }.keys.sorted()
@@ -232,7 +232,7 @@ package struct PendingRequests {
     }
 
     /// Refuses all requests, after the replica has ended.
-    package mutating func refuseAll() {
+    public mutating func refuseAll() {
         for token in self.waiters.keys.sorted() { self.refuse(token, .lostLeadership, mayApply: true) }
     }
 

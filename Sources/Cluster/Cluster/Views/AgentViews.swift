@@ -8,9 +8,9 @@ import Units
 import Views
 
 /// The shell around `KnownViews`: it has the clock, sends the questions, and lets readers wait.
-package final class AgentViews: Sendable {
+public final class AgentViews: Sendable {
     /// Asks the current server. Throws `noServers` if there is none.
-    package typealias Ask = @Sendable (PeerRequest, Nanoseconds) async throws(ClusterError) -> PeerResponse
+    public typealias Ask = @Sendable (PeerRequest, Nanoseconds) async throws(ClusterError) -> PeerResponse
 
     private struct State {
         var known: KnownViews
@@ -28,9 +28,9 @@ package final class AgentViews: Sendable {
     private let state: Mutex<State>
     private let saveNotice: AsyncStream<Void>.Continuation
     /// Has an element when the result of `save` must be written. It ends with `stop`.
-    package let saves: AsyncStream<Void>
+    public let saves: AsyncStream<Void>
 
-    package init(_ settings: ViewSettings, saved: SavedViews? = nil, group: any EventLoopGroup, logger: Logger) {
+    public init(_ settings: ViewSettings, saved: SavedViews? = nil, group: any EventLoopGroup, logger: Logger) {
         self.settings = settings
         self.logger = logger
         self.hub = WatchHub(eventLoop: group.next())
@@ -39,9 +39,9 @@ package final class AgentViews: Sendable {
         (self.saves, self.saveNotice) = AsyncStream.makeStream(of: Void.self, bufferingPolicy: .bufferingNewest(1))
     }
 
-    package func start(_ ask: @escaping Ask) { self.state.withLock { $0.ask = ask } }
+    public func start(_ ask: @escaping Ask) { self.state.withLock { $0.ask = ask } }
 
-    package func stop() {
+    public func stop() {
         self.state.withLock { state in
             state.isStopping = true
             if state.known.hasUnsaved { self.saveNotice.yield() }
@@ -53,16 +53,16 @@ package final class AgentViews: Sendable {
         self.saveNotice.finish()
     }
 
-    package func take(_ event: LinkEvent) { self.change { $0.take(event, at: $1) } }
-    package func save() -> SavedViews { self.change { $0.save(at: $1) }.value }
+    public func take(_ event: LinkEvent) { self.change { $0.take(event, at: $1) } }
+    public func save() -> SavedViews { self.change { $0.save(at: $1) }.value }
 
     /// The number of views, and the size of their rows in bytes.
-    package var size: (views: Int, bytes: Int) { self.state.withLock { $0.known.size } }
+    public var size: (views: Int, bytes: Int) { self.state.withLock { $0.known.size } }
     var shownIndex: LogIndex { self.state.withLock { $0.known.shownIndex } }
 
     /// The topic's newest state. The first request for a topic waits for the rows. It throws if they don't arrive soon,
     /// and at once if the topic can't be followed or the servers are away.
-    package func view(of topic: ViewTopic, timeout: Nanoseconds) async throws(ClusterError) -> TopicView {
+    public func view(of topic: ViewTopic, timeout: Nanoseconds) async throws(ClusterError) -> TopicView {
         var left: Nanoseconds = min(timeout, self.settings.firstTime)
         var deadline: Instant?
         while true {
@@ -85,7 +85,7 @@ package final class AgentViews: Sendable {
     }
 
     /// Nil unless the first look of `view(of:timeout:)` would find the state.
-    package func readyView(of topic: ViewTopic) -> TopicView? {
+    public func readyView(of topic: ViewTopic) -> TopicView? {
         guard case (.found(let found), _?) = self.change({ $0.look(at: topic, canWait: true, at: $1) }) else {
             return nil
         }
@@ -93,7 +93,7 @@ package final class AgentViews: Sendable {
     }
 
     /// Returns when the topic's state differs from the one with the applied index `index`, or when the time is over.
-    package func waitForChange(
+    public func waitForChange(
         of topic: ViewTopic, after index: LogIndex, timeout: Nanoseconds
     ) async throws(ClusterError) {
         let (isUnchanged, changes): (Bool, LogIndex?) = self.change { $0.isUnchanged(topic, since: index, at: $1) }

@@ -1,11 +1,12 @@
 import ClusterAPI
 import Protocol
+import Raft
 import Registry
 import Views
 
 extension ViewQuestion {
     /// Applies the answer to the rows. That may take long, so the shell does it outside of its lock.
-    package func read(_ result: Result<PeerResponse, ClusterError>) -> Reply {
+    public func read(_ result: Result<PeerResponse, ClusterError>) -> Reply {
         switch result {
         case .failure: Reply(content: .failed(.noServers))
         case .success(let response):

@@ -1,4 +1,5 @@
 import Registry
+import Units
 
 /// A counting Bloom filter. It says quickly that nobody watches a key or its prefixes. Every server asks this for every write, and nearly always nobody
 /// does. It counts the watches by a cheap hash, so it may mistake a key for a watched one, but never the other way round.

@@ -7,7 +7,7 @@ import Units
 ///
 /// A query may read the state at index A and register its watch later. It must not miss a change in between. So the hub
 /// remembers the latest changes. If a watch asks about an older time, it wakes at once, which only costs one more read.
-package final class WatchHub: Sendable {
+public final class WatchHub: Sendable {
     fileprivate struct Watcher {
         var watches: [WatchKey]
         var wake: @Sendable () -> Void
@@ -48,16 +48,16 @@ package final class WatchHub: Sendable {
     private let eventLoop: any EventLoop
     private let watchersMax: Int
 
-    package init(eventLoop: any EventLoop, watchersMax: Int = 500_000) {
+    public init(eventLoop: any EventLoop, watchersMax: Int = 500_000) {
         self.eventLoop = eventLoop
         self.watchersMax = watchersMax
     }
 
-    package var count: Int { self.state.withLock { $0.watchers.count } }
+    public var count: Int { self.state.withLock { $0.watchers.count } }
 
     /// Returns when something in `watches` was changed after `index`, when everything was replaced, when the time is
     /// over, or when the task is cancelled. The watch is removed then. Returns false if there are too many watches.
-    package func wait(for watches: [WatchKey], after index: LogIndex, timeout: Nanoseconds) async -> Bool {
+    public func wait(for watches: [WatchKey], after index: LogIndex, timeout: Nanoseconds) async -> Bool {
         guard let id = self.nextID() else { return false }
         await withTaskCancellationHandler {
             await withCheckedContinuation { continuation in
@@ -75,7 +75,7 @@ package final class WatchHub: Sendable {
     /// so it must be quick.
     /// - Returns: a function that ends the wait early by calling `wake`. Nil if there are too many watches; then `wake`
     ///   is not called.
-    package func watch(
+    public func watch(
         _ watches: [WatchKey], after index: LogIndex, timeout: Nanoseconds, wake: @escaping @Sendable () -> Void
     ) -> (@Sendable () -> Void)? {
         guard let id = self.nextID() else { return nil }
@@ -142,7 +142,7 @@ package final class WatchHub: Sendable {
     }
 
     /// The replica's thread calls this in log order. Those who have waited longest are woken first.
-    package func publish(_ touched: [Touch], at index: LogIndex, everything: Bool) {
+    public func publish(_ touched: [Touch], at index: LogIndex, everything: Bool) {
         let woken = self.state.withLock { state -> [Watcher] in
             if everything {
                 state.recent.removeAll()

@@ -13,7 +13,7 @@ public enum AccessMode: String, Sendable {
     /// The header with the server's mode.
     public static let header = "X-Serai-Access"
     /// The file in the data directory of a client agent that keeps the mode of its servers.
-    package static let fileName = "access-mode"
+    public static let fileName = "access-mode"
     /// The file contains this text until a server has sent its mode. The agent writes it before it joins.
-    package static let unknown = "unknown"
+    public static let unknown = "unknown"
 }

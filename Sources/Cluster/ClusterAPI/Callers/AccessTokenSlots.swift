@@ -98,10 +98,10 @@ public final class AccessTokenSlots: Sendable {
         }
     }
 
-    package func isRecovery(_ token: TokenMark) -> Bool { self.state.withLock { $0.recovery == token } }
+    public func isRecovery(_ token: TokenMark) -> Bool { self.state.withLock { $0.recovery == token } }
 
     /// Takes the slots that were set over the API, when the agent starts again in the same process.
-    package func take(from former: AccessTokenSlots) {
+    public func take(from former: AccessTokenSlots) {
         let chosen = former.state.withLock { $0.chosen }
         self.state.withLock { $0 = State($0.configured, chosen) }
     }

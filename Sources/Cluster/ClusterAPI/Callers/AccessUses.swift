@@ -43,7 +43,7 @@ public final class AccessUses: Sendable {
     }
 
     /// Records that an agent has written its own services. A service without a token is noted by its agent.
-    package func note(registrations command: LogCommand, by caller: Caller) {
+    public func note(registrations command: LogCommand, by caller: Caller) {
         guard caller.kind == .token else { return }
         switch command.kind {
         case .register(let register) where register.hasService:

@@ -3,7 +3,7 @@ import Units
 
 /// The holder of a node's name in the catalog, from the view of a client agent that wants it. Admission, writes and the names in
 /// certificates all go by this.
-package enum NameHolder: Sendable {
+public enum NameHolder: Sendable {
     case nobody
     case asker
     case livingAgent
@@ -14,7 +14,7 @@ package enum NameHolder: Sendable {
     /// No agent may have it. The catalog would leave its services to that agent.
     case byHand
 
-    package init(of name: String, askedBy id: NodeID, in registry: Registry) {
+    public init(of name: String, askedBy id: NodeID, in registry: Registry) {
         guard let node = registry.node(named: name).value else {
             self = .nobody
             return
@@ -30,5 +30,5 @@ package enum NameHolder: Sendable {
     }
 
     /// Consul gives this key to the metadata of each node that has an agent.
-    package static let markOfAgents: String = "consul-network-segment"
+    public static let markOfAgents: String = "consul-network-segment"
 }

@@ -3,12 +3,12 @@ import Registry
 import Units
 
 /// A client agent may write only the rows of its own node. Its server checks this, and the leader checks it again.
-package enum OwnNodeRule {
-    package static let refusal = "an agent may write only its own node's registrations"
+public enum OwnNodeRule {
+    public static let refusal = "an agent may write only its own node's registrations"
 
     /// While an agent's name belongs to another node, the agent can't change or remove that node, its services or its checks. A
     /// registration takes over the name of a failed agent, but never its services.
-    package static func mayUseName(_ name: String, id: NodeID, for command: LogCommand, in registry: Registry) -> Bool {
+    public static func mayUseName(_ name: String, id: NodeID, for command: LogCommand, in registry: Registry) -> Bool {
         let holder: NameHolder = NameHolder(of: name, askedBy: id, in: registry)
         let parts: [LogCommand] = Self.parts(of: command)
         let takesOver: Bool =
@@ -27,7 +27,7 @@ package enum OwnNodeRule {
     }
 
     /// People and scripts pass a node's address to `ssh`.
-    package static func isPlain(address: String) -> Bool {
+    public static func isPlain(address: String) -> Bool {
         !address.hasPrefix("-") && address.utf8.allSatisfy { $0 > 0x20 && $0 != 0x7F }
     }
 
@@ -43,7 +43,7 @@ package enum OwnNodeRule {
     }
 
     /// True if the command only registers its node with an id.
-    package static func onlyClaimsName(_ command: LogCommand) -> Bool {
+    public static func onlyClaimsName(_ command: LogCommand) -> Bool {
         Self.parts(of: command).allSatisfy { Self.claimsName($0) }
     }
 

@@ -1,11 +1,10 @@
 /// Stands for a token in the tables of this process. It is a hash with a key that Swift draws for each process. So the
 /// secret itself is not kept, and the time of a comparison tells nobody anything about it.
-@usableFromInline
-package struct TokenMark: Sendable, Hashable {
+public struct TokenMark: Sendable, Hashable {
     @usableFromInline let first: Int
     @usableFromInline let second: Int
 
-    package init(_ token: String) {
+    public init(_ token: String) {
         var token = token
         (self.first, self.second) = token.withUTF8 { (Self.hash($0, 1), Self.hash($0, 2)) }
     }
@@ -18,10 +17,10 @@ package struct TokenMark: Sendable, Hashable {
     }
 
     @inlinable
-    package static func == (left: TokenMark, right: TokenMark) -> Bool {
+    public static func == (left: TokenMark, right: TokenMark) -> Bool {
         left.first == right.first && left.second == right.second
     }
 
     @inlinable
-    package func hash(into hasher: inout Hasher) { hasher.combine(self.first) }
+    public func hash(into hasher: inout Hasher) { hasher.combine(self.first) }
 }

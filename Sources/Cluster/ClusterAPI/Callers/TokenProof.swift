@@ -13,7 +13,7 @@ public struct TokenProof: Sendable, Hashable {
     public static let mostInQuestion = 512
 
     /// - Parameter secretHash: `TokenProof.hash(ofSecret:)`.
-    package init(_ caller: Caller, secretHash: String) {
+    public init(_ caller: Caller, secretHash: String) {
         // Several secrets stand for the anonymous token.
         let secret = caller.kind == .anonymous ? [] : Array(secretHash.utf8)
         self.accessor = caller.accessor
@@ -22,7 +22,7 @@ public struct TokenProof: Sendable, Hashable {
 
     private init(accessor: String, digest: String) { (self.accessor, self.digest) = (accessor, digest) }
 
-    package static func hash(ofSecret secret: String) -> String {
+    public static func hash(ofSecret secret: String) -> String {
         Base64.encode(SHA256.hash([UInt8](secret.utf8)).bytes)
     }
 

@@ -8,10 +8,10 @@ import Registry
 public struct TokenSecrets: Sendable {
     private let sealer: Sealer
 
-    package init(_ sealer: Sealer) { self.sealer = sealer }
+    public init(_ sealer: Sealer) { self.sealer = sealer }
 
     /// For the simulator, whose runs must be repeatable.
-    package init(key: [UInt8]) { self.sealer = Sealer(key: SecretBytes(key)) }
+    public init(key: [UInt8]) { self.sealer = Sealer(key: SecretBytes(key)) }
 
     private static let hashContext = "acl-token"
 
@@ -47,7 +47,7 @@ public struct TokenSecrets: Sendable {
     /// - Parameters:
     ///   - what: the secret's name in errors.
     ///   - context: what the secret belongs to. It can be opened only with the same context.
-    package func seal(_ secret: String, _ what: String, context: String) throws(ClusterError) -> String {
+    public func seal(_ secret: String, _ what: String, context: String) throws(ClusterError) -> String {
         do throws(CertificatesError) {
             return Hex.encode(try self.sealer.seal(Array(secret.utf8), context: context))
         } catch {
@@ -55,7 +55,7 @@ public struct TokenSecrets: Sendable {
         }
     }
 
-    package func open(_ sealed: String, _ what: String, context: String) throws(ClusterError) -> String {
+    public func open(_ sealed: String, _ what: String, context: String) throws(ClusterError) -> String {
         guard let bytes = Hex.decode(sealed) else {
             throw .refused(status: 500, text: "\(what) is damaged in the stored state")
         }

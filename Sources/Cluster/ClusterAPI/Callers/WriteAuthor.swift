@@ -6,13 +6,13 @@ import Units
 /// Who sends a write whose rights depend on stored rows. The server that accepts the write checks these rights against its own
 /// state. The leader checks them again, against the rows as they are after all writes that are still under way.
 public final class WriteAuthor: Sendable {
-    package let standing: WriterStanding
+    public let standing: WriterStanding
     /// The secret by which another server finds the caller. "" while access control is off.
-    package let token: String
+    public let token: String
     /// Nil if the token is unknown or has ended. Some writes of a node need none.
     private let caller: Caller?
 
-    package init(_ standing: WriterStanding, token: String, caller: Caller?) {
+    public init(_ standing: WriterStanding, token: String, caller: Caller?) {
         self.standing = standing
         self.token = token
         self.caller = caller
@@ -40,7 +40,7 @@ extension CallerDirectory {
     }
 
     /// The author of a write that a node has sent. An unknown token is no error yet.
-    package func author(
+    public func author(
         _ standing: WriterStanding, token: String, in cluster: any ServerAccess
     ) async throws(ClusterError) -> WriteAuthor {
         let token = self.forwarded(token)
@@ -54,7 +54,7 @@ extension CallerDirectory {
 extension WriterStanding {
     /// The standing of the author of a write that this server has forwarded to the leader. A server puts an agent's proven id
     /// into the envelope, and its own name only for its own registrations.
-    package init(of envelope: LogEnvelope, forwardedBy name: String, id: NodeID) {
+    public init(of envelope: LogEnvelope, forwardedBy name: String, id: NodeID) {
         self = envelope.originNode != id.rawValue ? .agent : envelope.identity == name ? .server : .client
     }
 }

@@ -1,3 +1,4 @@
+import FoundationEssentials
 import Protocol
 import Registry
 import Units
@@ -35,7 +36,7 @@ public struct DocumentStore: Sendable {
     ///     the next one needs another store.
     ///   - readTimeout: for each read of the state.
     ///   - writeTimeout: for each write.
-    package init(
+    public init(
         _ cluster: any ServerAccess, by identity: String? = nil, number: RequestNumber? = nil,
         readTimeout: Nanoseconds = .seconds(10), writeTimeout: Nanoseconds = .seconds(10),
         now: @escaping @Sendable () -> Instant = { SystemClock.now() }
@@ -80,7 +81,7 @@ public struct DocumentStore: Sendable {
     }
 
     /// Writes several documents with one log entry. Documents that the state machine refuses are left out.
-    package func putAll(_ documents: [Document]) async throws(ClusterError) {
+    public func putAll(_ documents: [Document]) async throws(ClusterError) {
         var command = LogCommand()
         command.batch.commands = documents.map { Self.putting($0) }
         _ = try await self.write(command)
@@ -98,7 +99,7 @@ public struct DocumentStore: Sendable {
     }
 
     /// The command that writes a document, for tests and the simulator, where all servers know documents.
-    package static func putting(_ document: Document) -> LogCommand {
+    public static func putting(_ document: Document) -> LogCommand {
         var command = LogCommand()
         command.documentPut = LogDocumentPut(document)
         return command
@@ -106,7 +107,7 @@ public struct DocumentStore: Sendable {
 
     /// The command that replaces a document, unless it has changed since it was read.
     /// - Parameter newestKept: as for `put`.
-    package static func replacing(_ old: Document, by new: Document, newestKept: UInt32 = 0) -> LogCommand {
+    public static func replacing(_ old: Document, by new: Document, newestKept: UInt32 = 0) -> LogCommand {
         var command = Self.putting(new)
         command.documentPut.newestKept = newestKept
         command.documentPut.onlyIfUnchanged = true
@@ -115,7 +116,7 @@ public struct DocumentStore: Sendable {
     }
 
     /// The command that deletes a document in any case.
-    package static func deleting(_ kind: String, _ name: String) -> LogCommand {
+    public static func deleting(_ kind: String, _ name: String) -> LogCommand {
         var command = LogCommand()
         command.documentDelete.kind = kind
         command.documentDelete.name = name
@@ -123,7 +124,7 @@ public struct DocumentStore: Sendable {
     }
 
     /// One command that writes several documents. Those that exist are left as they are.
-    package static func creation(of documents: [Document]) -> LogCommand {
+    public static func creation(of documents: [Document]) -> LogCommand {
         var command: LogCommand = LogCommand()
         command.batch.commands = documents.map {
             Self.replacing(Document(kind: $0.kind, name: $0.name, body: []), by: $0)
@@ -132,7 +133,7 @@ public struct DocumentStore: Sendable {
     }
 
     /// One command that deletes several documents. Those that have changed since are left out.
-    package static func deletion(of kind: String, _ documents: [(name: String, modifyIndex: UInt64)]) -> LogCommand {
+    public static func deletion(of kind: String, _ documents: [(name: String, modifyIndex: UInt64)]) -> LogCommand {
         var command = LogCommand()
         command.batch.commands = documents.map { document in
             var command = Self.deleting(kind, document.name)
@@ -195,7 +196,7 @@ public struct DocumentStore: Sendable {
 
     // MARK: - The feature level
 
-    package static let olderServers = "some servers have an older version that can't store this: upgrade them first"
+    public static let olderServers = "some servers have an older version that can't store this: upgrade them first"
 
     /// Returns once the cluster has this feature level, and raises the level if necessary. Throws `refused` with status
     /// 503 while the cluster contains a server of an older version.

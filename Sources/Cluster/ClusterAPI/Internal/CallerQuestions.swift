@@ -9,13 +9,13 @@ public enum CallerQuestions {
 
     /// Asks for the rights of a token.
     /// - Parameter client: the address of the client that has sent the token; "" for this node's own token.
-    package static func rights(of secret: String, since index: UInt64, client: String = "") -> PeerHTTPRequest {
+    public static func rights(of secret: String, since index: UInt64, client: String = "") -> PeerHTTPRequest {
         var request = PeerHTTPRequest("GET", "\(NodePath.caller)?\(Self.since)=\(index)", token: secret)
         if !client.isEmpty { request.headers.append(PeerHeader(ForwardedHeader.client, client)) }
         return request
     }
 
-    package static func caller(in answer: PeerHTTPResponse) throws(ClusterError) -> Caller {
+    public static func caller(in answer: PeerHTTPResponse) throws(ClusterError) -> Caller {
         guard answer.status == 200 else {
             throw .refused(status: Int(answer.status), text: String(decoding: answer.body, as: UTF8.self))
         }
@@ -29,7 +29,7 @@ public enum CallerQuestions {
     public static let rightAt = "right-at"
 
     /// Asks which of these beliefs about tokens are wrong now. The answer lists them.
-    package static func outdated(_ proofs: [TokenProof], since index: UInt64, rightAt: UInt64) -> PeerHTTPRequest {
+    public static func outdated(_ proofs: [TokenProof], since index: UInt64, rightAt: UInt64) -> PeerHTTPRequest {
         PeerHTTPRequest(
             "PUT", "\(NodePath.outdatedTokens)?\(Self.since)=\(index)&\(Self.rightAt)=\(rightAt)",
             body: TokenProof.bytes(proofs))
@@ -42,7 +42,7 @@ public enum CallerQuestions {
     /// - Parameters:
     ///   - index: of the last known change.
     ///   - accessors: nil for all tokens.
-    package static func change(after index: UInt64, of accessors: Set<String>? = nil, wait: Nanoseconds)
+    public static func change(after index: UInt64, of accessors: Set<String>? = nil, wait: Nanoseconds)
         -> PeerHTTPRequest
     {
         let target: String = "\(NodePath.accessIndex)?stale&index=\(index)&wait=\(wait.rawValue / 1_000_000_000)s"
@@ -52,7 +52,7 @@ public enum CallerQuestions {
     }
 
     /// The index of the last change. Nil if the server has not answered the question.
-    package static func index(in answer: PeerHTTPResponse) -> UInt64? {
+    public static func index(in answer: PeerHTTPResponse) -> UInt64? {
         if answer.status != 200 { return nil }
         return answer.headers.first { $0.name == "X-Consul-Index" }.flatMap { UInt64($0.value) }
     }

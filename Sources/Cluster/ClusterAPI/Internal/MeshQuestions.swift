@@ -15,7 +15,7 @@ public protocol MeshQuestions: Sendable {
 }
 
 extension ClusterError {
-    package init(meshStatus status: Int, text: String) {
+    public init(meshStatus status: Int, text: String) {
         self = status == 429 ? .overloaded(leaderOnly: false) : .refused(status: status, text: text)
     }
 }

@@ -3,7 +3,7 @@ import Protocol
 import Units
 
 /// Counts that a node reports to a server.
-package enum NodeReport: Sendable {
+public enum NodeReport: Sendable {
     case accessUses(AccessUseReport)
     /// The encoded calls between services.
     case traffic([UInt8])
@@ -22,7 +22,7 @@ extension RequestForwarder {
     /// Sends a report to the server of this client agent.
     /// - Returns: false if it should be sent again later. A refusal is final: an older server does not know the route, and one
     ///   that records nothing has no use for the report.
-    package func send(_ report: NodeReport) async -> Bool {
+    public func send(_ report: NodeReport) async -> Bool {
         guard let answer = try? await self.forward(report.request, timeout: NodeReport.timeout) else { return false }
         return answer.status != 503 && answer.status != 429
     }
@@ -30,7 +30,7 @@ extension RequestForwarder {
 
 extension ServerAccess {
     /// Sends a report to each other server, once.
-    package func share(_ report: NodeReport) async {
+    public func share(_ report: NodeReport) async {
         _ = await self.askOthers(report.request, timeout: NodeReport.timeout)
     }
 }

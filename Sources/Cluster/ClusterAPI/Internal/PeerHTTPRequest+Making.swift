@@ -1,3 +1,4 @@
+import FoundationEssentials
 import Protocol
 
 extension PeerHeader {

@@ -75,7 +75,7 @@ public final class TimeSamples: Sendable {
 
     public var summary: Summary { self.summary(at: SystemClock.now()) }
 
-    package func summary(at now: Instant) -> Summary {
+    public func summary(at now: Instant) -> Summary {
         self.state.withLock { state in
             state.turn(at: now)
             var summary = state.total

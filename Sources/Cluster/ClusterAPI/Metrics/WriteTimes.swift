@@ -7,7 +7,7 @@ public final class WriteTimes: Sendable {
         case keys, transaction, session, registration, deregistration, other
 
         /// A batch has the kind of its first command, because an agent combines its registrations in one batch.
-        package init(_ command: LogCommand) {
+        public init(_ command: LogCommand) {
             switch command.kind {
             case .kvPut, .kvDelete: self = .keys
             case .txn: self = .transaction
@@ -24,7 +24,7 @@ public final class WriteTimes: Sendable {
 
     private let times = Kind.allCases.map { _ in TimeSamples() }
 
-    package init() {}
+    public init() {}
 
     public subscript(kind: Kind) -> TimeSamples.Summary { self.times[kind.rawValue].summary }
 
@@ -33,7 +33,7 @@ public final class WriteTimes: Sendable {
         self.times.reduce(into: TimeSamples.Summary()) { $0.add($1.summary) }
     }
 
-    package func add(_ kind: Kind, since began: Instant, until now: Instant) {
+    public func add(_ kind: Kind, since began: Instant, until now: Instant) {
         self.times[kind.rawValue].add(since: began, until: now)
     }
 }

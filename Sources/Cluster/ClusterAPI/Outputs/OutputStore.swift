@@ -10,13 +10,13 @@ import Units
 /// The outputs are lost when the process ends. The senders notice that by `life` and send them again.
 public final class OutputStore: Sendable {
     /// A random number for each start of the process; never 0.
-    package let life: UInt64
+    public let life: UInt64
     private let table: Mutex<OutputTable>
 
     /// In bytes. Agents may be configured to keep outputs of up to 64 KiB, plus a note about the length.
     private static let longest = 68 * 1024
 
-    package init(life: UInt64, limit: ByteCount = .mebibytes(64)) {
+    public init(life: UInt64, limit: ByteCount = .mebibytes(64)) {
         self.life = life
         self.table = Mutex(OutputTable(limit: limit))
     }
@@ -55,7 +55,7 @@ public final class OutputStore: Sendable {
     /// Stores the outputs that a node reports for its own checks, whatever node name they contain. Returns the
     /// positions of the checks whose row has another status here. Either this server has not applied the node's write
     /// yet, or another write came after it.
-    package func take(_ outputs: [PeerCheckOutput], ofNode node: String, in registry: Registry) -> [UInt32] {
+    public func take(_ outputs: [PeerCheckOutput], ofNode node: String, in registry: Registry) -> [UInt32] {
         var behind: [UInt32] = []
         var found: [(OutputKey, OutputTable.Output)] = []
         for (position, output) in outputs.enumerated() where output.output.utf8.count <= Self.longest {
@@ -74,7 +74,7 @@ public final class OutputStore: Sendable {
     }
 
     /// Stores outputs that another server has forwarded.
-    package func take(passedOn outputs: [PeerCheckOutput], in registry: Registry) {
+    public func take(passedOn outputs: [PeerCheckOutput], in registry: Registry) {
         var found: [(OutputKey, OutputTable.Output)] = []
         for output in outputs where output.output.utf8.count <= Self.longest {
             // If this server has a newer row, the output belongs to an old one. If its row is older or missing, the new
@@ -100,13 +100,13 @@ public final class OutputStore: Sendable {
 
     // MARK: - Forwarding
 
-    package func takeNews() -> Set<OutputKey> { self.table.withLock { $0.takeNews() } }
-    package var own: [OutputKey] { self.table.withLock { $0.own } }
-    package var hasOwn: Bool { self.table.withLock { $0.hasOwn } }
+    public func takeNews() -> Set<OutputKey> { self.table.withLock { $0.takeNews() } }
+    public var own: [OutputKey] { self.table.withLock { $0.own } }
+    public var hasOwn: Bool { self.table.withLock { $0.hasOwn } }
 
     /// Returns the first of these outputs for one report. Outputs that no longer exist or that another server now
     /// reports are skipped.
-    package func report(_ keys: inout ArraySlice<OutputKey>) -> [PeerCheckOutput] {
+    public func report(_ keys: inout ArraySlice<OutputKey>) -> [PeerCheckOutput] {
         self.table.withLock { table in
             var outputs: [PeerCheckOutput] = []
             var bytes = 0

@@ -2,20 +2,20 @@ import Units
 
 /// A check, identified by its node's name and its own id. Keys are compared by bytes, because `String` treats some
 /// texts with different bytes as equal.
-package struct OutputKey: Hashable, Sendable {
-    package let node: String
-    package let check: String
+public struct OutputKey: Hashable, Sendable {
+    public let node: String
+    public let check: String
 
-    package init(node: String, check: String) {
+    public init(node: String, check: String) {
         self.node = node
         self.check = check
     }
 
-    package static func == (left: OutputKey, right: OutputKey) -> Bool {
+    public static func == (left: OutputKey, right: OutputKey) -> Bool {
         left.check.utf8.elementsEqual(right.check.utf8) && left.node.utf8.elementsEqual(right.node.utf8)
     }
 
-    package func hash(into hasher: inout Hasher) {
+    public func hash(into hasher: inout Hasher) {
         for var name in [self.node, self.check] {
             name.withUTF8 { hasher.combine(bytes: UnsafeRawBufferPointer($0)) }
             hasher.combine(0xFF as UInt8)
@@ -26,16 +26,16 @@ package struct OutputKey: Hashable, Sendable {
 /// The newest output of each check whose output has changed without its status. Only the last value is stored, without
 /// a history. When the total size exceeds the limit, the least recently changed outputs are removed. Their checks then
 /// show the output of the catalog's row.
-package struct OutputTable: Sendable {
-    package struct Output: Sendable, Equatable {
-        package var text: String
+public struct OutputTable: Sendable {
+    public struct Output: Sendable, Equatable {
+        public var text: String
         /// The version of the catalog's row to which the output belongs. When the row has another version, the row's
         /// own output is newer.
-        package var modifyIndex: UInt64
+        public var modifyIndex: UInt64
         /// True if the check's node reported it to this server, which then forwards it to the others.
-        package var isOwn: Bool
+        public var isOwn: Bool
 
-        package init(_ text: String, modifyIndex: UInt64, isOwn: Bool) {
+        public init(_ text: String, modifyIndex: UInt64, isOwn: Bool) {
             self.text = text
             self.modifyIndex = modifyIndex
             self.isOwn = isOwn
@@ -55,25 +55,25 @@ package struct OutputTable: Sendable {
     private var oldest = 0
     /// Own outputs that have changed since `takeNews` was last called. All of them exist in `entries`.
     private var news: Set<OutputKey> = []
-    package private(set) var bytes = 0
+    public private(set) var bytes = 0
     /// Grows with each change.
-    package private(set) var version: UInt64 = 0
+    public private(set) var version: UInt64 = 0
 
     /// - Parameter limit: the maximum total size of the outputs in bytes, including the overhead.
-    package init(limit: ByteCount) { self.limit = limit.rawValue }
+    public init(limit: ByteCount) { self.limit = limit.rawValue }
 
-    package var isEmpty: Bool { self.entries.isEmpty }
-    package var count: Int { self.entries.count }
+    public var isEmpty: Bool { self.entries.isEmpty }
+    public var count: Int { self.entries.count }
 
-    package subscript(key: OutputKey) -> Output? { self.entries[key]?.output }
+    public subscript(key: OutputKey) -> Output? { self.entries[key]?.output }
 
     /// The output for a row of this version. Nil when the row's own output is the newest.
-    package func text(of key: OutputKey, at modifyIndex: UInt64) -> String? {
+    public func text(of key: OutputKey, at modifyIndex: UInt64) -> String? {
         guard let output = self.entries[key]?.output, output.modifyIndex == modifyIndex else { return nil }
         return output.text
     }
 
-    package mutating func put(_ output: Output, of key: OutputKey) {
+    public mutating func put(_ output: Output, of key: OutputKey) {
         if let known = self.entries[key]?.output, known.text == output.text, known.modifyIndex == output.modifyIndex {
             // Only the server that reports it has changed. The former one may have failed before all others got the output.
             if output.isOwn, !known.isOwn { self.news.insert(key) }
@@ -91,14 +91,14 @@ package struct OutputTable: Sendable {
     }
 
     /// Returns the own outputs that have changed since the last call.
-    package mutating func takeNews() -> Set<OutputKey> {
+    public mutating func takeNews() -> Set<OutputKey> {
         defer { self.news = [] }
         return self.news
     }
 
     /// All outputs that nodes reported to this server.
-    package var own: [OutputKey] { self.entries.filter(\.value.output.isOwn).map(\.key) }
-    package var hasOwn: Bool { self.entries.contains(where: \.value.output.isOwn) }
+    public var own: [OutputKey] { self.entries.filter(\.value.output.isOwn).map(\.key) }
+    public var hasOwn: Bool { self.entries.contains(where: \.value.output.isOwn) }
 
     private mutating func remove(_ key: OutputKey) {
         guard let entry = self.entries.removeValue(forKey: key) else { return }

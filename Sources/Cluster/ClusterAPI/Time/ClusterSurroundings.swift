@@ -2,19 +2,19 @@ import Units
 
 /// The clock, random numbers and task executor for a server. They are parameters, so that the same code can run in a
 /// simulation with virtual time.
-package struct ClusterSurroundings: Sendable {
+public struct ClusterSurroundings: Sendable {
     /// A clock that never goes back.
-    package var now: @Sendable () -> Instant
+    public var now: @Sendable () -> Instant
     /// Throws if the task is cancelled before the time is over.
-    package var pause: @Sendable (Nanoseconds) async throws -> Void
+    public var pause: @Sendable (Nanoseconds) async throws -> Void
     /// Pauses for up to a second, see `EverySecond`. Throws like `pause`.
-    package var nextSecond: @Sendable () async throws -> Void
+    public var nextSecond: @Sendable () async throws -> Void
     /// Returns a random number from 0 to its argument, inclusive.
-    package var random: @Sendable (UInt64) -> UInt64
+    public var random: @Sendable (UInt64) -> UInt64
     /// Runs detached tasks and long computations. Nil to use the process's default executor.
-    package var executor: (any TaskExecutor)?
+    public var executor: (any TaskExecutor)?
 
-    package init(
+    public init(
         now: @escaping @Sendable () -> Instant, pause: @escaping @Sendable (Nanoseconds) async throws -> Void,
         nextSecond: (@Sendable () async throws -> Void)? = nil, random: @escaping @Sendable (UInt64) -> UInt64,
         executor: (any TaskExecutor)?
@@ -27,7 +27,7 @@ package struct ClusterSurroundings: Sendable {
     }
 
     /// The real clock, random numbers and executor of this process.
-    package static let process = ClusterSurroundings(
+    public static let process = ClusterSurroundings(
         now: { SystemClock.now() }, pause: { try await Task.sleep(nanoseconds: $0.rawValue) },
         nextSecond: { try await EverySecond.shared.next() }, random: { UInt64.random(in: 0...$0) }, executor: nil)
 }

@@ -2,8 +2,8 @@ import Synchronization
 
 /// Wakes everything that has something to do about once a second, all at the same moment. With a timer for each of these
 /// duties, an idle process would wake up as often as it has duties, and each time costs it some 70 µs.
-package final class EverySecond: Sendable {
-    package static let shared = EverySecond()
+public final class EverySecond: Sendable {
+    public static let shared = EverySecond()
 
     private struct State {
         var waiting: [UInt64: CheckedContinuation<Bool, Never>] = [:]
@@ -15,7 +15,7 @@ package final class EverySecond: Sendable {
     private init() {}
 
     /// Returns at the next of these moments, after a second at most. Throws if the task is cancelled first.
-    package func next() async throws(CancellationError) {
+    public func next() async throws(CancellationError) {
         let number = self.state.withLock { state in
             state.started += 1
             return state.started

@@ -1,5 +1,6 @@
 import AccessPolicy
 import Authentication
+import ClusterAPI
 import HTTPAPI
 import JSON
 import Registry
@@ -75,7 +76,7 @@ struct AuthMethodDraft {
 
 extension AuthMethod {
     /// A new method from the API's form.
-    package init(_ json: JSONValue) throws(AccessRecordError) {
+    public init(_ json: JSONValue) throws(AccessRecordError) {
         let draft: AuthMethodDraft
         do throws(JSONError) { draft = try AuthMethodDraft(json) } catch { throw AccessRecordError(error.text) }
         self = try draft.complete(replacing: nil)
@@ -88,7 +89,7 @@ extension BindingRule {
         self = try request.decode("BindingRule decoding failed: ") { json throws(JSONError) in try BindingRule(json) }
     }
 
-    package init(_ json: JSONValue) throws(JSONError) {
+    public init(_ json: JSONValue) throws(JSONError) {
         self.init()
         let fields = try JSONFields(json, type: "structs.ACLBindingRule")
         try fields.refuseEnterpriseFields(tellingWhy: true)

@@ -3,7 +3,9 @@ import Authentication
 import ClusterAPI
 import HTTPAPI
 import JSON
+import NIOCore
 import Registry
+import Synchronization
 import Units
 
 /// Gives tokens to those who can prove to another system who they are (see Consul's API documentation, "ACL", "Login").

@@ -1,4 +1,5 @@
 import APIModel
+import FoundationEssentials
 import LocalAgent
 import NIOCore
 import Protocol
@@ -24,7 +25,7 @@ extension LogNode {
 }
 
 extension LogService {
-    package init(_ fields: JSONFields) throws(JSONError) {
+    public init(_ fields: JSONFields) throws(JSONError) {
         self.init()
         try fields.refuseEnterpriseFields(tellingWhy: true)
         self.id = try fields.string("ID")
@@ -67,7 +68,7 @@ extension LogService {
 }
 
 extension LogCheck {
-    package init(_ fields: JSONFields) throws(JSONError) {
+    public init(_ fields: JSONFields) throws(JSONError) {
         self.init()
         try fields.refuseEnterpriseFields(tellingWhy: true)
         self.node = try fields.string("Node")

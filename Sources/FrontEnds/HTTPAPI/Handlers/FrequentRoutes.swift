@@ -1,8 +1,10 @@
+import AccessPolicy
+import ClusterAPI
 import Registry
 
 /// Keys, sessions, the catalog and health: the routes that clients use all the time.
-package enum FrequentRoutes {
-    package static let all = keys + sessions + catalog + health
+public enum FrequentRoutes {
+    public static let all = keys + sessions + catalog + health
 
     private static let keys: [Route] = [
         Route(

@@ -1,4 +1,5 @@
 import AccessPolicy
+import CatalogFilters
 import ClusterAPI
 import Registry
 import Units

@@ -2,9 +2,9 @@ import ClusterAPI
 import Units
 
 /// The ids of sessions, queries, intentions and tokens, with the error texts of Consul.
-package enum IDs {
+public enum IDs {
     /// Returns the reason if the text can't be a UUID, or nil.
-    package static func problem(of id: String) -> String? {
+    public static func problem(of id: String) -> String? {
         if id.utf8.count != 36 { return "index error: UUID must be 36 characters" }
         let wrong = id.unicodeScalars.first { !$0.isASCII || ($0 != "-" && !$0.properties.isASCIIHexDigit) }
         return wrong.map { "index error: Invalid UUID: " + self.hexProblem($0) }
@@ -18,19 +18,19 @@ package enum IDs {
     }
 
     /// Returns a random id. For a numbered request, the number determines the id, because an agent may send it again.
-    package static func new(_ api: HTTPAPI, _ request: APIRequest) -> String {
+    public static func new(_ api: HTTPAPI, _ request: APIRequest) -> String {
         guard let number = request.number else { return randomUUID(api.surroundings) }
         return NodeID(random: number.client &+ number.sequence &* 0x9E37_79B9_7F4A_7C15).uuid
     }
 }
 
 /// Returns a random UUID with 36 characters (RFC 9562 §5.4).
-package func randomUUID(_ surroundings: ClusterSurroundings) -> String {
+public func randomUUID(_ surroundings: ClusterSurroundings) -> String {
     randomUUID(of: (surroundings.random(.max), surroundings.random(.max)))
 }
 
 /// Returns the UUID that consists of these bits.
-package func randomUUID(of halves: (UInt64, UInt64)) -> String {
+public func randomUUID(of halves: (UInt64, UInt64)) -> String {
     var bytes: [UInt8] = []
     bytes.reserveCapacity(16)
     for half in [halves.0, halves.1] {

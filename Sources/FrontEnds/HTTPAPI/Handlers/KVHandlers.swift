@@ -4,6 +4,8 @@ import FoundationEssentials
 import NIOCore
 import Protocol
 import Registry
+import SwiftProtobuf
+import Threads
 import Units
 
 /// `/v1/kv/:key` (see Consul's API documentation, "KV"). A key is a sequence of bytes: the path after `/v1/kv/`,

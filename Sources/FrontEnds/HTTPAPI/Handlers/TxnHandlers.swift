@@ -1,5 +1,6 @@
 import AccessPolicy
 import ClusterAPI
+import FoundationEssentials
 import Protocol
 import Registry
 import Units
@@ -169,7 +170,7 @@ extension LogTxnRow: ProtectedRow {
 
 extension HealthCheck {
     /// Converts a check from a message for output.
-    package init(shown check: LogCheck, tags: [String] = [], _ createIndex: UInt64 = 0, _ modifyIndex: UInt64 = 0) {
+    public init(shown check: LogCheck, tags: [String] = [], _ createIndex: UInt64 = 0, _ modifyIndex: UInt64 = 0) {
         self.init(
             node: check.node, id: check.id, name: check.name, status: CheckStatus(rawValue: check.status) ?? .critical,
             notes: check.notes, output: check.output, serviceID: check.serviceID, serviceName: check.serviceName,

@@ -1,4 +1,5 @@
 import AccessPolicy
+import ClusterAPI
 import Protocol
 import Registry
 import Units

@@ -2,6 +2,7 @@ import AccessPolicy
 import ClusterAPI
 import Protocol
 import Registry
+import SwiftProtobuf
 import Units
 
 /// The key or prefix that a write changes. It is the one that a read of the same path finds.

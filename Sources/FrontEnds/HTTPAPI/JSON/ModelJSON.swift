@@ -32,14 +32,14 @@ extension JSONWriter {
         }
     }
 
-    package mutating func indexes(_ create: UInt64, _ modify: UInt64) {
+    public mutating func indexes(_ create: UInt64, _ modify: UInt64) {
         self.key("CreateIndex")
         self.number(create)
         self.key("ModifyIndex")
         self.number(modify)
     }
 
-    package mutating func session(_ session: Session) {
+    public mutating func session(_ session: Session) {
         self.object { writer in
             writer.field("ID", session.id)
             writer.field("Name", session.name)
@@ -65,26 +65,26 @@ extension JSONWriter {
         }
     }
 
-    package mutating func field(_ name: StaticString, _ text: String) {
+    public mutating func field(_ name: StaticString, _ text: String) {
         self.key(name)
         self.string(text)
     }
 
     /// Omits an empty field, like Go's `omitempty`.
-    package mutating func optionalField(_ name: StaticString, _ text: String) {
+    public mutating func optionalField(_ name: StaticString, _ text: String) {
         if !text.isEmpty { self.field(name, text) }
     }
 
-    package mutating func strings(_ texts: [String]) {
+    public mutating func strings(_ texts: [String]) {
         self.array(texts) { $0.string($1) }
     }
 
     /// Writes `null` for an empty map, like Go for a nil map.
-    package mutating func map(_ map: StringMap) {
+    public mutating func map(_ map: StringMap) {
         if map.isEmpty { self.null() } else { self.mapOrEmpty(map) }
     }
 
-    package mutating func mapOrEmpty(_ map: StringMap) {
+    public mutating func mapOrEmpty(_ map: StringMap) {
         self.object { writer in
             for pair in map.pairs {
                 writer.key(text: pair.key)
@@ -93,7 +93,7 @@ extension JSONWriter {
         }
     }
 
-    package mutating func node(_ node: Node, in named: NamedDefaults = .init()) {
+    public mutating func node(_ node: Node, in named: NamedDefaults = .init()) {
         self.object { writer in
             writer.nodeFields(node, metaName: "Meta")
             if named.partition { writer.field("Partition", "default") }
@@ -113,13 +113,13 @@ extension JSONWriter {
     }
 
     /// Writes `null` for an empty list, like Go for a nil slice.
-    package mutating func stringsOrNull(_ texts: [String]) {
+    public mutating func stringsOrNull(_ texts: [String]) {
         if texts.isEmpty { self.null() } else { self.strings(texts) }
     }
 
     /// Writes a service in the response for a node or for health.
     /// - Parameter noTagsAreNull: true to write `null` for no tags, false for an empty list.
-    package mutating func service(_ service: ServiceInstance, noTagsAreNull: Bool = false) {
+    public mutating func service(_ service: ServiceInstance, noTagsAreNull: Bool = false) {
         self.object { writer in
             writer.optionalField("Kind", service.kind)
             writer.field("ID", service.id)
@@ -148,7 +148,7 @@ extension JSONWriter {
         }
     }
 
-    package mutating func weights(_ passing: UInt32, _ warning: UInt32) {
+    public mutating func weights(_ passing: UInt32, _ warning: UInt32) {
         self.object { writer in
             writer.key("Passing")
             writer.number(UInt64(passing))
@@ -157,11 +157,11 @@ extension JSONWriter {
         }
     }
 
-    package mutating func proxy(_ json: [UInt8]) {
+    public mutating func proxy(_ json: [UInt8]) {
         self.raw(json: json.isEmpty ? emptyProxy : json)
     }
 
-    package mutating func ports(of service: ServiceInstance, name: StaticString) {
+    public mutating func ports(of service: ServiceInstance, name: StaticString) {
         if service.portsJSON.isEmpty { return }
         self.key(name)
         self.raw(json: service.portsJSON)
@@ -175,7 +175,7 @@ extension JSONWriter {
         self.raw(json: service.localityJSON)
     }
 
-    package mutating func taggedAddresses(_ addresses: [TaggedServiceAddress]) {
+    public mutating func taggedAddresses(_ addresses: [TaggedServiceAddress]) {
         self.object { writer in
             for address in addresses {
                 writer.key(text: address.tag)
@@ -223,7 +223,7 @@ extension JSONWriter {
 
     /// Writes an instance for `/v1/health/service/:name`, with its node and the checks of both.
     /// - Parameter noneAreNull: true to write `null` for missing tags and checks, false for empty lists.
-    package mutating func instance(_ instance: ServiceHealth, noneAreNull: Bool = false) {
+    public mutating func instance(_ instance: ServiceHealth, noneAreNull: Bool = false) {
         self.object { writer in
             writer.key("Node")
             writer.node(instance.node)
@@ -235,7 +235,7 @@ extension JSONWriter {
         }
     }
 
-    package mutating func check(_ check: HealthCheck, noTagsAreNull: Bool = false) {
+    public mutating func check(_ check: HealthCheck, noTagsAreNull: Bool = false) {
         self.object { writer in
             writer.field("Node", check.node)
             writer.field("CheckID", check.id)
@@ -258,7 +258,7 @@ extension JSONWriter {
         }
     }
 
-    package mutating func checks(_ checks: [HealthCheck]) {
+    public mutating func checks(_ checks: [HealthCheck]) {
         self.array(checks) { $0.check($1) }
     }
 }

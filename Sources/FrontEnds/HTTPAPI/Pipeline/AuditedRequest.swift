@@ -1,5 +1,6 @@
 import AccessPolicy
 import Audit
+import ClusterAPI
 import FoundationEssentials
 import NIOCore
 import NIOPosix
@@ -33,7 +34,7 @@ extension AuditedChange {
 }
 
 /// Collects this while the request is processed. Handlers and the answer may be on different threads.
-package final class AuditNote: Sendable {
+public final class AuditNote: Sendable {
     private struct State {
         var change = AuditedChange()
         var wasTried = false
@@ -47,13 +48,13 @@ package final class AuditNote: Sendable {
     /// True if a command was on its way to the log.
     var wasTried: Bool { self.state.withLock { $0.wasTried } }
 
-    package func refuse() { self.state.withLock { $0.change.isRefused = true } }
+    public func refuse() { self.state.withLock { $0.change.isRefused = true } }
 
     /// For a request that has ended before it wrote anything.
-    package func keep() { self.state.withLock { $0.change.isUnchanged = true } }
+    public func keep() { self.state.withLock { $0.change.isUnchanged = true } }
 
     /// For a login: the new token stands for the caller.
-    package func identify(_ accessor: String, by method: String) {
+    public func identify(_ accessor: String, by method: String) {
         self.state.withLock { ($0.change.accessor, $0.change.method) = (accessor, method) }
     }
 

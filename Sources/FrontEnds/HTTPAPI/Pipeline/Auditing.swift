@@ -1,7 +1,9 @@
 import AccessPolicy
 import Audit
+import ClusterAPI
 import NIOCore
 import Protocol
+import Threads
 import Units
 
 // Which requests get a line in the audit file: those that changed something, and those that were refused. Reads that are

@@ -29,7 +29,7 @@ extension HTTPAPI {
     }
 
     /// The value of the header `X-Consul-Default-Acl-Policy`. A client agent has that of the servers.
-    package var defaultPolicy: String {
+    public var defaultPolicy: String {
         guard let mode = self.callers.modeOfServers else { return self.settings.defaultPolicy }
         return mode == .deny ? "deny" : "allow"
     }
@@ -50,11 +50,11 @@ extension HTTPAPI {
     }
 
     /// Asks for the rights of a token that this process does not know yet.
-    package func identify(_ request: APIRequest) async throws(APIError) -> Caller {
+    public func identify(_ request: APIRequest) async throws(APIError) -> Caller {
         try await self.identify(request.token, from: request.tokenSender)
     }
 
-    package func identify(_ token: String, from sender: TokenSender) async throws(APIError) -> Caller {
+    public func identify(_ token: String, from sender: TokenSender) async throws(APIError) -> Caller {
         do throws(CallerFailure) {
             return try await self.callers.find(token, from: sender)
         } catch {
@@ -66,7 +66,7 @@ extension HTTPAPI {
     }
 
     /// A prepared query with its own token shows what that token may see, and else what the request's caller may see.
-    package func caller(of query: PreparedQuery, _ request: APIRequest) async throws(APIError) -> Caller {
+    public func caller(of query: PreparedQuery, _ request: APIRequest) async throws(APIError) -> Caller {
         if query.token.isEmpty || !self.callers.isEnabled { return request.caller }
         // The client has not sent this token.
         let token = query.opened(try self.server.tokenSecrets).token
@@ -79,7 +79,7 @@ extension HTTPAPI {
     }
 
     /// For a write whose rights depend on stored rows, so that the leader checks them again.
-    package func author(of request: APIRequest) -> WriteAuthor? {
+    public func author(of request: APIRequest) -> WriteAuthor? {
         request.caller.isUnlimited ? nil : self.callers.author(request.caller, token: request.token)
     }
 
@@ -117,7 +117,7 @@ extension HTTPAPI {
 }
 
 extension APIRequest {
-    package func require(_ question: AccessQuestion) throws(APIError) {
+    public func require(_ question: AccessQuestion) throws(APIError) {
         do throws(AccessRefusal) { try self.caller.require(question) } catch { throw APIError(error) }
         self.note(question)
     }
@@ -132,7 +132,7 @@ extension APIRequest {
 }
 
 extension APIError {
-    package init(_ refusal: AccessRefusal) {
+    public init(_ refusal: AccessRefusal) {
         if refusal == .tooManyUnknownTokens {
             self.init(429, refusal.text, retryAfter: 1)
         } else {

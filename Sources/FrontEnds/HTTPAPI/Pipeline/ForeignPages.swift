@@ -1,3 +1,4 @@
+import ClusterAPI
 import Units
 
 // A browser lets every web page send requests to every address, and a page can choose where its own name points. So a page from
@@ -5,7 +6,7 @@ import Units
 
 extension HTTPAPI {
     /// Refuses to show the web interface under a foreign name.
-    package func refuseForeignName(_ request: APIRequest) throws(APIError) {
+    public func refuseForeignName(_ request: APIRequest) throws(APIError) {
         if !self.isOwn(request.host) { throw .foreignName(request.host) }
     }
 

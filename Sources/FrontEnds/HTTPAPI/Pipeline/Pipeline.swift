@@ -33,7 +33,7 @@ extension HTTPAPI {
     }
 
     /// Answers the request where its route says: in this process, or at a client agent's server.
-    package func answerByRoute(_ request: APIRequest) async throws(APIError) -> APIResponse {
+    public func answerByRoute(_ request: APIRequest) async throws(APIError) -> APIResponse {
         var admitted = request
         switch try self.dispatch(&admitted) {
         case .answer(let answer): return answer

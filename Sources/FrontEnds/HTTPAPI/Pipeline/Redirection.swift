@@ -30,7 +30,7 @@ extension APIRequest {
         return key.elementsEqual(self.rest) ? nil : ByteKey(Array(key))
     }
 
-    package func redirection(to path: [UInt8]) -> APIResponse {
+    public func redirection(to path: [UInt8]) -> APIResponse {
         let names = path.split(separator: UInt8(ascii: "/"), omittingEmptySubsequences: false)
         var place = names.map { PercentEncoding.of(String(decoding: $0, as: UTF8.self)) }.joined(separator: "/")
         if let mark = self.target.firstIndex(of: "?") { place += self.target[mark...] }
@@ -42,7 +42,7 @@ extension APIRequest {
     }
 }
 
-package func escapedForHTML(_ text: String) -> String {
+public func escapedForHTML(_ text: String) -> String {
     text.replacing("&", with: "&amp;").replacing("<", with: "&lt;").replacing(">", with: "&gt;")
         .replacing("\"", with: "&#34;").replacing("'", with: "&#39;")
 }

@@ -1,7 +1,7 @@
 import ClusterAPI
 
 /// Lets another system answer the routes that it owns for the time being. That system checks the rights, too.
-package protocol Relay: AnyObject, Sendable {
+public protocol Relay: AnyObject, Sendable {
     /// Is asked for each request to the cluster, so it must be quick. On a client agent, true sends the request to a server
     /// even if a view could answer it, and never sends a change twice.
     func takes(_ route: Route) -> Bool
@@ -31,8 +31,8 @@ extension HTTPAPI {
 
 extension APIRequest {
     /// The route that a relay was asked for.
-    package var relayedRoute: Route? { self.route }
+    public var relayedRoute: Route? { self.route }
 
     /// Tells the audit file that the request is on its way, although it adds nothing to the log.
-    package func notePassedOn() { self.auditNote?.begin() }
+    public func notePassedOn() { self.auditNote?.begin() }
 }

@@ -1,3 +1,5 @@
+import ClusterAPI
+
 // The steps of `dispatch` that only refuse. They are those of Consul's community edition.
 extension HTTPAPI {
     /// For characters that can't be printed, and for `http_config.block_endpoints`.

@@ -206,7 +206,7 @@ extension HTTPAPI {
     /// - isSummary: true if even a short answer needs every row.
     /// - isForEachCaller: true to cache also for callers that don't see the whole catalog. `index` must hold for them, too.
     /// - index: returns the answer's index quickly. It must change with every change of the answer, except of outputs.
-    package func readCached<Value: AccessFiltered>(
+    public func readCached<Value: AccessFiltered>(
         _ request: APIRequest, isCatalog: Bool = true, showsOutputs: Bool = false, isSummary: Bool = false,
         isForEachCaller: Bool = false,
         index: @escaping @Sendable (Registry) -> UInt64,

@@ -3,8 +3,8 @@ import NIOCore
 import Synchronization
 
 /// The body of a cached answer. It is compressed at most once, for all clients that accept gzip.
-package final class CachedBody: Sendable {
-    package let plain: ByteBuffer
+public final class CachedBody: Sendable {
+    public let plain: ByteBuffer
     /// Names these bytes among all bodies of all servers.
     let tag: String
     private let packed: Mutex<ByteBuffer?>
@@ -13,7 +13,7 @@ package final class CachedBody: Sendable {
     private static let count: Atomic<UInt64> = Atomic(0)
 
     /// - Parameter compressed: nil to compress it when a client needs it.
-    package init(_ plain: ByteBuffer, compressed: ByteBuffer? = nil) {
+    public init(_ plain: ByteBuffer, compressed: ByteBuffer? = nil) {
         self.plain = plain
         self.tag = "\(Self.process)-\(Self.count.wrappingAdd(1, ordering: .relaxed).newValue)"
         self.packed = Mutex(compressed)

@@ -1,3 +1,4 @@
+import ClusterAPI
 import NIOCore
 import Units
 

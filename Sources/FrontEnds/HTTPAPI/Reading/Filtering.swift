@@ -9,7 +9,7 @@ import Units
 extension APIRequest {
     /// Returns the filter in `?filter`, or nil to include all rows. Like Consul, this answers 500 for an expression
     /// that is invalid or does not match the rows.
-    package func filter<Row>(_ schema: FilterSchema<Row>) throws(APIError) -> RowFilter<Row>? {
+    public func filter<Row>(_ schema: FilterSchema<Row>) throws(APIError) -> RowFilter<Row>? {
         guard !self.query.isEmpty, let text = self.query.first("filter"), !text.isEmpty else { return nil }
         do throws(FilterError) {
             return try schema.filter(try FilterExpression(ofRequest: text))
@@ -26,11 +26,11 @@ extension APIRequest {
 }
 
 extension Optional {
-    package func admits<Row>(_ row: Row) -> Bool where Wrapped == RowFilter<Row> { self?.admits(row) ?? true }
+    public func admits<Row>(_ row: Row) -> Bool where Wrapped == RowFilter<Row> { self?.admits(row) ?? true }
 }
 
 extension Array where Element: Sendable {
-    package func filtered(by filter: RowFilter<Element>?) -> [Element] {
+    public func filtered(by filter: RowFilter<Element>?) -> [Element] {
         guard let filter else { return self }
         return self.filter { filter.admits($0) }
     }

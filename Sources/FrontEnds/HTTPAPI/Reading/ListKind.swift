@@ -1,7 +1,7 @@
 import Units
 
 /// A list whose changes can be followed, with the fields that identify its rows.
-package enum ListKind: Sendable, Equatable {
+public enum ListKind: Sendable, Equatable {
     case keys
     case nodes
     /// The response is an object of names and tags, not a list.

@@ -4,16 +4,16 @@ import Registry
 import Units
 
 /// The options of a read from its query string (see Consul's API documentation, "Blocking queries").
-package struct ReadOptions: Sendable {
-    package var consistency = Consistency.default
+public struct ReadOptions: Sendable {
+    public var consistency = Consistency.default
     /// The read waits until the index exceeds this. 0 to answer immediately.
-    package var index: UInt64 = 0
-    package var wait: Nanoseconds
+    public var index: UInt64 = 0
+    public var wait: Nanoseconds
     /// The maximum age of a stale answer. Nil for any age.
     var oldest: Nanoseconds?
 
     /// The mode's name in `X-Consul-Effective-Consistency`.
-    package var consistencyName: StaticString {
+    public var consistencyName: StaticString {
         switch self.consistency {
         case .stale: "stale"
         case .default: "leader"
@@ -22,11 +22,11 @@ package struct ReadOptions: Sendable {
     }
 
     /// Some writes refuse the same invalid parameters as reads.
-    package static func check(_ query: Query, _ settings: HTTPAPISettings) throws(APIError) {
+    public static func check(_ query: Query, _ settings: HTTPAPISettings) throws(APIError) {
         if !query.isEmpty { _ = try ReadOptions(query, settings) }
     }
 
-    package init(_ query: Query, _ settings: borrowing HTTPAPISettings) throws(APIError) {
+    public init(_ query: Query, _ settings: borrowing HTTPAPISettings) throws(APIError) {
         self.wait = settings.defaultWait
         if query.isEmpty { return }
         if let text = query.first("wait"), !text.isEmpty {
@@ -69,7 +69,7 @@ extension HTTPAPI {
     /// - first: the state for the first attempt. Nil to use the one that the request requires.
     /// - quick: returns an answer from a later state if that takes little work.
     /// - query: called once for each state.
-    package func read<Value: AccessFiltered>(
+    public func read<Value: AccessFiltered>(
         _ request: APIRequest, isCatalog: Bool = false, from first: ReadView? = nil,
         quick: QuickAnswer? = nil, _ query: (Registry) throws(APIError) -> Answer<Value>,
         _ reply: (Value, ReadHeaders) throws(APIError) -> APIResponse
@@ -189,7 +189,7 @@ extension HTTPAPI {
     }
 
     /// - Parameter acceptsCached: true if only some requests of the route do.
-    package func catalogMark(
+    public func catalogMark(
         _ request: APIRequest, _ options: ReadOptions, _ view: ReadView, index: UInt64, acceptsCached: Bool = false
     ) -> ReadHeaders {
         var mark = ReadHeaders(view, index: index)
@@ -200,7 +200,7 @@ extension HTTPAPI {
         return mark
     }
 
-    package func view(_ consistency: Consistency) async throws(APIError) -> ReadView {
+    public func view(_ consistency: Consistency) async throws(APIError) -> ReadView {
         let server = try self.server
         do throws(ClusterError) {
             return try await server.view(consistency, timeout: self.settings.readTimeout)

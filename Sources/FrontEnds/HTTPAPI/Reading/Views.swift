@@ -92,7 +92,7 @@ extension HTTPAPI {
     }
 
     /// The state for a read: the agent's view for it, or this server's state.
-    package func view(_ request: APIRequest, _ consistency: Consistency) async throws(APIError) -> ReadView {
+    public func view(_ request: APIRequest, _ consistency: Consistency) async throws(APIError) -> ReadView {
         guard let topic = request.topic else { return try await self.view(consistency) }
         do throws(ClusterError) {
             return try await self.cluster.view(of: topic, timeout: self.settings.readTimeout).view

@@ -1,16 +1,17 @@
 import AccessPolicy
 import ClusterAPI
+import MeshPolicy
 import Registry
 import Units
 
 /// The rights that a caller needs to get the whole answer of a route that leaves out what the caller may not see. The
 /// record notes them once for each request, instead of once for each row.
-package struct ListedRights: Sendable {
+public struct ListedRights: Sendable {
     fileprivate let find: @Sendable (HTTPAPI, APIRequest) -> [AccessQuestion]
 
-    package init(_ find: @escaping @Sendable (HTTPAPI, APIRequest) -> [AccessQuestion]) { self.find = find }
+    public init(_ find: @escaping @Sendable (HTTPAPI, APIRequest) -> [AccessQuestion]) { self.find = find }
 
-    package static func all(_ resources: AccessResource...) -> ListedRights {
+    public static func all(_ resources: AccessResource...) -> ListedRights {
         let questions = resources.map { AccessQuestion(.read, $0, .all) }
         return ListedRights { _, _ in questions }
     }
@@ -19,7 +20,7 @@ package struct ListedRights: Sendable {
     static func named(_ resource: AccessResource) -> ListedRights { ListedRights { [.read(resource, $1.restText)] } }
 
     /// The node in the path, and every service.
-    package static let onNode = ListedRights { [.read(.node, $1.restText), .init(.read, .service, .all)] }
+    public static let onNode = ListedRights { [.read(.node, $1.restText), .init(.read, .service, .all)] }
     /// The instances of the service in the path. They may be on any node.
     static let instances = ListedRights { [.read(.service, $1.restText), .init(.read, .node, .all)] }
     static let meshEndpoints = instances(and: { $0.meshEndpoints(of: $1).value })
@@ -60,10 +61,10 @@ extension HTTPAPI {
 
 extension APIRequest {
     /// True if nothing needs to know which rights the request uses.
-    package var isUnasked: Bool { self.caller.isUnlimited && self.uses == nil }
+    public var isUnasked: Bool { self.caller.isUnlimited && self.uses == nil }
 
     /// Records that the caller has used this right.
-    package func note(_ question: AccessQuestion) {
+    public func note(_ question: AccessQuestion) {
         self.uses?._withUnsafeGuaranteedRef { uses in
             let address = self.caller.kind == .token || Self.isHere(self.client.address) ? "" : self.client.address
             uses.note(question, by: self.caller, at: self.isFromAgent ? self.origin : nil, from: address)
@@ -71,7 +72,7 @@ extension APIRequest {
     }
 
     /// Records a request for the instances of a service, which may be on any node.
-    package func note(instancesOf service: String) {
+    public func note(instancesOf service: String) {
         self.note(.read(.service, service))
         self.note(.init(.read, .node, .all))
     }

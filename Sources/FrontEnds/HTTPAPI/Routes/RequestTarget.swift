@@ -2,14 +2,14 @@ import Units
 
 /// The path and query from the raw bytes of a request line. Nothing is normalised, so that a key with `//`, a leading
 /// `/` or `ç` arrives exactly as it was sent.
-package struct RequestTarget: Sendable {
+public struct RequestTarget: Sendable {
     /// Percent-decoded once, after the split at `?`.
-    package var path: [UInt8]
-    package var query: Query
+    public var path: [UInt8]
+    public var query: Query
 
-    package enum Malformed: Error { case path, query }
+    public enum Malformed: Error { case path, query }
 
-    package init(_ target: String) throws(Malformed) {
+    public init(_ target: String) throws(Malformed) {
         var target = target
         var result: Result<RequestTarget, Malformed> = .failure(.path)
         target.withUTF8 { bytes in
@@ -43,19 +43,19 @@ package struct RequestTarget: Sendable {
 }
 
 /// The parameters of a query string in their written order. Names may occur several times.
-package struct Query: Sendable {
-    package struct Parameter: Sendable, Equatable {
-        package var name: String
-        package var value: String
-        package init(name: String, value: String) {
+public struct Query: Sendable {
+    public struct Parameter: Sendable, Equatable {
+        public var name: String
+        public var value: String
+        public init(name: String, value: String) {
             self.name = name
             self.value = value
         }
     }
 
-    package private(set) var parameters: [Parameter] = []
+    public private(set) var parameters: [Parameter] = []
 
-    package init() {}
+    public init() {}
 
     /// Nil for an invalid escape sequence or an unescaped `;`, like in Go.
     init?(_ bytes: UnsafeBufferPointer<UInt8>) {
@@ -72,7 +72,7 @@ package struct Query: Sendable {
         }
     }
 
-    package init?(_ text: String) {
+    public init?(_ text: String) {
         var text = text
         guard let query = text.withUTF8({ Query($0) }) else { return nil }
         self = query
@@ -95,27 +95,27 @@ package struct Query: Sendable {
         return percentDecoded(bytes, plusIsSpace: true).map { String(decoding: $0, as: UTF8.self) }
     }
 
-    package var isEmpty: Bool { self.parameters.isEmpty }
+    public var isEmpty: Bool { self.parameters.isEmpty }
 
-    package func has(_ name: String) -> Bool {
+    public func has(_ name: String) -> Bool {
         self.parameters.contains { $0.name == name }
     }
 
     /// The first value of this name, or nil.
-    package func first(_ name: String) -> String? {
+    public func first(_ name: String) -> String? {
         for parameter in self.parameters where parameter.name == name { return parameter.value }
         return nil
     }
 
     /// The first value of this name, or "".
-    package subscript(name: String) -> String { self.first(name) ?? "" }
+    public subscript(name: String) -> String { self.first(name) ?? "" }
 
-    package func all(_ name: String) -> [String] {
+    public func all(_ name: String) -> [String] {
         self.parameters.compactMap { $0.name == name ? $0.value : nil }
     }
 
     /// Sorts the parameters by name and escapes them, like Go's `url.Values.Encode`.
-    package var encoded: String {
+    public var encoded: String {
         let sorted = self.parameters.enumerated().sorted { left, right in
             let names = (Array(left.element.name.utf8), Array(right.element.name.utf8))
             return names.0 == names.1 ? left.offset < right.offset : names.0.lexicographicallyPrecedes(names.1)

@@ -8,15 +8,15 @@ import Registry
 ///
 /// The defaults are the careful ones: servers answer, a write gets a line in the audit file, and an agent never sends a
 /// write twice.
-package final class Route: Sendable {
-    package typealias Handler = @Sendable (HTTPAPI, APIRequest) async throws(APIError) -> APIResponse
+public final class Route: Sendable {
+    public typealias Handler = @Sendable (HTTPAPI, APIRequest) async throws(APIError) -> APIResponse
     /// The fast path without a task. It runs on the event loop and calls `reply` once on that loop.
-    package typealias LoopHandler =
+    public typealias LoopHandler =
         @Sendable (HTTPAPI, APIRequest, any EventLoop, @escaping LoopReply) throws(APIError) -> Void
-    package typealias LoopReply = @Sendable (APIResponse) -> Void
+    public typealias LoopReply = @Sendable (APIResponse) -> Void
 
     /// What a route is about.
-    package enum Subject: Sendable {
+    public enum Subject: Sendable {
         case key, session, service, node, query, event, intention, `operator`, status
         /// Writes go to this datacenter, whatever `?dc` says, because Consul sends them to the primary one.
         case config
@@ -26,7 +26,7 @@ package final class Route: Sendable {
         case acl
     }
 
-    package enum Answerer: Sendable {
+    public enum Answerer: Sendable {
         /// A server. A client agent forwards the request, unless it can answer from the route's `view`.
         case servers
         /// The process that gets the request. A server refuses its agents.
@@ -38,7 +38,7 @@ package final class Route: Sendable {
     }
 
     /// What the body contains. Its limit depends on this.
-    package enum Body: Sendable {
+    public enum Body: Sendable {
         /// At most `HTTPAPISettings.maximumBody`.
         case other
         /// The value of a key.
@@ -49,7 +49,7 @@ package final class Route: Sendable {
     }
 
     /// Which requests get a line in the audit file. Refused ones always do, except for `internalCall`.
-    package enum Audit: Sendable {
+    public enum Audit: Sendable {
         /// Each request that may have changed something. The default for every method but GET.
         case change
         /// A change that programs repeat as long as they run. The file counts these, and they pass when it is full.
@@ -62,41 +62,41 @@ package final class Route: Sendable {
     }
 
     /// What only a few routes need.
-    package struct Traits: OptionSet, Sendable {
-        package let rawValue: UInt16
-        package init(rawValue: UInt16) { self.rawValue = rawValue }
+    public struct Traits: OptionSet, Sendable {
+        public let rawValue: UInt16
+        public init(rawValue: UInt16) { self.rawValue = rawValue }
 
         /// `?cached` adds the headers of Consul's cache, and lets an agent answer from the route's `view`.
-        package static var acceptsCached: Traits { Traits(rawValue: 1 << 0) }
+        public static var acceptsCached: Traits { Traits(rawValue: 1 << 0) }
         /// The handler caches its bodies, and the event loop looks into that cache before it starts a task.
-        package static var answersFromCache: Traits { Traits(rawValue: 1 << 1) }
+        public static var answersFromCache: Traits { Traits(rawValue: 1 << 1) }
         /// A POST that waits for a change with `?index`, as a GET does.
-        package static var blocksWithBody: Traits { Traits(rawValue: 1 << 2) }
+        public static var blocksWithBody: Traits { Traits(rawValue: 1 << 2) }
         /// `//`, `.` and `..` are a part of the name, and cause no redirection.
-        package static var keepsPath: Traits { Traits(rawValue: 1 << 3) }
+        public static var keepsPath: Traits { Traits(rawValue: 1 << 3) }
         /// Clients may write a secret into the rest of the path. No log shows it.
-        package static var secretInPath: Traits { Traits(rawValue: 1 << 4) }
+        public static var secretInPath: Traits { Traits(rawValue: 1 << 4) }
         /// The same, but only if the path contains `=`.
-        package static var settingsInPath: Traits { Traits(rawValue: 1 << 5) }
+        public static var settingsInPath: Traits { Traits(rawValue: 1 << 5) }
         /// An agent tells its server the client's address.
-        package static var needsClientAddress: Traits { Traits(rawValue: 1 << 6) }
+        public static var needsClientAddress: Traits { Traits(rawValue: 1 << 6) }
         /// The handler waits for its turn and for an identity provider, so an agent gives its server more time.
-        package static var asksProvider: Traits { Traits(rawValue: 1 << 7) }
+        public static var asksProvider: Traits { Traits(rawValue: 1 << 7) }
         /// Only agents may number this write.
-        package static var refusesIdempotencyKey: Traits { Traits(rawValue: 1 << 8) }
+        public static var refusesIdempotencyKey: Traits { Traits(rawValue: 1 << 8) }
     }
 
-    package let method: APIMethod
+    public let method: APIMethod
     /// With `*` at its end, it matches every path with that beginning. The handler gets the rest of the path.
-    package let pattern: StaticString
+    public let pattern: StaticString
     let handler: Handler
     let subject: Subject
-    package let needs: RouteNeed
+    public let needs: RouteNeed
     let lists: ListedRights?
     let answeredBy: Answerer
     let body: Body
-    package let audit: Audit
-    package let retry: ForwardRetry
+    public let audit: Audit
+    public let retry: ForwardRetry
     let stream: ListKind?
     let traits: Traits
     let view: (@Sendable (APIRequest) -> ViewTopic?)?
@@ -112,7 +112,7 @@ package final class Route: Sendable {
     ///   - stream: the rows that `?stream` follows. Nil to refuse `?stream`.
     ///   - view: returns the view from which a client agent can answer `?stale` itself. Nil if it can't.
     ///   - onLoop: answers quick requests, see `APIRequest.isQuick`.
-    package init(
+    public init(
         _ method: APIMethod, _ pattern: StaticString, _ handler: @escaping Handler, of subject: Subject,
         needs: RouteNeed, lists: ListedRights? = nil, answeredBy: Answerer = .servers, body: Body = .other,
         audit: Audit? = nil, retry: ForwardRetry? = nil, stream: ListKind? = nil, traits: Traits = [],
@@ -136,7 +136,7 @@ package final class Route: Sendable {
     }
 
     /// For example `GET /v1/kv/*`.
-    package var name: String { "\(self.method.name) \(self.pattern)" }
+    public var name: String { "\(self.method.name) \(self.pattern)" }
 
     /// False if the answer comes from the state of the cluster.
     var isLocal: Bool { self.answeredBy != .servers }
@@ -148,7 +148,7 @@ package final class Route: Sendable {
 }
 
 /// The right that a route needs before its handler runs.
-package enum RouteNeed: Sendable {
+public enum RouteNeed: Sendable {
     /// Everyone may use the route, even with a wrong token.
     case free
     /// The rights depend on what is read or written. `read` leaves out what the caller may not see, `propose` checks

@@ -3,7 +3,7 @@ import Units
 
 /// All routes by their decoded path. If several patterns match, the longest wins. This is the only place that decides by the
 /// text of a path.
-package final class RouteTable: Sendable {
+public final class RouteTable: Sendable {
     /// The routes with one pattern.
     final class Entry: Sendable {
         /// Without the `*`.
@@ -60,9 +60,9 @@ package final class RouteTable: Sendable {
     private static var slash: UInt8 { UInt8(ascii: "/") }
 
     /// Answers the paths outside the API, before any route. Returns nil for those that are not its own.
-    package typealias Pages = @Sendable (HTTPAPI, APIRequest) throws(APIError) -> APIResponse?
+    public typealias Pages = @Sendable (HTTPAPI, APIRequest) throws(APIError) -> APIResponse?
 
-    package let all: [Route]
+    public let all: [Route]
     let pages: Pages?
     /// By the byte after the root. All other paths have the index 0.
     private let buckets: [[Entry]]
@@ -72,7 +72,7 @@ package final class RouteTable: Sendable {
     private let ownBodies: [Entry]
     private let longestOwnBody: Int
 
-    package init(_ routes: [Route], pages: Pages? = nil) {
+    public init(_ routes: [Route], pages: Pages? = nil) {
         let byPattern = Dictionary(grouping: routes, by: \.pattern.description)
         var all: [Route] = []
         var buckets: [[Entry]] = Array(repeating: [], count: 128)
@@ -143,7 +143,7 @@ package final class RouteTable: Sendable {
     }
 
     /// Where the part of a path begins that may contain a secret.
-    package func secretStart(in path: [UInt8]) -> Int? {
+    public func secretStart(in path: [UInt8]) -> Int? {
         guard let entry = self.entry(for: path) else { return nil }
         let hasSettings = entry.traits.contains(.settingsInPath) && path.contains(UInt8(ascii: "="))
         return hasSettings || entry.traits.contains(.secretInPath) ? entry.pattern.count : nil
@@ -160,7 +160,7 @@ package final class RouteTable: Sendable {
     // MARK: - Targets as in the request line
 
     /// What the body contains. This is needed before the body is read, so the target is decoded only if it must be.
-    package func body(_ method: APIMethod, target: String) -> Route.Body {
+    public func body(_ method: APIMethod, target: String) -> Route.Body {
         var text = target
         let plain: Route.Body? = text.withUTF8 { bytes in
             for entry in self.ownBodies where entry.begins(bytes) {

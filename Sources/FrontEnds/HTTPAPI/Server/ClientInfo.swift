@@ -1,10 +1,13 @@
+import ClusterAPI
+import Logging
 import NIOCore
+import Synchronization
 import Units
 
 /// The facts about a client that stay the same for its whole connection.
-package struct ClientInfo: Sendable {
+public struct ClientInfo: Sendable {
     /// The address as text. Empty for a Unix socket.
-    package var address = ""
+    public var address = ""
     /// False when the address is allowed only to read.
     var mayWrite = true
     /// The client's address, if its tokens cross a network unencrypted. Nil while access control is off.
@@ -31,7 +34,7 @@ extension HTTPAPI {
     }
 
     /// False for a Unix socket, for loopback, and for a client that uses this machine's own address.
-    package static func isElsewhere(_ address: String, from own: String?) -> Bool {
+    public static func isElsewhere(_ address: String, from own: String?) -> Bool {
         switch IPAddress(address) {
         case .v4(let bytes)?: bytes[0] != 127 && address != own
         case .v6(let bytes)?: bytes.dropLast().contains { $0 != 0 } && address != own
@@ -60,16 +63,16 @@ extension HTTPAPI {
 }
 
 /// Remembers which machines have sent a token unencrypted, so that the log names each only once an hour.
-package struct ExposedTokens: Sendable {
+public struct ExposedTokens: Sendable {
     private var named: [String: Instant] = [:]
 
-    package static let interval = Nanoseconds.seconds(3600)
+    public static let interval = Nanoseconds.seconds(3600)
     /// While so many machines have been named within an hour, further ones are not.
-    package static let addressesMax = 256
+    public static let addressesMax = 256
 
-    package init() {}
+    public init() {}
 
-    package mutating func isNews(_ address: String, now: Instant) -> Bool {
+    public mutating func isNews(_ address: String, now: Instant) -> Bool {
         if let last = self.named[address], now.since(last) < Self.interval { return false }
         if self.named.count >= Self.addressesMax {
             self.named = self.named.filter { now.since($0.value) < Self.interval }

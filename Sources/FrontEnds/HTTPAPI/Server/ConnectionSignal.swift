@@ -2,8 +2,8 @@ import Synchronization
 
 /// Notifies a waiting request that its connection no longer needs a late answer. Only one request at a time uses it,
 /// because HTTP/1.1 answers in order.
-package final class ConnectionSignal: Sendable {
-    package enum Ending: Sendable {
+public final class ConnectionSignal: Sendable {
+    public enum Ending: Sendable {
         /// The client closed its side.
         case closed
         /// This server is shutting down, so answer with the current data.
@@ -17,7 +17,7 @@ package final class ConnectionSignal: Sendable {
 
     private let state = Mutex(State())
 
-    package var ending: Ending? { self.state.withLock { $0.ending } }
+    public var ending: Ending? { self.state.withLock { $0.ending } }
 
     /// The first ending counts, except that `closed` replaces `draining`.
     func end(_ ending: Ending) {
@@ -40,7 +40,7 @@ package final class ConnectionSignal: Sendable {
 
     /// Runs `operation` in a task that is cancelled when the connection ends or the caller is cancelled.
     /// - Parameter endsEarly: false to let the operation finish when the server is shutting down.
-    package func run<Value: Sendable>(
+    public func run<Value: Sendable>(
         endsEarly: Bool = true, _ operation: @escaping @Sendable () async -> Value
     ) async -> Value {
         let task = Task { await operation() }

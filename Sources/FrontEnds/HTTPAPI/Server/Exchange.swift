@@ -1,3 +1,4 @@
+import ClusterAPI
 import NIOCore
 import NIOHTTP1
 
@@ -8,7 +9,7 @@ extension HTTPAPI {
     ///   - client: the client's address, which uses plain HTTP; "" for a Unix socket.
     ///   - reply: called once with the bytes of the answer.
     /// - Returns: the task, if there is one. Cancelling it has the same effect as a client that disconnects.
-    package func exchange(
+    public func exchange(
         _ head: HTTPRequestHead, body: ByteBuffer, from client: String = "", on loop: any EventLoop,
         reply: @escaping @Sendable (ByteBuffer) -> Void
     ) -> Task<Void, Never>? {

@@ -1,8 +1,8 @@
 import Synchronization
 
 /// Counts how often each fast path was taken. A test that compares it with the general path proves nothing without this.
-package final class FastPathCounts: Sendable {
-    package enum Path: Sendable {
+public final class FastPathCounts: Sendable {
+    public enum Path: Sendable {
         /// A request went past SwiftNIO's parser.
         case plainRequest
         /// A request for one key was answered or forwarded without a task.
@@ -15,9 +15,9 @@ package final class FastPathCounts: Sendable {
 
     private let counts = Mutex<[Path: Int]>([:])
 
-    package init() {}
+    public init() {}
 
-    package subscript(path: Path) -> Int { self.counts.withLock { $0[path] ?? 0 } }
+    public subscript(path: Path) -> Int { self.counts.withLock { $0[path] ?? 0 } }
 
     func note(_ path: Path) { self.counts.withLock { $0[path, default: 0] += 1 } }
 }

@@ -2,6 +2,7 @@ import ClusterAPI
 import FoundationEssentials
 import NIOCore
 import Protocol
+import Threads
 import Units
 
 // Transfers complete requests and answers between client agents and servers.
@@ -179,7 +180,7 @@ extension HTTPAPI {
     }
 
     /// A question to other servers, with the rights of the caller.
-    package func question(_ target: String, for request: APIRequest) -> PeerHTTPRequest {
+    public func question(_ target: String, for request: APIRequest) -> PeerHTTPRequest {
         var question = PeerHTTPRequest()
         question.method = "GET"
         question.target = target
@@ -189,7 +190,7 @@ extension HTTPAPI {
     }
 
     /// The token of a request without one is that of this node.
-    package func usedToken(of request: APIRequest) -> String {
+    public func usedToken(of request: APIRequest) -> String {
         request.token.isEmpty ? self.callers.slots.current.standard.exposed : request.token
     }
 
@@ -255,17 +256,17 @@ extension HTTPAPI {
     }
 
     /// The time that a server may need to answer a request that does not wait for a change, including the transfer.
-    package var forwardMargin: Nanoseconds { self.settings.writeTimeout + .seconds(5) }
+    public var forwardMargin: Nanoseconds { self.settings.writeTimeout + .seconds(5) }
 
     /// The server's own wait with its jitter, plus the time for the transfer.
-    package func forwardTimeout(_ request: APIRequest) throws(APIError) -> Nanoseconds {
+    public func forwardTimeout(_ request: APIRequest) throws(APIError) -> Nanoseconds {
         let margin = self.forwardMargin
         guard request.isBlocking else { return margin + (request.has(.asksProvider) ? .seconds(50) : .zero) }
         let wait = try ReadOptions(request.query, self.settings).wait
         return wait + Nanoseconds(wait.rawValue / 16) + margin
     }
 
-    package func decode(_ answer: PeerHTTPResponse) -> APIResponse {
+    public func decode(_ answer: PeerHTTPResponse) -> APIResponse {
         var response = APIResponse(status: Int(answer.status), body: ByteBuffer(answer.body))
         for header in answer.headers {
             switch header.name {
@@ -290,7 +291,7 @@ extension HTTPAPI {
 
 extension BodyStream {
     /// Creates a stream from a body that is already in memory.
-    package init(whole buffer: ByteBuffer) {
+    public init(whole buffer: ByteBuffer) {
         let once = OneBuffer(buffer)
         self.init { await once.take() }
     }

@@ -24,7 +24,7 @@ private func acceptsGzip(among header: String) -> Bool {
 }
 
 extension Substring {
-    package var trimmingSpaces: Substring {
+    public var trimmingSpaces: Substring {
         let isSpace: (Character) -> Bool = { $0 == " " || $0 == "\t" }
         guard let first = self.firstIndex(where: { !isSpace($0) }), let last = self.lastIndex(where: { !isSpace($0) })
         else { return "" }

@@ -3,7 +3,7 @@ import Synchronization
 import Units
 
 /// The `Date` header, which is formatted once a second (RFC 9110 §5.6.7).
-package final class HTTPDate: Sendable {
+public final class HTTPDate: Sendable {
     static let shared = HTTPDate()
 
     private struct Cached {
@@ -35,15 +35,15 @@ package final class HTTPDate: Sendable {
     }
 
     /// Formats a time like Go does: `2026-11-24 07:08:10 +0000 UTC`.
-    package static func goText(second: Int) -> String {
+    public static func goText(second: Int) -> String {
         let time = CivilTime(secondsSince1970: second)
         return "\(time.dateText) \(time.clockText) +0000 UTC"
     }
 
     /// Formats a time like `2026-11-24T07:08:10Z`.
-    package static func rfc3339(second: Int) -> String {
+    public static func rfc3339(second: Int) -> String {
         RFC3339.format(second: second)
     }
 
-    package static var now: Int { time(nil) }
+    public static var now: Int { time(nil) }
 }

@@ -7,21 +7,21 @@ import Synchronization
 import Threads
 
 /// The limits of a connection.
-package struct ConnectionLimits: Sendable {
-    package var idle: TimeAmount = .minutes(10)
+public struct ConnectionLimits: Sendable {
+    public var idle: TimeAmount = .minutes(10)
     /// The maximum time between two packets of one request.
-    package var reading: TimeAmount = .seconds(30)
+    public var reading: TimeAmount = .seconds(30)
     /// The maximum time for which the client may read nothing of its answer.
-    package var writing: TimeAmount = .seconds(60)
-    package var idleCheckInterval: TimeAmount = .seconds(15)
+    public var writing: TimeAmount = .seconds(60)
+    public var idleCheckInterval: TimeAmount = .seconds(15)
     /// How long a closing connection still reads the client's data.
-    package var linger: TimeAmount = .milliseconds(500)
+    public var linger: TimeAmount = .milliseconds(500)
     /// How long a connection without a request stays open when the listener shuts down. A client that sends a request
     /// in this time still gets an answer, which says that the connection will close.
-    package var parting: TimeAmount = .seconds(1)
-    package var headers = 80 * 1024
+    public var parting: TimeAmount = .seconds(1)
+    public var headers = 80 * 1024
     /// The most requests at a time on one connection with HTTP/2.
-    package var streams: Int = 4096
+    public var streams: Int = 4096
 }
 
 /// Serves the HTTP API at one address. `run()` returns when the listener was shut down and every connection has ended.

@@ -6,12 +6,12 @@ import Sockets
 
 /// Installs the handlers of a connection. They decode its requests and encode the answers. With TLS, the client chooses between
 /// HTTP/1.1 and HTTP/2.
-package struct HTTPPipeline: Sendable {
+public struct HTTPPipeline: Sendable {
     let api: HTTPAPI
     let sweeps: IdleSweeps
     private let tls: ServerTLS?
 
-    package init(api: HTTPAPI, tls: ServerTLS?) {
+    public init(api: HTTPAPI, tls: ServerTLS?) {
         self.api = api
         self.tls = tls
         self.sweeps = IdleSweeps(every: api.settings.connectionLimits.idleCheckInterval)
@@ -19,7 +19,7 @@ package struct HTTPPipeline: Sendable {
 
     /// Call this on the channel's event loop. The result is fulfilled when the connection has ended and its last
     /// request is finished.
-    package func open(_ channel: any Channel) throws -> EventLoopFuture<Void> {
+    public func open(_ channel: any Channel) throws -> EventLoopFuture<Void> {
         let refusal: ClientConnections.Refusal? = self.api.clients.admit(channel, logger: self.api.logger)
         let client: ClientInfo = self.api.clientInfo(of: channel, isEncrypted: self.tls != nil)
         guard let tls else { return try self.serveHTTP1(channel, client, refusal) }

@@ -1,4 +1,5 @@
 import ClusterAPI
+import FoundationEssentials
 import NIOCore
 import Protocol
 import Synchronization

@@ -2,6 +2,7 @@ import ClusterAPI
 import NIOCore
 import NIOHTTP1
 import Protocol
+import Threads
 import Units
 
 // The fast path: a quick request is read, answered and written on its connection's event loop, without a task. It only
@@ -156,7 +157,7 @@ extension Result where Failure == APIError {
 extension APIRequest {
     /// For requests that are stored until their answer. A body is part of the socket's buffer, and the buffer can be
     /// reused only when nobody holds a reference to it.
-    package var withoutBody: APIRequest {
+    public var withoutBody: APIRequest {
         var request = self
         request.body = ByteBuffer()
         return request

@@ -2,12 +2,13 @@ import Authentication
 import ClusterAPI
 import NIOCore
 import Registry
+import Threads
 import Units
 
 /// The state of a waiting blocking query.
-package struct BlockingWait: Sendable {
+public struct BlockingWait: Sendable {
     /// The answer's index at the first attempt.
-    package var first: UInt64
+    public var first: UInt64
     var began: Instant
     var deadline: Instant
     /// The applied index of the last state that was queried.
@@ -19,7 +20,7 @@ package struct BlockingWait: Sendable {
 }
 
 /// Returns an answer that takes only microseconds, from a state in which something has changed. Nil if that is impossible.
-package typealias QuickAnswer = @Sendable (ReadView) -> APIResponse?
+public typealias QuickAnswer = @Sendable (ReadView) -> APIResponse?
 
 /// A blocking query that waits without a task. Its connection stores it and repeats the query after a change or a
 /// timeout. Ten thousand waiting queries need only ten thousand of these objects, and they keep no state in memory.

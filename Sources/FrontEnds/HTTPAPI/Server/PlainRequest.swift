@@ -7,15 +7,15 @@ import Units
 ///
 /// This refuses nothing. It reads only requests that the parser reads in the same way, and leaves all others to it: other
 /// versions of HTTP, chunks, upgrades, the last request of a connection, and all unusual characters and spacing.
-package struct PlainRequest {
-    package var head: HTTPRequestHead
-    package var body: ByteBuffer
+public struct PlainRequest {
+    public var head: HTTPRequestHead
+    public var body: ByteBuffer
 
     private static let headersMax = 64
 
     /// Removes the request from the beginning of `buffer`. Nil if there is no plain one; then `buffer` is unchanged.
     /// - Parameter longest: the limit for the request line and the headers together, in bytes.
-    package init?(from buffer: inout ByteBuffer, longest: Int) {
+    public init?(from buffer: inout ByteBuffer, longest: Int) {
         let found = buffer.withUnsafeReadableBytes { bytes in
             var scanner = Scanner(bytes: UnsafeRawBufferPointer(rebasing: bytes.prefix(longest)))
             return Self.read(&scanner)

@@ -1,4 +1,5 @@
 import Certificates
+import Logging
 
 /// Keeps a manager's certificates across restarts. They include private keys, so the implementation must encrypt them.
 public protocol MeshStore: Sendable {

@@ -74,7 +74,7 @@ public actor MeshCertificateManager: MeshCredentials {
             servers: servers)
     }
 
-    package init(
+    public init(
         store: any MeshStore, isRegistered: @escaping @Sendable (String) async -> Bool,
         clock: @escaping @Sendable () -> UnixSeconds, surroundings: ClusterSurroundings, mostLeaves: Int = 512,
         logger: Logger, servers: any MeshQuestions

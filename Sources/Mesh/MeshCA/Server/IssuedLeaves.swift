@@ -3,13 +3,13 @@ import Units
 
 /// The newest certificates that this server has signed, by service and node. They are only kept in memory, so that people see when
 /// certificates end. After a restart, a server knows the next ones.
-package struct IssuedLeaves: Sendable {
-    package struct Leaf: Sendable, Equatable {
-        package var node: String
-        package var notBefore: UnixSeconds
-        package var notAfter: UnixSeconds
+public struct IssuedLeaves: Sendable {
+    public struct Leaf: Sendable, Equatable {
+        public var node: String
+        public var notBefore: UnixSeconds
+        public var notAfter: UnixSeconds
 
-        package init(node: String, notBefore: UnixSeconds, notAfter: UnixSeconds) {
+        public init(node: String, notBefore: UnixSeconds, notAfter: UnixSeconds) {
             self.node = node
             self.notBefore = notBefore
             self.notAfter = notAfter
@@ -21,9 +21,9 @@ package struct IssuedLeaves: Sendable {
     private let most: Int
 
     /// - Parameter most: further ones are not kept until old ones have ended.
-    package init(most: Int = 20_000) { self.most = most }
+    public init(most: Int = 20_000) { self.most = most }
 
-    package mutating func note(_ leaf: Leaf, of service: String, at now: UnixSeconds) {
+    public mutating func note(_ leaf: Leaf, of service: String, at now: UnixSeconds) {
         let service = service.asciiLowercased
         if self.leaves[service]?[leaf.node] == nil {
             if self.count >= self.most { self.forgetEnded(at: now) }
@@ -39,7 +39,7 @@ package struct IssuedLeaves: Sendable {
     }
 
     /// In order of the nodes.
-    package func leaves(of service: String) -> [Leaf] {
+    public func leaves(of service: String) -> [Leaf] {
         (self.leaves[service.asciiLowercased] ?? [:]).values.sorted { $0.node < $1.node }
     }
 }

@@ -4,11 +4,11 @@ import Registry
 import Units
 
 /// A server answers its own questions to the mesh's CA. It has the rights of a client agent, and gets the same errors.
-package struct LocalMeshQuestions: MeshQuestions {
+public struct LocalMeshQuestions: MeshQuestions {
     private let authority: MeshAuthorityService
     private let certificates: NodeCertificates
 
-    package init(
+    public init(
         server: any ServerAccess, authority: MeshAuthorityService, callers: any CallerDirectory, domain: String,
         readTimeout: Nanoseconds
     ) {
@@ -18,7 +18,7 @@ package struct LocalMeshQuestions: MeshQuestions {
             domain: domain, readTimeout: readTimeout)
     }
 
-    package func sign(_ wanted: MeshSignRequest, token: String?) async throws(ClusterError) -> MeshSignAnswer {
+    public func sign(_ wanted: MeshSignRequest, token: String?) async throws(ClusterError) -> MeshSignAnswer {
         let sender = TokenSender(address: "", agent: self.certificates.node)
         do throws(ClusterError) {
             return try await self.certificates.sign(wanted, by: self.authority, token: token, from: sender)
@@ -27,13 +27,13 @@ package struct LocalMeshQuestions: MeshQuestions {
         }
     }
 
-    package func certificate(_ wanted: GatewayCertificateRequest) async throws(ClusterError) -> GatewayCertificate {
+    public func certificate(_ wanted: GatewayCertificateRequest) async throws(ClusterError) -> GatewayCertificate {
         do throws(ClusterError) { return try await self.certificates.certificate(wanted) } catch {
             throw error.forAgent
         }
     }
 
-    package func roots(after index: UInt64?) async throws(ClusterError) -> MeshRoots {
+    public func roots(after index: UInt64?) async throws(ClusterError) -> MeshRoots {
         do throws(ClusterError) {
             try await self.authority.foundIfMissing()
             let first = try await self.currentRoots()

@@ -18,18 +18,18 @@ public final class MeshAuthorityService: Sendable {
         var settings = MeshAuthoritySettings()
     }
 
-    package let cluster: any ServerAccess
-    package let clusterID: String
-    package let sealer: Sealer
+    public let cluster: any ServerAccess
+    public let clusterID: String
+    public let sealer: Sealer
     /// The settings for the first CA.
-    package let settings: MeshAuthoritySettings
+    public let settings: MeshAuthoritySettings
     private let material: MeshAuthorityMaterial
     /// True if the first CA has its root in Vault. `VaultAuthority` creates it then.
     private let awaitsVault: Bool
-    package let leads: @Sendable () -> Bool
-    package let clock: @Sendable () -> UnixSeconds
-    package let surroundings: ClusterSurroundings
-    package let logger: Logger
+    public let leads: @Sendable () -> Bool
+    public let clock: @Sendable () -> UnixSeconds
+    public let surroundings: ClusterSurroundings
+    public let logger: Logger
     private let open = Mutex(Open())
     private let allowance = Mutex(SigningAllowance())
     private let issued = Mutex(IssuedLeaves())
@@ -37,7 +37,7 @@ public final class MeshAuthorityService: Sendable {
     /// - Parameters:
     ///   - clusterID: the first part of a new CA's trust domain.
     ///   - leads: returns whether this server is the leader now.
-    package init(
+    public init(
         cluster: any ServerAccess, clusterID: String, sealer: Sealer,
         settings: MeshAuthoritySettings = MeshAuthoritySettings(),
         material: MeshAuthorityMaterial = MeshAuthorityMaterial(), awaitsVault: Bool = false,
@@ -95,12 +95,12 @@ public final class MeshAuthorityService: Sendable {
     }
 
     /// The CA in a state, and the modify index of its document. Nil before there is one.
-    package func authority(in registry: Registry) throws(ClusterError) -> (authority: MeshAuthority, index: UInt64)? {
+    public func authority(in registry: Registry) throws(ClusterError) -> (authority: MeshAuthority, index: UInt64)? {
         try self.state(in: registry).map { (MeshAuthority($0.0, sealer: self.sealer), $0.1.modifyIndex) }
     }
 
     /// The CA according to this server's state.
-    package var current: MeshAuthority? {
+    public var current: MeshAuthority? {
         self.cluster.currentView.flatMap { try? self.authority(in: $0.registry) }?.authority
     }
 
@@ -113,7 +113,7 @@ public final class MeshAuthorityService: Sendable {
     }
 
     /// When this CA can sign no more, unless it is renewed. The leader does that long before, if it has the key.
-    package var endWithoutOperator: UnixSeconds? { self.current.flatMap { $0.vaultIssuer?.end ?? $0.signerExpiry } }
+    public var endWithoutOperator: UnixSeconds? { self.current.flatMap { $0.vaultIssuer?.end ?? $0.signerExpiry } }
 
     // MARK: - Signing
 
@@ -155,7 +155,7 @@ public final class MeshAuthorityService: Sendable {
     }
 
     /// The newest leaf of a service on each node, as far as this server has signed them since its start.
-    package func issuedLeaves(of service: String) -> [IssuedLeaves.Leaf] {
+    public func issuedLeaves(of service: String) -> [IssuedLeaves.Leaf] {
         self.issued.withLock { $0.leaves(of: service) }
     }
 
@@ -197,7 +197,7 @@ public final class MeshAuthorityService: Sendable {
     }
 
     /// The leader creates the CA in the first seconds of a cluster. This creates it immediately if a request comes earlier.
-    package func foundIfMissing() async throws(ClusterError) {
+    public func foundIfMissing() async throws(ClusterError) {
         if self.isMissing { try await self.found() }
     }
 
@@ -239,7 +239,7 @@ public final class MeshAuthorityService: Sendable {
     /// Stores a change that was made from an earlier state, because it needed Vault.
     /// - Parameter index: the modify index of that state; 0 if there was no CA.
     /// - Returns: false if the CA has changed since. Nothing is stored then.
-    package func replace(by next: MeshAuthority, ifModifiedAt index: UInt64) async throws(ClusterError) -> Bool {
+    public func replace(by next: MeshAuthority, ifModifiedAt index: UInt64) async throws(ClusterError) -> Bool {
         let document = try await self.change { stored, storedIndex in storedIndex == index ? next : stored ?? next }
         return (try? MeshAuthorityState(json: document.body)) == next.state
     }
@@ -323,7 +323,7 @@ public final class MeshAuthorityService: Sendable {
     }
 
     /// Does the maintenance once: creates the first CA, removes old roots, and renews the certificate that signs leaves.
-    package func maintain() async throws(ClusterError) {
+    public func maintain() async throws(ClusterError) {
         if self.awaitsVault, self.isMissing { return }
         let now = self.clock()
         if var trial = self.current, (try? trial.maintain(at: 0, now: now))?.isEmpty == true { return }
@@ -367,7 +367,7 @@ public final class MeshAuthorityService: Sendable {
 }
 
 extension ClusterError {
-    package init(changingAuthority error: CertificatesError) {
+    public init(changingAuthority error: CertificatesError) {
         if case .invalidSetting(let text) = error {
             self = .refused(status: 400, text: text)
         } else {
@@ -377,14 +377,14 @@ extension ClusterError {
 }
 
 /// Limits the number of signatures per second. After a pause, that many may follow at once.
-package struct SigningAllowance: Sendable {
+public struct SigningAllowance: Sendable {
     private var left = 0.0
     private var last: Instant?
 
-    package init() {}
+    public init() {}
 
     /// - Parameter rate: the limit per second. 0 for no limit.
-    package mutating func take(_ rate: Double, at now: Instant) -> Bool {
+    public mutating func take(_ rate: Double, at now: Instant) -> Bool {
         if rate <= 0 { return true }
         let most = max(1, rate)
         if let last {

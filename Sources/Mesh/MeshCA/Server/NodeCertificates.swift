@@ -7,7 +7,7 @@ import Units
 
 /// Decides on a server which certificates one node may have, and gives them out. The node is a client agent that has proven
 /// its name and id, or this server itself.
-package struct NodeCertificates: Sendable {
+public struct NodeCertificates: Sendable {
     let node: String
     private let id: String
     let server: any ServerAccess
@@ -16,7 +16,7 @@ package struct NodeCertificates: Sendable {
     private let readTimeout: Nanoseconds
 
     /// - Parameter domain: the DNS domain, for the host names of ingress gateways.
-    package init(
+    public init(
         node: String, id: String, server: any ServerAccess, callers: any CallerDirectory, domain: String,
         readTimeout: Nanoseconds
     ) {
@@ -30,7 +30,7 @@ package struct NodeCertificates: Sendable {
 
     /// Signs a leaf. The service must be registered on the node, or the token must have the right to register it.
     /// - Parameter token: nil if only the registration counts.
-    package func sign(
+    public func sign(
         _ wanted: MeshSignRequest, by authority: MeshAuthorityService, token: String?, from sender: TokenSender
     ) async throws(ClusterError) -> MeshSignAnswer {
         let service = wanted.service
@@ -56,7 +56,7 @@ package struct NodeCertificates: Sendable {
     }
 
     /// An `inline-certificate` with its key. The node must run an API gateway that shows it.
-    package func certificate(_ wanted: GatewayCertificateRequest) async throws(ClusterError) -> GatewayCertificate {
+    public func certificate(_ wanted: GatewayCertificateRequest) async throws(ClusterError) -> GatewayCertificate {
         let registry = try await self.newestState()
         let gateway = wanted.gateway.asciiLowercased
         guard let services = self.services(in: registry),

@@ -10,7 +10,7 @@ public struct Definition: Sendable, Equatable {
     public var json: String { self.value.json }
 
     /// The service that a route or a split names. Empty for that of its own entry.
-    package var service: String {
+    public var service: String {
         let fields = EntryFields(self.value)
         return (fields.has("Destination") ? fields.object("Destination") : fields).text("Service")
     }

@@ -1,6 +1,6 @@
 extension RouteMatch {
     /// For people.
-    package var text: String {
+    public var text: String {
         var parts: [String] = []
         let ending = self.ignoresCase ? " in any case" : ""
         switch self.path {

@@ -121,17 +121,17 @@ extension Registry {
 
 extension ConfigEntry {
     /// Of an `api-gateway`.
-    package var gatewayListeners: [GatewayListener] { self.fields.list("Listeners").map { GatewayListener($0) } }
+    public var gatewayListeners: [GatewayListener] { self.fields.list("Listeners").map { GatewayListener($0) } }
 }
 
 /// A listener as it is written.
-package struct GatewayListener {
-    package var name: String
+public struct GatewayListener {
+    public var name: String
     /// `*` for all hosts.
     var host: String
-    package var port: Int
-    package var isHTTP: Bool
-    package var usesTLS: Bool
+    public var port: Int
+    public var isHTTP: Bool
+    public var usesTLS: Bool
     var tls: TLSParameters
     var certificates: [(kind: String, name: String)]
     /// Replaces the tokens that rules demand.

@@ -53,7 +53,7 @@ public struct TokenProvider: Sendable, Equatable {
 
 extension TokenProvider {
     /// Nil if the entry names no keys.
-    package init?(_ entry: ConfigEntry) {
+    public init?(_ entry: ConfigEntry) {
         let fields = entry.fields
         guard let keys = Keys(fields.object("JSONWebKeySet")) else { return nil }
         let locations = fields.list("Locations")
@@ -122,7 +122,7 @@ extension TokenProvider {
     }
 
     /// The type and the numbers of each key in a JSON Web Key Set, by their names. A missing one is "".
-    package static func keys(in set: String) -> [[String: String]] {
+    public static func keys(in set: String) -> [[String: String]] {
         guard let value = try? HCLDocument.parse(Array(set.utf8), syntax: .json, file: "keys") else { return [] }
         return EntryFields(value).list("keys").map { key in
             ["kty", "n", "e", "x", "y", "k"].reduce(into: [:]) { $0[$1] = key.text($1) }

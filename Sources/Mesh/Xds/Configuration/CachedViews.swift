@@ -1,3 +1,4 @@
+import ClusterAPI
 import FoundationEssentials
 import MeshPolicy
 import Registry
@@ -12,7 +13,7 @@ public protocol ProxyStore: Sendable {
 }
 
 /// The last state of each topic, as encoded rows. They need little memory, and don't hold on to replaced data.
-package struct CachedViews: Codable, Sendable {
+public struct CachedViews: Codable, Sendable {
     private struct View: Codable {
         var kind: UInt32
         var key: Data
@@ -59,7 +60,7 @@ package struct CachedViews: Codable, Sendable {
     /// The maximum size of one topic's rows. Larger topics are not kept.
     private static let bytesMax = 4 * 1024 * 1024
 
-    package init() {}
+    public init() {}
 
     init(bytes: [UInt8]) throws { self = try JSONDecoder().decode(Self.self, from: Data(bytes)) }
 
@@ -68,7 +69,7 @@ package struct CachedViews: Codable, Sendable {
     }
 
     /// Adds a topic. Call this only once per topic.
-    package mutating func keep(_ registry: Registry, of topic: ViewTopic) {
+    public mutating func keep(_ registry: Registry, of topic: ViewTopic) {
         guard let rows = registry.part(topic).difference(from: nil, bytesMax: Self.bytesMax) else {
             self.omitted = (self.omitted ?? []) + [topic.text]
             return
@@ -88,7 +89,7 @@ package struct CachedViews: Codable, Sendable {
         }
     }
 
-    package subscript(topic: ViewTopic) -> Registry? {
+    public subscript(topic: ViewTopic) -> Registry? {
         (self.views.first { $0.isOf(topic) } ?? self.views.first { $0.isPart(of: topic) })?.registry
     }
 

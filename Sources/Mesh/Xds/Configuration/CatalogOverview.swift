@@ -1,17 +1,19 @@
+import APIModel
 import MeshPolicy
 import Registry
+import Units
 
 /// What proxies must know of all services in the catalog, also of those that they may not call.
-package struct CatalogOverview: Codable, Equatable, Sendable {
+public struct CatalogOverview: Codable, Equatable, Sendable {
     /// The services without an endpoint in the mesh, in lower case.
-    package var outside: Set<String> = []
+    public var outside: Set<String> = []
     /// The addresses at which several services are registered.
-    package var shared: Set<MeshInstance.Place> = []
+    public var shared: Set<MeshInstance.Place> = []
 
     init() {}
 
     /// - Parameter registry: the cluster's registry, or the view of `ViewTopic.services`.
-    package init(_ registry: Registry) {
+    public init(_ registry: Registry) {
         self.outside = Set(registry.servicesOutsideOfMesh().value.map(\.asciiLowercased))
         var owners: [MeshInstance.Place: String] = [:]
         var shared: Set<MeshInstance.Place> = []

@@ -1,3 +1,6 @@
+import LocalAgent
+import MeshPolicy
+
 /// Which host names a terminating gateway can't resolve. Only its Envoy knows that, so this follows its metrics.
 struct HostLookups: Sendable {
     private struct Cluster {

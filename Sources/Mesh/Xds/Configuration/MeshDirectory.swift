@@ -1,6 +1,7 @@
 import ClusterAPI
 import MeshPolicy
 import Registry
+import Units
 
 /// The services of the mesh, with the catalog names of their sidecars. All names are in lower case.
 struct MeshDirectory: Sendable, Equatable {

@@ -1,3 +1,6 @@
+import ClusterAPI
+import Logging
+import MeshCA
 import MeshPolicy
 import Registry
 

@@ -1,6 +1,7 @@
 import Certificates
 import ClusterAPI
 import Logging
+import MeshCA
 import MeshPolicy
 
 // The certificates that API gateways show to their clients.

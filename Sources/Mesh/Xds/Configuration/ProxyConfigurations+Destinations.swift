@@ -1,4 +1,5 @@
 import CatalogFilters
+import ClusterAPI
 import Filter
 import Logging
 import MeshPolicy

@@ -1,6 +1,8 @@
 import Certificates
 import ClusterAPI
 import LocalAgent
+import Logging
+import MeshCA
 import MeshPolicy
 import Registry
 import Units

@@ -1,6 +1,8 @@
+import LocalAgent
 import Logging
 import MeshPolicy
 import Registry
+import Units
 
 // Services outside of the mesh, and the terminating gateways that lead to them.
 

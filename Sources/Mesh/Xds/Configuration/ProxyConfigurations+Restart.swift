@@ -1,5 +1,8 @@
 import ClusterAPI
 import LocalAgent
+import Logging
+import MeshPolicy
+import Protocol
 import Registry
 import Units
 

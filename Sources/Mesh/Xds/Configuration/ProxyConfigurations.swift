@@ -1,5 +1,6 @@
 import AccessPolicy
 import ClusterAPI
+import GRPC
 import LocalAgent
 import Logging
 import MeshCA

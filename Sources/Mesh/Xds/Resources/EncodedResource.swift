@@ -60,17 +60,17 @@ public struct EncodedResource: Sendable {
     /// For secrets: true if the certificate and its key are files on the proxy's machine.
     var namesFiles = false
     /// For clusters: true if the proxy looks up the addresses.
-    package var namesHosts: Bool = false
+    public var namesHosts: Bool = false
     /// The same resource without settings that the proxy or its machine may not allow. A client that refuses the normal
     /// form gets these in turn.
-    package private(set) var plainer: [EncodedResource] = []
-    package let message: EnvoyResource
+    public private(set) var plainer: [EncodedResource] = []
+    public let message: EnvoyResource
 
-    package init(_ name: String, _ content: some Message, clusters: [String] = []) throws {
+    public init(_ name: String, _ content: some Message, clusters: [String] = []) throws {
         self.init(name, any: try Google_Protobuf_Any(encoding: content), clusters: clusters)
     }
 
-    package mutating func addPlainer(_ resource: EncodedResource?) {
+    public mutating func addPlainer(_ resource: EncodedResource?) {
         guard let resource, !([self] + self.plainer).contains(where: { $0.version == resource.version }) else { return }
         self.plainer.append(resource)
     }
@@ -103,7 +103,7 @@ public struct ResourceSet: Sendable {
         set { self.tables[type.rawValue] = newValue }
     }
 
-    package mutating func insert(_ type: ResourceType, _ resource: EncodedResource) {
+    public mutating func insert(_ type: ResourceType, _ resource: EncodedResource) {
         self[type][resource.name] = resource
     }
 }

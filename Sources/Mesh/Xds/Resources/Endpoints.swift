@@ -21,13 +21,13 @@ public struct MeshInstance: Sendable, Hashable {
 
     /// Nil if the instance must not be sent to Envoy. Envoy refuses the whole list if one address is a host name or one
     /// weight is zero.
-    package init?(_ health: ServiceHealth) {
+    public init?(_ health: ServiceHealth) {
         self.init(outside: health)
         if self.hasName { return nil }
     }
 
     /// The same for an instance outside of the mesh, whose address may be a host name.
-    package init?(outside health: ServiceHealth) {
+    public init?(outside health: ServiceHealth) {
         let service = health.service
         self.weight = health.callWeight()
         self.address = service.address.isEmpty ? health.node.address : service.address
@@ -63,13 +63,13 @@ func sameName(_ left: String, _ right: String) -> Bool {
 }
 
 extension EncodedResource {
-    package static func endpoints(of cluster: String, _ instances: [MeshInstance]) throws -> EncodedResource {
+    public static func endpoints(of cluster: String, _ instances: [MeshInstance]) throws -> EncodedResource {
         try self.endpoints(of: cluster, inOrder: [instances])
     }
 
     /// A cluster without instances gets an empty list, because Envoy would wait forever for a missing one.
     /// - Parameter groups: the first one with instances gets all traffic. Envoy's name for their order is priority.
-    package static func endpoints(of cluster: String, inOrder groups: [[MeshInstance]]) throws -> EncodedResource {
+    public static func endpoints(of cluster: String, inOrder groups: [[MeshInstance]]) throws -> EncodedResource {
         let assignment = EnvoyClusterLoadAssignment(cluster, groups)
         var resource = try EncodedResource(cluster, assignment)
         resource.isEmptyList = assignment.endpoints.isEmpty

@@ -1,4 +1,5 @@
 import EnvoyProtocol
+import JSON
 import LocalAgent
 import MeshPolicy
 import SwiftProtobuf

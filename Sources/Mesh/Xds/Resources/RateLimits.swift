@@ -1,6 +1,7 @@
 import EnvoyProtocol
 import MeshPolicy
 import SwiftProtobuf
+import Units
 
 extension ProxySnapshot {
     /// The filter that counts requests. The limits themselves are in the routes, so that a new limit cuts no connection.

@@ -5,9 +5,9 @@ import NIOSSL
 extension EncodedResource {
     /// The service's certificate with its key. Throws `badCertificate` if Envoy would refuse it. After one bad secret,
     /// Envoy refuses the following good ones, too.
-    /// - Parameter name: of the secret.
-    package static func leaf(_ leaf: MeshLeaf, as name: String = MeshName.leaf) throws -> EncodedResource {
-        try self.certificate(name, leaf.certificateChain, leaf.privateKey, "the certificate of \(leaf.service)")
+    /// - Parameter name: of the secret. Nil for the usual one.
+    public static func leaf(_ leaf: MeshLeaf, as name: String? = nil) throws -> EncodedResource {
+        try self.certificate(name ?? MeshName.leaf, leaf.certificateChain, leaf.privateKey, "the certificate of \(leaf.service)")
     }
 
     /// - Parameter what: the certificate's name in errors.
@@ -31,7 +31,7 @@ extension EncodedResource {
     }
 
     /// The roots that the mesh trusts.
-    package static func roots(_ roots: MeshRoots) throws -> EncodedResource {
+    public static func roots(_ roots: MeshRoots) throws -> EncodedResource {
         try checked("the root certificates") {
             // Without any root, all clients would be refused.
             guard try !NIOSSLCertificate.fromPEMBytes(Array(roots.bundle.utf8)).isEmpty else {

@@ -2,6 +2,7 @@ import EnvoyProtocol
 import LocalAgent
 import MeshPolicy
 import SwiftProtobuf
+import Units
 
 extension EncodedResource {
     fileprivate static let collector = "opentelemetry"

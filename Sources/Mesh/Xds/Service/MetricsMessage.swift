@@ -5,20 +5,20 @@ import Units
 ///
 /// An Envoy with 40 upstreams reports 2,000 metrics every 5 s, and the agent needs a tenth of them. So this reads the wire
 /// format in place, and skips each other metric as soon as it has seen its name.
-package struct MetricsMessage: Sendable {
+public struct MetricsMessage: Sendable {
     /// Nil if the message does not say whose metrics these are. Only the first one of a stream must.
-    package private(set) var proxy: String?
+    public private(set) var proxy: String?
     /// By the names of clusters.
-    package private(set) var counts: [String: TrafficCounts] = [:]
+    public private(set) var counts: [String: TrafficCounts] = [:]
 
     /// By the names of a terminating gateway's clusters.
-    package private(set) var addresses: [String: Addresses] = [:]
+    public private(set) var addresses: [String: Addresses] = [:]
 
-    package struct Addresses: Sendable, Equatable {
+    public struct Addresses: Sendable, Equatable {
         /// Envoy sets it only when addresses come or go. Until then, a changed cluster has the count of the old one.
-        package var count: Int = 0
+        public var count: Int = 0
         /// Since the last report.
-        package var haveChanged: Bool = false
+        public var haveChanged: Bool = false
     }
 
     private typealias Bytes = UnsafeRawBufferPointer
@@ -28,7 +28,7 @@ package struct MetricsMessage: Sendable {
     private static let outsidePrefix: StaticString = "cluster.outside~"
 
     /// Nil for bytes that are no such message.
-    package init?(_ bytes: [UInt8]) {
+    public init?(_ bytes: [UInt8]) {
         guard let message = bytes.withUnsafeBytes({ Self(reading: $0) }) else { return nil }
         self = message
     }

@@ -2,7 +2,7 @@ import LocalAgent
 import Units
 
 /// The proxies whose last stream this agent has refused or ended. Envoy tries again for ever, and the log gets each reason once.
-package struct RefusedProxies: Sendable {
+public struct RefusedProxies: Sendable {
     private struct Refusal {
         var error: XdsError
         var envoyVersion: String
@@ -19,11 +19,11 @@ package struct RefusedProxies: Sendable {
     /// Clients choose their ids.
     private static let mostProxies = 1024
 
-    package init() {}
+    public init() {}
 
     /// Returns false if the proxy was just refused for the same reason.
     /// - Parameter now: in nanoseconds since 1970.
-    package mutating func note(_ error: XdsError, of id: String, envoyVersion: String, at now: UInt64) -> Bool {
+    public mutating func note(_ error: XdsError, of id: String, envoyVersion: String, at now: UInt64) -> Bool {
         if let known = self.refusals[id], known.error == error, Self.isRecent(known, at: now) {
             self.refusals[id]?.last = now
             return false
@@ -37,10 +37,10 @@ package struct RefusedProxies: Sendable {
         return true
     }
 
-    package mutating func accepted(_ id: String) { self.refusals[id] = nil }
+    public mutating func accepted(_ id: String) { self.refusals[id] = nil }
 
     /// Those that still try, without the normal ends of streams.
-    package func status(at now: UInt64) -> [ProxyStream] {
+    public func status(at now: UInt64) -> [ProxyStream] {
         self.refusals.filter { Self.isRecent($0.value, at: now) && !$0.value.error.isNormal }.map { id, refusal in
             var stream = ProxyStream(
                 proxyID: id, envoyVersion: refusal.envoyVersion, isIncremental: false, since: refusal.first,

@@ -3,20 +3,20 @@ import FoundationEssentials
 import SwiftProtobuf
 
 /// A client's request, in either variant of the protocol.
-package struct AdsRequest: Sendable, Equatable {
-    package var type: ResourceType
+public struct AdsRequest: Sendable, Equatable {
+    public var type: ResourceType
     /// Names of resources. In the variant `whole`, these are all that the client wants. Otherwise they are additional ones.
-    package var subscribe: [String] = []
+    public var subscribe: [String] = []
     /// Used only in the incremental variant.
-    package var unsubscribe: [String] = []
+    public var unsubscribe: [String] = []
     /// The versions that the client already has. Sent in the first request of a type after a reconnect.
-    package var versions: [String: String] = [:]
+    public var versions: [String: String] = [:]
     /// The nonce of the response that this request refers to. "" if there is none.
-    package var nonce = ""
+    public var nonce = ""
     /// Why the client refused that response. Nil if it accepted it.
-    package var refusal: String?
+    public var refusal: String?
 
-    package init(type: ResourceType) { self.type = type }
+    public init(type: ResourceType) { self.type = type }
 
     /// Nil for an unsupported type.
     init?(_ request: EnvoyDeltaDiscoveryRequest) {
@@ -53,16 +53,16 @@ package struct AdsRequest: Sendable, Equatable {
 }
 
 /// A response to a client.
-package struct AdsResponse: Sendable {
-    package var type: ResourceType
-    package var nonce: String
-    package var resources: [EncodedResource]
+public struct AdsResponse: Sendable {
+    public var type: ResourceType
+    public var nonce: String
+    public var resources: [EncodedResource]
     /// The names of removed resources. Used only in the incremental variant.
-    package var removed: [String]
+    public var removed: [String]
     /// The names of the resources that the client does not have in any version.
     var new: Set<String>
 
-    package var messages: [EnvoyResource] {
+    public var messages: [EnvoyResource] {
         self.resources.map { resource in
             var message = resource.message
             if resource.namesFiles { message.resource.value.append(contentsOf: Self.randomPassword()) }

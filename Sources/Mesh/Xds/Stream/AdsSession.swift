@@ -12,28 +12,28 @@
 ///   the newest state, and no queue grows.
 /// - If a client refuses a response, it may have applied any part but the bad resource. So the removals are sent again,
 ///   and the resources one at a time. The bad one is not sent again until it or its `Needs` change, or until `retry`.
-package struct AdsSession: Sendable {
-    package enum Variant: String, Sendable {
+public struct AdsSession: Sendable {
+    public enum Variant: String, Sendable {
         /// Only the differences (`DeltaAggregatedResources`).
         case incremental
         /// All clusters and all listeners each time (`StreamAggregatedResources`).
         case whole
     }
 
-    package enum Input: Sendable {
+    public enum Input: Sendable {
         case request(AdsRequest)
         case resources(ResourceSet)
         /// Send the refused clusters, secrets and listeners again. A file may exist by now, or a port be free.
         case retry
     }
 
-    package enum Directive: Sendable {
+    public enum Directive: Sendable {
         case send(AdsResponse)
         /// For the log. The client keeps what it had.
         case refused(ResourceType, names: [String], reason: String)
     }
 
-    package let variant: Variant
+    public let variant: Variant
     var target: ResourceSet?
     var types = ResourceType.allCases.map { _ in Subscription() }
     var lastNonce: UInt64 = 0
@@ -41,14 +41,14 @@ package struct AdsSession: Sendable {
     var withoutEndpoints: Set<String> = []
 
     /// The maximum number of names that a client may request on one stream.
-    package static let namesMax = 65_536
+    public static let namesMax = 65_536
 
-    package init(_ variant: Variant) { self.variant = variant }
+    public init(_ variant: Variant) { self.variant = variant }
 
     subscript(type: ResourceType) -> Subscription { self.types[type.rawValue] }
 
     /// - Throws: `badRequest` if the client requests too much. The caller must then end the stream.
-    package mutating func step(_ input: Input) throws(XdsError) -> [Directive] {
+    public mutating func step(_ input: Input) throws(XdsError) -> [Directive] {
         var directives: [Directive] = []
         switch input {
         case .resources(let resources): self.target = resources

@@ -2,16 +2,16 @@ import Registry
 import Units
 
 /// What a server's state says about the nodes and the mesh.
-package struct CatalogFacts: Sendable, Equatable, Codable {
-    package struct Node: Sendable, Equatable, Codable {
-        package var name: String
-        package var host: String
+public struct CatalogFacts: Sendable, Equatable, Codable {
+    public struct Node: Sendable, Equatable, Codable {
+        public var name: String
+        public var host: String
         /// Nil for releases up to 0.3.0.
-        package var version: String?
+        public var version: String?
         /// True if the leader has ended its lease.
-        package var isFailed: Bool
+        public var isFailed: Bool
 
-        package init(name: String, host: String, version: String?, isFailed: Bool = false) {
+        public init(name: String, host: String, version: String?, isFailed: Bool = false) {
             self.name = name
             self.host = host
             self.version = version
@@ -20,23 +20,23 @@ package struct CatalogFacts: Sendable, Equatable, Codable {
     }
 
     /// Servers and client agents, but no nodes that were registered by hand.
-    package var nodes: [Node] = []
-    package var deadRoutes: [DeadRoute] = []
+    public var nodes: [Node] = []
+    public var deadRoutes: [DeadRoute] = []
     /// The seconds until the mesh's CA can sign no more, unless an operator acts. Nil without a CA.
-    package var authoritySeconds: Int64?
+    public var authoritySeconds: Int64?
     /// Why the leader can't use Vault.
-    package var vaultFailure: String?
-    package var isVaultSealed: Bool?
+    public var vaultFailure: String?
+    public var isVaultSealed: Bool?
     /// True if Vault has a new root, and the old one can't sign it.
-    package var vaultAwaitsNewRoot: Bool?
+    public var vaultAwaitsNewRoot: Bool?
     /// A link is slow if each call takes so long.
-    package var slowCall: UInt64 = Self.usualSlowCall
+    public var slowCall: UInt64 = Self.usualSlowCall
 
-    package static let usualSlowCall: UInt64 = 100
+    public static let usualSlowCall: UInt64 = 100
 
-    package init() {}
+    public init() {}
 
-    package init(_ registry: Registry, datacenter: String) {
+    public init(_ registry: Registry, datacenter: String) {
         self.nodes = registry.allNodes().value.compactMap { node in
             registry.check(Registry.agentCheckID, onNode: node.name).map {
                 Node(

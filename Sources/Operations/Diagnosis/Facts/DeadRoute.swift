@@ -8,16 +8,16 @@ import Registry
 import Units
 
 /// A way through the mesh on which calls fail, because there is nothing at its end.
-package struct DeadRoute: Sendable, Equatable, Codable {
+public struct DeadRoute: Sendable, Equatable, Codable {
     /// The service that is called, or the route of a gateway.
-    package var name: String
-    package var text: String
+    public var name: String
+    public var text: String
     /// The kind of the config entry of this name that decides the way. Nil if there is none.
-    package var entry: String?
+    public var entry: String?
     /// The services that the text tells of. None for the route of a gateway.
-    package var services: [String]
+    public var services: [String]
 
-    package init(name: String, text: String, entry: String?, services: [String]) {
+    public init(name: String, text: String, entry: String?, services: [String]) {
         self.name = name
         self.text = text
         self.entry = entry

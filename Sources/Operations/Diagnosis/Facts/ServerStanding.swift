@@ -2,15 +2,15 @@
 // All times are in milliseconds.
 
 /// A server's place in the cluster. It costs nothing to find out, and each node of the cluster may know it.
-package struct ServerStanding: Sendable, Equatable, Codable {
-    package struct Member: Sendable, Equatable, Codable {
-        package var id: String
-        package var name: String
+public struct ServerStanding: Sendable, Equatable, Codable {
+    public struct Member: Sendable, Equatable, Codable {
+        public var id: String
+        public var name: String
         /// `host:port`.
-        package var address: String
-        package var isVoter: Bool
+        public var address: String
+        public var isVoter: Bool
 
-        package init(id: String, name: String, address: String, isVoter: Bool) {
+        public init(id: String, name: String, address: String, isVoter: Bool) {
             self.id = id
             self.name = name
             self.address = address
@@ -18,56 +18,56 @@ package struct ServerStanding: Sendable, Equatable, Codable {
         }
     }
 
-    package var id: String
-    package var name: String
-    package var version: String = ""
+    public var id: String
+    public var name: String
+    public var version: String = ""
     /// Raft's configuration. Empty until the server has joined a cluster.
-    package var members: [Member] = []
+    public var members: [Member] = []
     /// `bootstrap_expect`.
-    package var expectedVoters: Int = 0
+    public var expectedVoters: Int = 0
     /// The id of the leader, if the server has heard from it in the last seconds.
-    package var leader: String?
+    public var leader: String?
     /// The names of the servers that have taken the lead from another one in the last `memory`.
-    package var newLeaders: [String] = []
-    package var term: UInt64 = 0
-    package var applied: UInt64 = 0
+    public var newLeaders: [String] = []
+    public var term: UInt64 = 0
+    public var applied: UInt64 = 0
     /// Since the server last had all that a leader had committed.
-    package var behind: UInt64 = 0
-    package var isQuarantined: Bool = false
+    public var behind: UInt64 = 0
+    public var isQuarantined: Bool = false
     /// What the server found wrong with its files at its start.
-    package var damage: String?
+    public var damage: String?
     /// Its newest snapshot has this flaw, until it has written another one.
-    package var damagedSnapshot: String?
+    public var damagedSnapshot: String?
     /// The ids of the servers that lacked acknowledged entries in the last `memory`, as this one saw while it led.
-    package var rolledBack: [String]?
-    package var folder: String = ""
+    public var rolledBack: [String]?
+    public var folder: String = ""
     /// True while the log waits for free space.
-    package var isFull: Bool = false
+    public var isFull: Bool = false
     /// The ids of the servers to which this one has opened a connection.
-    package var connected: [String] = []
-    package var uptime: UInt64 = 0
+    public var connected: [String] = []
+    public var uptime: UInt64 = 0
     /// Since 1970.
-    package var wallTime: Int64 = 0
+    public var wallTime: Int64 = 0
 
     /// For this long, a report tells of things that are over, such as an election.
-    package static let memory: UInt64 = 12_000
+    public static let memory: UInt64 = 12_000
 
-    package init(id: String, name: String) {
+    public init(id: String, name: String) {
         self.id = id
         self.name = name
     }
 }
 
 /// Why a call to a server has failed.
-package struct CallFailure: Error, Sendable, Equatable, Codable {
+public struct CallFailure: Error, Sendable, Equatable, Codable {
     /// Why a server wants nothing to do with the node that calls.
-    package enum Refusal: Sendable, Equatable, Codable {
+    public enum Refusal: Sendable, Equatable, Codable {
         case beforeRecovery, shutOut(id: String), removed, notJoined
         case oldKey(role: String)
     }
 
     /// Something answers at the server's address, but the two can't work together.
-    package enum Mismatch: String, Sendable, Codable {
+    public enum Mismatch: String, Sendable, Codable {
         /// The server has missed a replacement of the cluster's key.
         case oldKey
         /// By the caller's clock, the server's certificate has expired or is not valid yet.
@@ -78,13 +78,13 @@ package struct CallFailure: Error, Sendable, Equatable, Codable {
         case replaced
     }
 
-    package var reason: String
-    package var refusal: Refusal?
-    package var mismatch: Mismatch?
+    public var reason: String
+    public var refusal: Refusal?
+    public var mismatch: Mismatch?
     /// True if the machine answers that nothing listens at the port.
-    package var isClosed: Bool
+    public var isClosed: Bool
 
-    package init(_ reason: String, isClosed: Bool = false, mismatch: Mismatch? = nil) {
+    public init(_ reason: String, isClosed: Bool = false, mismatch: Mismatch? = nil) {
         self.mismatch = mismatch
         self.reason = reason
         self.isClosed = isClosed

@@ -1,9 +1,9 @@
 import AccessPolicy
 
 /// Something that is wrong on one node, server or client agent.
-package struct Trouble: Sendable, Equatable, Codable {
+public struct Trouble: Sendable, Equatable, Codable {
     /// The comments say what `object` is.
-    package enum Kind: String, Sendable, Codable, CaseIterable {
+    public enum Kind: String, Sendable, Codable, CaseIterable {
         /// The data directory.
         case diskFull, diskLow
         /// Nothing. The second kind is for the last day.
@@ -25,19 +25,19 @@ package struct Trouble: Sendable, Equatable, Codable {
         /// A newer node has told it.
         case unknown
 
-        package init(from decoder: any Decoder) throws {
+        public init(from decoder: any Decoder) throws {
             self = Kind(rawValue: try decoder.singleValueContainer().decode(String.self)) ?? .unknown
         }
     }
 
-    package var kind: Kind
-    package var object: String
+    public var kind: Kind
+    public var object: String
     /// A clause in lower case.
-    package var detail: String
+    public var detail: String
     /// The services that the texts tell of.
-    package var services: [String]
+    public var services: [String]
 
-    package init(_ kind: Kind, _ object: String = "", _ detail: String, services: [String] = []) {
+    public init(_ kind: Kind, _ object: String = "", _ detail: String, services: [String] = []) {
         self.kind = kind
         self.object = object
         self.detail = detail
@@ -50,7 +50,7 @@ extension [Trouble] {
     private static let longestText: Int = 400
 
     /// What a server keeps of an agent's list.
-    package var bounded: [Trouble] {
+    public var bounded: [Trouble] {
         func cut(_ text: String) -> String { String(decoding: text.utf8.prefix(Self.longestText), as: UTF8.self) }
         return Trouble.Kind.allCases.flatMap { kind in self.filter { $0.kind == kind }.prefix(Self.mostOfKind) }.map {
             Trouble($0.kind, cut($0.object), cut($0.detail), services: $0.services.prefix(2).map(cut))
@@ -58,7 +58,7 @@ extension [Trouble] {
     }
 
     /// An operator learns that an agent can't write the catalog, even if the service's name stays hidden.
-    package func seen(by caller: Caller) -> [Trouble] {
+    public func seen(by caller: Caller) -> [Trouble] {
         self.compactMap { trouble in
             if trouble.services.allSatisfy({ caller.permits(.read(.service, $0)) }) { return trouble }
             guard trouble.kind == .registrationDenied || trouble.kind == .registrationRefused else { return nil }
@@ -69,7 +69,7 @@ extension [Trouble] {
 
 extension Trouble {
     /// Nil if there is enough space. A tenth of a large disk lasts long, and so do 5 GiB of a small one.
-    package init?(disk folder: String, free: UInt64, of total: UInt64) {
+    public init?(disk folder: String, free: UInt64, of total: UInt64) {
         guard free < min(total / 10, 5 << 30) else { return nil }
         let detail: String = "\(Words.size(free)) of \(Words.size(total)) are free for \(folder)"
         self.init(free < 64 << 10 ? .diskFull : .diskLow, folder, detail)

@@ -109,9 +109,9 @@ struct AgentLog: LogHandler {
     }
 }
 
-package enum LogText {
+public enum LogText {
     /// Escapes line breaks and terminal control characters, because the text may come from an external client.
-    package static func oneLine(_ text: String, quoted: Bool = false) -> String {
+    public static func oneLine(_ text: String, quoted: Bool = false) -> String {
         var line = ""
         for scalar in text.unicodeScalars {
             switch scalar {

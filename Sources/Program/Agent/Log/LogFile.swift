@@ -5,24 +5,24 @@ import Glibc
 import Units
 
 /// Writes the log to a file on its own thread.
-package final class LogFile: Sendable {
+public final class LogFile: Sendable {
     private let lines: LogQueue
 
     /// Opens the file. This call blocks.
-    package init(_ settings: LogFileSettings) throws(AgentFailure) {
+    public init(_ settings: LogFileSettings) throws(AgentFailure) {
         self.lines = LogQueue(name: "serai-log", try RotatedFile(settings)) { file, line in
             if line.isEmpty { file.openAgain() } else { file.write(line) }
         }
     }
 
     /// - Parameter note: makes the line that says how many are missing.
-    package func write(_ line: [UInt8], note: (Int) -> String) { self.lines.write(line, note: note) }
+    public func write(_ line: [UInt8], note: (Int) -> String) { self.lines.write(line, note: note) }
 
     /// Later lines go to the file that has the name then.
     func openAgain() { self.lines.signal() }
 
     /// Returns when all waiting lines are written, or after 2 s.
-    package func close() { self.lines.close() }
+    public func close() { self.lines.close() }
 }
 
 /// Calls block, and only one thread may use it.

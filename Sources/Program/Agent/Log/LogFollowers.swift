@@ -4,10 +4,10 @@ import NIOCore
 import Synchronization
 
 /// The clients that follow the log over the API.
-package final class LogFollowers: Sendable {
+public final class LogFollowers: Sendable {
     static let shared = LogFollowers()
     /// The maximum number of followers. More are rejected.
-    package static let most = 32
+    public static let most = 32
     /// Stored, because `allCases` creates a new array each time and every request needs the level.
     static let levels = Logger.Level.allCases
 
@@ -16,7 +16,7 @@ package final class LogFollowers: Sendable {
         var lastID = 0
     }
 
-    package init() {}
+    public init() {}
 
     private let state = Mutex(State())
     /// The lowest level that any client follows, as an index in `Logger.Level.allCases`. It equals the number of levels
@@ -24,13 +24,13 @@ package final class LogFollowers: Sendable {
     private let lowest = Atomic(LogFollowers.levels.count)
 
     /// Nil when nobody follows.
-    package var level: Logger.Level? {
+    public var level: Logger.Level? {
         let place = self.lowest.load(ordering: .relaxed)
         return place < Self.levels.count ? Self.levels[place] : nil
     }
 
     /// Nil when the maximum number of followers is reached.
-    package func follow(_ level: Logger.Level, asJSON: Bool) -> Follower? {
+    public func follow(_ level: Logger.Level, asJSON: Bool) -> Follower? {
         self.state.withLock { state in
             if state.followers.count >= Self.most { return nil }
             state.lastID += 1
@@ -54,15 +54,15 @@ package final class LogFollowers: Sendable {
     }
 
     /// - Parameter line: creates the line in JSON or text form, without a line break.
-    package func tell(_ level: Logger.Level, _ line: (_ asJSON: Bool) -> String) {
+    public func tell(_ level: Logger.Level, _ line: (_ asJSON: Bool) -> String) {
         let inboxes = self.state.withLock { state in state.followers.values.filter { $0.level <= level } }
         for inbox in inboxes { inbox.put(line(inbox.isJSON)) }
     }
 }
 
 /// One client that follows the log.
-package final class Follower: LogFollower {
-    package static let mostBytes = 256 * 1024
+public final class Follower: LogFollower {
+    public static let mostBytes = 256 * 1024
 
     /// A bounded buffer for lines that the client has not read yet.
     final class Inbox: Sendable {
@@ -127,5 +127,5 @@ package final class Follower: LogFollower {
 
     deinit { self.end() }
 
-    package func next() async -> ByteBuffer? { await self.inbox.take() }
+    public func next() async -> ByteBuffer? { await self.inbox.take() }
 }

@@ -5,9 +5,9 @@ import NIOPosix
 
 /// Metrics about this process: those of the standard Prometheus client libraries, which dashboards and alerts use, and
 /// those of Consul.
-package enum ProcessMetrics {
+public enum ProcessMetrics {
     /// Reads from `/proc`, so it runs on threads that may block and not on those that serve requests.
-    package static func collect() async -> [Metric] {
+    public static func collect() async -> [Metric] {
         (try? await NIOThreadPool.singleton.runIfActive { self.all }) ?? []
     }
 

@@ -3,6 +3,7 @@ import ClusterAPI
 import Dispatch
 import Files
 import Glibc
+import LocalAgent
 import Logging
 import NIOCore
 import Synchronization
@@ -11,18 +12,18 @@ import Units
 /// Reports the state of this process to systemd with datagrams to the socket in `NOTIFY_SOCKET` (see `sd_notify(3)`). A
 /// unit with `Type=notify` counts as started after `READY=1`. A unit with `WatchdogSec=` is killed when `WATCHDOG=1`
 /// does not arrive in time. Without that variable, this class does nothing.
-package final class ServiceManager: Sendable {
+public final class ServiceManager: Sendable {
     /// The service manager that started this process. The first access must come before the agent starts any program,
     /// because it removes the variables that child processes would inherit.
-    package static let shared = ServiceManager(takenFromEnvironment())
+    public static let shared = ServiceManager(takenFromEnvironment())
 
     /// The functions that get the agent's state.
-    package struct Questions: Sendable {
+    public struct Questions: Sendable {
         /// Returns a line for `systemctl status`. It returns only after every part of the agent has responded.
-        package var look: @Sendable () async -> String
-        package var progress: @Sendable () async -> Progress
+        public var look: @Sendable () async -> String
+        public var progress: @Sendable () async -> Progress
 
-        package init(
+        public init(
             look: @escaping @Sendable () async -> String, progress: @escaping @Sendable () async -> Progress
         ) {
             self.look = look
@@ -30,7 +31,7 @@ package final class ServiceManager: Sendable {
         }
     }
 
-    package enum Progress: Sendable {
+    public enum Progress: Sendable {
         /// The node answers consistent reads, which see every earlier write.
         case serves
         /// There is a leader, but this node has not received all entries yet.
@@ -66,7 +67,7 @@ package final class ServiceManager: Sendable {
     ///   - variables: the environment variables that systemd sets.
     ///   - patience: how long a node without a leader counts as starting. It must be limited: the first of three
     ///     servers has to count as started before anybody starts the second.
-    package init(_ variables: [String: String], patience: Duration = .seconds(10)) {
+    public init(_ variables: [String: String], patience: Duration = .seconds(10)) {
         let socket = variables["NOTIFY_SOCKET"].flatMap { ["/", "@"].contains($0.first) ? $0 : nil }
         let isForUs = variables["WATCHDOG_PID"].map { $0 == "\(getpid())" } ?? true
         let time = variables["WATCHDOG_USEC"].flatMap { Int64($0) } ?? 0
@@ -77,7 +78,7 @@ package final class ServiceManager: Sendable {
 
     /// Returns the variables that systemd has set for this process, and removes them from the environment so that child
     /// processes don't inherit them.
-    package static func takenFromEnvironment() -> [String: String] {
+    public static func takenFromEnvironment() -> [String: String] {
         var found: [String: String] = [:]
         for name in self.variables {
             if let value = getenv(name) { found[name] = String(cString: value) }
@@ -90,7 +91,7 @@ package final class ServiceManager: Sendable {
 
     /// Call this when the start begins. A start may take longer than the unit allows, because a large state must be
     /// read first. Therefore this asks systemd for more time.
-    package func begin(_ logger: Logger) {
+    public func begin(_ logger: Logger) {
         guard self.socket != nil else { return }
         self.state.withLock { $0.logger = logger }
         Task { [weak self] in
@@ -108,7 +109,7 @@ package final class ServiceManager: Sendable {
 
     /// Call this when all addresses accept connections. `READY=1` is sent when the agent serves requests, or when it
     /// has waited long enough for other servers.
-    package func follow(_ questions: Questions) {
+    public func follow(_ questions: Questions) {
         guard self.socket != nil else { return }
         let task = Task { [weak self] in
             // After a restart in this process, the watchdog can't wait.
@@ -160,7 +161,7 @@ package final class ServiceManager: Sendable {
     /// A third of the watchdog's timeout, so that one late report does no harm.
     private var pause: Duration { min(Self.interval, self.watchdog.map { $0 / 3 } ?? Self.interval) }
 
-    package func beginReload() {
+    public func beginReload() {
         self.state.withLock { state in
             guard state.phase == .serving else { return }
             state.phase = .reloading
@@ -169,7 +170,7 @@ package final class ServiceManager: Sendable {
     }
 
     /// Call this also after a reload that failed because of an error. The agent then continues with the old configuration.
-    package func endReload() {
+    public func endReload() {
         self.state.withLock { state in
             guard state.phase == .reloading else { return }
             state.phase = .serving
@@ -179,7 +180,7 @@ package final class ServiceManager: Sendable {
 
     /// From now on, the watchdog messages no longer depend on the agent's responses, because parts of it are already
     /// stopped. The unit's stop timeout limits the duration.
-    package func stop() {
+    public func stop() {
         guard self.socket != nil else { return }
         self.state.withLock { state in
             guard state.phase != .stopping else { return }
@@ -241,7 +242,7 @@ package final class ServiceManager: Sendable {
 
 extension RunningAgent {
     /// - Parameter group: the event loops that serve this agent's connections.
-    package func questions(_ group: any EventLoopGroup) -> ServiceManager.Questions {
+    public func questions(_ group: any EventLoopGroup) -> ServiceManager.Questions {
         let (role, local) = (self.role, self.local)
         return ServiceManager.Questions(
             look: {

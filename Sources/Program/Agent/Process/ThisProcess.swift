@@ -26,12 +26,12 @@ struct ThisProcess: ProcessAccess {
 }
 
 /// Reads Linux's `/proc` and uses the names of Consul's fields.
-package struct HostFacts {
+public struct HostFacts {
     private let directory: String
 
-    package init(_ directory: String) { self.directory = directory }
+    public init(_ directory: String) { self.directory = directory }
 
-    package var json: JSONValue {
+    public var json: JSONValue {
         var errors: [JSONValue] = []
         func part(_ name: String, _ value: JSONValue?) -> JSONValue.Field {
             if value == nil { errors.append(.string("\(name) could not be read")) }
@@ -125,7 +125,7 @@ package struct HostFacts {
 
     /// Some network or FUSE file systems report impossible numbers, for example more free than total space, or values
     /// that overflow.
-    package static func disk(_ facts: statvfs, at path: String) -> JSONValue {
+    public static func disk(_ facts: statvfs, at path: String) -> JSONValue {
         func bytes(_ blocks: UInt64) -> UInt64 {
             let (product, overflow) = blocks.multipliedReportingOverflow(by: UInt64(facts.f_frsize))
             return overflow ? .max : product

@@ -1,5 +1,6 @@
 import APIClient
 import AgentConfig
+import HTTPAPI
 import JSON
 import NIOCore
 import Units

@@ -1,3 +1,4 @@
+import APIModel
 import HealthChecks
 import Protocol
 import Units

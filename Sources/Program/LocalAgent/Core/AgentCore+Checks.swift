@@ -1,4 +1,5 @@
 import APIModel
+import ClusterAPI
 import HealthChecks
 import Protocol
 import Units
@@ -7,7 +8,7 @@ extension AgentCore {
     /// Takes a report for a TTL check and restarts its time. The caller gets an answer at once if the status is unchanged.
     /// Otherwise, the answer comes when the catalog has the new status.
     /// - Parameter wallTime: nanoseconds since 1970. After a restart, only the wall clock shows whether the report is still valid.
-    package mutating func updateCheck(
+    public mutating func updateCheck(
         _ id: String, status: String, output: String, token: UInt64, wallTime: UInt64, at now: Instant
     ) -> [AgentDirective] {
         let key = ByteKey(id)
@@ -36,7 +37,7 @@ extension AgentCore {
     }
 
     /// Takes a runner's result. Results of replaced runners are ignored.
-    package mutating func checked(_ report: CheckReport, at now: Instant) -> [AgentDirective] {
+    public mutating func checked(_ report: CheckReport, at now: Instant) -> [AgentDirective] {
         let key = ByteKey(report.id)
         guard self.isRunning, let check = self.rows.checks[key], check.run == report.run else { return [] }
         self.rows.checks[key]?.awaitsResult = false

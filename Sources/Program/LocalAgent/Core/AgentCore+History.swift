@@ -8,7 +8,7 @@ import Units
 extension AgentCore {
     /// The cluster has begun another history. A full sync follows as soon as no request is open. It also writes the rows that
     /// the catalog has refused.
-    package mutating func startAnew(at now: Instant) -> [AgentDirective] {
+    public mutating func startAnew(at now: Instant) -> [AgentDirective] {
         self.sync.isOutdated = true
         self.sync.isWoken = true
         self.sync.retryAt = nil

@@ -80,7 +80,7 @@ extension AgentCore {
     }
 
     /// The result of `.report`.
-    package mutating func reported(
+    public mutating func reported(
         _ answer: Result<PeerOutputsNoted, ClusterError>, at now: Instant
     ) -> [AgentDirective] {
         guard let report = self.outputs.report else { return [] }

@@ -1,5 +1,6 @@
 import APIModel
 import AccessPolicy
+import ClusterAPI
 import Protocol
 import Registry
 import Units

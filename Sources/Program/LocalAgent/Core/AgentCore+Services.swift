@@ -75,7 +75,7 @@ extension AgentCore {
     /// The requests that apply a configuration, in order. They register its services and checks, and remove those of earlier
     /// configurations. Registrations over the API remain.
     /// - Throws: if one of the definitions is invalid. Then none of them must be registered.
-    package func requests(
+    public func requests(
         toConfigure services: [ServiceDefinition], _ checks: [CheckDefinition]
     ) throws(LocalAgentError) -> [AgentRequest] {
         for service in services {

@@ -1,3 +1,4 @@
+import APIModel
 import HealthChecks
 import Protocol
 import Units
@@ -10,7 +11,7 @@ extension AgentCore {
     ///   - rows: the contents of the disk, in any order.
     ///   - token: gets an answer when the agent is ready.
     ///   - wallTime: nanoseconds since 1970.
-    package mutating func start(
+    public mutating func start(
         _ rows: [StoredRow], token: UInt64, wallTime: UInt64, at now: Instant
     ) -> [AgentDirective] {
         if self.hasStopped { return [.answer(token: token, AgentCore.ended)] }

@@ -131,7 +131,7 @@ extension AgentCore {
 
     /// The result of `.readCatalog`.
     /// - Parameter found: nil if the catalog does not have this node.
-    package mutating func catalogRead(_ found: CatalogNode?, at now: Instant) -> [AgentDirective] {
+    public mutating func catalogRead(_ found: CatalogNode?, at now: Instant) -> [AgentDirective] {
         // Another node's rows will be deleted when it loses the name. So all rows of this node count as missing.
         let isAnother = found.map { self.rows.node.isAnother($0, inherits: self.settings.inheritsStatuses) } ?? false
         switch self.sync.exchange {
@@ -171,7 +171,7 @@ extension AgentCore {
     }
 
     /// Call this if `.readCatalog` has failed.
-    package mutating func catalogNotRead(_ reason: String, at now: Instant) -> [AgentDirective] {
+    public mutating func catalogNotRead(_ reason: String, at now: Instant) -> [AgentDirective] {
         switch self.sync.exchange {
         case .reading:
             self.trace(.catalogNotRead(reason: reason))
@@ -218,7 +218,7 @@ extension AgentCore {
     }
 
     /// The result of `.propose`.
-    package mutating func proposed(_ answer: Result<LogResult, ClusterError>, at now: Instant) -> [AgentDirective] {
+    public mutating func proposed(_ answer: Result<LogResult, ClusterError>, at now: Instant) -> [AgentDirective] {
         guard case .writing(let write) = self.sync.exchange else { return [] }
         let refusals: [Refusal]
         switch answer {

@@ -1,3 +1,5 @@
+import APIModel
+import Protocol
 import Units
 
 // Every change is first written to the agent's disk. Only one transaction runs at a time. Requests that arrive in the meantime
@@ -40,7 +42,7 @@ extension AgentCore {
     }
 
     /// Takes a request. The caller gets an answer when the disk and the catalog have the change (see `Confirmations`).
-    package mutating func request(
+    public mutating func request(
         _ what: AgentRequest, by writer: LocalWriter? = nil, token: UInt64, at now: Instant
     ) -> [AgentDirective] {
         if writer?.isLimited == true { self.sync.hasMetAccessControl = true }
@@ -56,7 +58,7 @@ extension AgentCore {
     }
 
     /// Call this when the caller no longer waits for the catalog. The request is still carried out.
-    package mutating func abandoned(_ token: UInt64, at now: Instant) -> [AgentDirective] {
+    public mutating func abandoned(_ token: UInt64, at now: Instant) -> [AgentDirective] {
         if let position = self.writes.pending.firstIndex(where: { $0.token == token }) {
             self.writes.pending[position].waitsForCatalog = false
         } else if let position = self.writes.transaction?.requests.firstIndex(where: { $0.request.token == token }) {
@@ -69,7 +71,7 @@ extension AgentCore {
 
     /// The result of `.store`.
     /// - Parameter failure: the error if nothing was written. Nil if all changes are durable.
-    package mutating func stored(failure: String? = nil, at now: Instant) -> [AgentDirective] {
+    public mutating func stored(failure: String? = nil, at now: Instant) -> [AgentDirective] {
         if let transaction = self.writes.transaction {
             self.writes.transaction = nil
             self.finish(transaction, failure: failure, at: now)

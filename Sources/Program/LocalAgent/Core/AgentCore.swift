@@ -15,12 +15,12 @@ import Units
 /// - A removal is stored until the catalog has removed the row.
 /// - There is only one open request to the catalog at a time. So two writes of the same row can't overtake each other.
 /// - The agent changes only rows that were registered here, and only while the catalog has this node under its name.
-package struct AgentCore: Sendable {
+public struct AgentCore: Sendable {
     var settings: LocalAgentSettings
     var rows: LocalRows
     /// Rises with every change of `state`.
-    package internal(set) var generation: UInt64 = 0
-    package internal(set) var isRunning = false
+    public internal(set) var generation: UInt64 = 0
+    public internal(set) var isRunning = false
     /// True once the stored registrations are loaded. Earlier requests wait for that.
     var hasStarted = false
     /// True once `stop` was called. The value can't be started again.
@@ -44,7 +44,7 @@ package struct AgentCore: Sendable {
     private var publishedGeneration: UInt64 = 0
     var directives: [AgentDirective] = []
 
-    package init(settings: LocalAgentSettings) {
+    public init(settings: LocalAgentSettings) {
         self.settings = settings.inRange()
         self.spread = SplitMix64(seed: settings.seed)
         var node = LogNode()
@@ -59,20 +59,20 @@ package struct AgentCore: Sendable {
 
     // MARK: - The present state
 
-    package var state: LocalState {
+    public var state: LocalState {
         LocalState(generation: self.generation, services: self.rows.services.shown, checks: self.rows.checks.shown)
     }
 
     /// The number of rows that differ from the catalog, including the node's own row and unfinished removals.
-    package var outOfSync: Int { self.rows.outOfSync }
+    public var outOfSync: Int { self.rows.outOfSync }
 
     /// True if the catalog has everything, and each check that was restored at the start has run.
-    package var isSettled: Bool {
+    public var isSettled: Bool {
         self.sync.fullSyncs > 0 && self.outOfSync == 0 && !self.rows.checks.values.contains { $0.awaitsResult }
     }
 
     /// The latest time for the next call of `tick`. Nil if nothing depends on time.
-    package var nextDeadline: Instant? {
+    public var nextDeadline: Instant? {
         guard self.isRunning else { return nil }
         var deadline = self.nextLook
         if case .none = self.sync.exchange { deadline = min(deadline, self.sync.wakeAt) }
@@ -85,7 +85,7 @@ package struct AgentCore: Sendable {
 
     /// Does what is due.
     /// - Parameter isInCatalog: see `ClusterAccess.isInCatalog`.
-    package mutating func tick(isInCatalog: Bool, at now: Instant) -> [AgentDirective] {
+    public mutating func tick(isInCatalog: Bool, at now: Instant) -> [AgentDirective] {
         guard self.isRunning else { return [] }
         if now >= self.nextLook {
             self.nextLook = now + self.settings.reapInterval
@@ -99,7 +99,7 @@ package struct AgentCore: Sendable {
 
     /// Ends the checks and the synchronization. All registrations remain, here and in the catalog. Requests that wait for the disk
     /// are still written.
-    package mutating func stop(at now: Instant) -> [AgentDirective] {
+    public mutating func stop(at now: Instant) -> [AgentDirective] {
         self.isRunning = false
         self.hasStopped = true
         if !self.hasStarted { self.refuseAllRequests() }
@@ -164,7 +164,7 @@ package struct AgentCore: Sendable {
 
 extension AgentCore {
     /// Sets the node's metadata in the catalog. It includes the keys that Consul itself writes.
-    package mutating func setNodeMeta(_ meta: [String: String], at now: Instant) -> [AgentDirective] {
+    public mutating func setNodeMeta(_ meta: [String: String], at now: Instant) -> [AgentDirective] {
         if self.rows.node.row.meta != meta {
             self.rows.node.row.meta = meta
             self.rows.node.mark.changed()
@@ -174,7 +174,7 @@ extension AgentCore {
     }
 
     /// Restarts the checks that may use TLS with these credentials. They keep their status until their next result.
-    package mutating func setProbeCredentials(_ credentials: ProbeCredentials?, at now: Instant) -> [AgentDirective] {
+    public mutating func setProbeCredentials(_ credentials: ProbeCredentials?, at now: Instant) -> [AgentDirective] {
         if self.settings.probeCredentials == credentials { return [] }
         self.settings.probeCredentials = credentials
         guard self.isRunning else { return [] }
@@ -189,5 +189,5 @@ extension AgentCore {
     }
 
     /// Takes effect with the next result of each check.
-    package mutating func setDiscardsCheckOutput(_ discards: Bool) { self.settings.discardsCheckOutput = discards }
+    public mutating func setDiscardsCheckOutput(_ discards: Bool) { self.settings.discardsCheckOutput = discards }
 }

@@ -5,7 +5,7 @@ import Units
 
 /// An action for the shell. At most one `store`, one `report`, and one `readCatalog` or `propose` are open at a time: the next one
 /// follows after the result of the previous one.
-package enum AgentDirective: Sendable {
+public enum AgentDirective: Sendable {
     /// Write these changes to the agent's disk in order, either all or none. Then call `stored`.
     case store([StoredChange])
     /// Read this node's rows in the catalog. Then call `catalogRead` or `catalogNotRead`.
@@ -25,7 +25,7 @@ package enum AgentDirective: Sendable {
 }
 
 /// How a check gets its status.
-package enum CheckTask: Sendable {
+public enum CheckTask: Sendable {
     case probe(CheckPlan, firstDelay: Nanoseconds)
     /// Follow the health of another node, or of a service there. The definition names them.
     case follow(CheckDefinition)
@@ -52,7 +52,7 @@ public enum AgentRequest: Sendable {
 }
 
 /// An event for the log file.
-package enum AgentEvent: Sendable, Equatable {
+public enum AgentEvent: Sendable, Equatable {
     case catalogNotRead(reason: String)
     case catalogNotWritten(reason: String, retryIn: Nanoseconds, pending: Int)
     /// The catalog has another node with this node's name.
@@ -69,7 +69,7 @@ package enum AgentEvent: Sendable, Equatable {
     case notWritten(Leftover, reason: String)
     case outputsRefused(status: Int, reason: String)
 
-    package enum Leftover: Sendable, Equatable {
+    public enum Leftover: Sendable, Equatable {
         case finishedRemovals
         case reports
         case rowsWithoutOwner

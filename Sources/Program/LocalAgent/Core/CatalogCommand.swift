@@ -1,3 +1,4 @@
+import APIModel
 import AccessPolicy
 import ClusterAPI
 import Protocol
@@ -59,11 +60,11 @@ struct CatalogCommand: Sendable {
 }
 
 /// Where the token for a service's registration comes from.
-package struct RegistrationToken: Sendable, Equatable {
+public struct RegistrationToken: Sendable, Equatable {
     /// The token of the definition; "" if it has none. Then one of the agent's tokens is used.
-    package var own: String
+    public var own: String
     /// True if the service comes from a configuration file.
-    package var isConfigured: Bool
+    public var isConfigured: Bool
 }
 
 extension ArraySlice<CatalogCommand> {

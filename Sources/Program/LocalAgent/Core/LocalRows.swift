@@ -6,15 +6,15 @@ import Registry
 import Units
 
 /// Identifies a service or a check on this machine.
-package struct RowKey: Hashable, Sendable, Comparable {
-    package var isService: Bool
-    package var id: ByteKey
+public struct RowKey: Hashable, Sendable, Comparable {
+    public var isService: Bool
+    public var id: ByteKey
 
-    package static func service(_ id: String) -> RowKey { RowKey(isService: true, id: ByteKey(id)) }
-    package static func check(_ id: String) -> RowKey { RowKey(isService: false, id: ByteKey(id)) }
+    public static func service(_ id: String) -> RowKey { RowKey(isService: true, id: ByteKey(id)) }
+    public static func check(_ id: String) -> RowKey { RowKey(isService: false, id: ByteKey(id)) }
 
     /// Services come first, because the catalog removes a service together with its checks.
-    package static func < (left: RowKey, right: RowKey) -> Bool {
+    public static func < (left: RowKey, right: RowKey) -> Bool {
         left.isService == right.isService ? left.id < right.id : left.isService
     }
 

@@ -1,3 +1,4 @@
+import APIModel
 import PersistentMap
 import Protocol
 import Units

@@ -1,38 +1,38 @@
 import APIModel
 
 /// What was registered over an agent's API. It passes from one agent to another that takes its place.
-package struct Registrations: Sendable, Equatable {
-    package struct Service: Sendable, Equatable {
-        package var definition: ServiceDefinition
+public struct Registrations: Sendable, Equatable {
+    public struct Service: Sendable, Equatable {
+        public var definition: ServiceDefinition
         /// The service that this sidecar belongs to; "" for other services.
-        package var parent: String
+        public var parent: String
 
-        package init(_ definition: ServiceDefinition, parent: String) {
+        public init(_ definition: ServiceDefinition, parent: String) {
             (self.definition, self.parent) = (definition, parent)
         }
     }
 
     /// The last report to a TTL check.
-    package struct Report: Sendable, Equatable {
-        package var status: String
-        package var output: String
+    public struct Report: Sendable, Equatable {
+        public var status: String
+        public var output: String
         /// Nanoseconds since 1970.
-        package var expiresAt: UInt64
+        public var expiresAt: UInt64
 
-        package init(status: String, output: String, expiresAt: UInt64) {
+        public init(status: String, output: String, expiresAt: UInt64) {
             (self.status, self.output, self.expiresAt) = (status, output, expiresAt)
         }
     }
 
-    package var services: [Service] = []
-    package var checks: [CheckDefinition] = []
+    public var services: [Service] = []
+    public var checks: [CheckDefinition] = []
     /// By the ids of the checks, also of those in the configuration.
-    package var reports: [String: Report] = [:]
+    public var reports: [String: Report] = [:]
 
-    package init() {}
+    public init() {}
 
     /// Leaves out what the configuration has registered.
-    package init(_ rows: [StoredRow]) throws {
+    public init(_ rows: [StoredRow]) throws {
         for row in rows {
             switch row.kind {
             case .service:
@@ -52,7 +52,7 @@ package struct Registrations: Sendable, Equatable {
 
     /// - Parameters: the services and checks of the configuration. At the start, a check is dropped if its service has no row,
     ///   and a report if its check has none.
-    package func rows(beside configured: [ServiceDefinition], _ configuredChecks: [CheckDefinition]) throws
+    public func rows(beside configured: [ServiceDefinition], _ configuredChecks: [CheckDefinition]) throws
         -> [StoredRow]
     {
         func row(_ kind: StoredRow.Kind, _ id: String, _ value: some Encodable) throws -> StoredRow {

@@ -2,6 +2,7 @@ import APIModel
 import FoundationEssentials
 import JSON
 import Registry
+import Units
 
 /// The values that a `SidecarService` block inherits from its service or gets by default (see Consul's documentation,
 /// "Deploy sidecar services").

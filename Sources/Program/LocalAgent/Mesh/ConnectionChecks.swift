@@ -10,11 +10,11 @@ public struct ConnectionChecks: Sendable {
     /// The TTL of such a check.
     public static let lifetime = Nanoseconds.seconds(60)
 
-    package struct Report: Sendable, Equatable {
-        package var check: String
-        package var isConnected: Bool
+    public struct Report: Sendable, Equatable {
+        public var check: String
+        public var isConnected: Bool
 
-        package init(check: String, isConnected: Bool) {
+        public init(check: String, isConnected: Bool) {
             self.check = check
             self.isConnected = isConnected
         }
@@ -33,11 +33,11 @@ public struct ConnectionChecks: Sendable {
     /// By the ids of the checks.
     private var known: [String: Known] = [:]
 
-    package init() {}
+    public init() {}
 
     /// The reports that are due.
     /// - Parameter connected: the ids of the proxies that have a stream.
-    package mutating func reports(for checks: [LogCheck], connected: Set<String>, at now: Instant) -> [Report] {
+    public mutating func reports(for checks: [LogCheck], connected: Set<String>, at now: Instant) -> [Report] {
         var reports: [Report] = []
         var current: [String: Known] = [:]
         for check in checks {

@@ -1,10 +1,11 @@
 import APIClient
 import Files
+import JSON
 import Terminal
 import Units
 
 /// Asks the API for tokens, policies and roles, and prints the answers as `-format` says.
-package struct AccessClient {
+public struct AccessClient {
     private let client: APIClient
     private let isJSON: Bool
     private let isLogin: Bool
@@ -119,7 +120,7 @@ package struct AccessClient {
     }
 
     /// Says what to do about a refusal. Nil when the agent's text says it all.
-    package static func advice(_ refusal: AgentRefusal, hasToken: Bool, isLogin: Bool = false) -> String? {
+    public static func advice(_ refusal: AgentRefusal, hasToken: Bool, isLogin: Bool = false) -> String? {
         if refusal.cause == .accessControlIsOff {
             return "Access control is off. acl { enabled = true } in the configuration of every agent turns it on."
         }

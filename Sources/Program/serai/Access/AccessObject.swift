@@ -6,24 +6,24 @@ import Units
 
 /// A token, policy or role as the API returns it. Fields that this program does not know stay, so that an update sends
 /// them back.
-package struct AccessObject: Equatable {
-    package var fields: [String: JSONValue]
+public struct AccessObject: Equatable, Sendable {
+    public var fields: [String: JSONValue]
 
-    package init(_ fields: [String: JSONValue] = [:]) { self.fields = fields }
+    public init(_ fields: [String: JSONValue] = [:]) { self.fields = fields }
 
-    package init(_ value: JSONValue) { self.fields = value.fields }
+    public init(_ value: JSONValue) { self.fields = value.fields }
 
     /// The text of a field; "" if there is none.
-    package subscript(name: String) -> String {
+    public subscript(name: String) -> String {
         get { self.fields[name]?.text ?? "" }
         set { self.fields[name] = .string(newValue) }
     }
 
-    package func list(_ name: String) -> [AccessObject] {
+    public func list(_ name: String) -> [AccessObject] {
         (self.fields[name]?.elements ?? []).map(AccessObject.init(_:))
     }
 
-    package func texts(_ name: String) -> [String] { (self.fields[name]?.elements ?? []).compactMap(\.text) }
+    public func texts(_ name: String) -> [String] { (self.fields[name]?.elements ?? []).compactMap(\.text) }
 
     /// Does nothing with nil, which stands for a flag that was not given.
     mutating func set(_ name: String, _ text: String?) {
@@ -43,7 +43,7 @@ package struct AccessObject: Equatable {
 }
 
 /// The objects that `serai acl` manages, with the words of their routes and messages.
-package enum AccessKind: String {
+public enum AccessKind: String {
     case token, policy, role
     case bindingRule = "binding rule"
 
@@ -68,7 +68,7 @@ package enum AccessKind: String {
     }
 
     /// Finds the only object whose id begins with `text`.
-    package func id(beginning text: String, of all: [AccessObject]) throws -> String {
+    public func id(beginning text: String, of all: [AccessObject]) throws -> String {
         let found = all.map { $0[self.idField] }.filter { $0.lowercased().hasPrefix(text.lowercased()) }
         if found.count == 1 { return found[0] }
         if found.isEmpty {
@@ -79,7 +79,7 @@ package enum AccessKind: String {
     }
 
     /// Finds the object with exactly this name.
-    package func id(named name: String, of all: [AccessObject]) throws -> String {
+    public func id(named name: String, of all: [AccessObject]) throws -> String {
         if let found = all.first(where: { $0["Name"] == name }) { return found[self.idField] }
         let near = Help.nearest(name, of: all.map { $0["Name"] })
         throw CommandFailure(

@@ -3,7 +3,7 @@ import JSON
 import Units
 
 extension AccessPage {
-    package static func authMethod(_ method: AccessObject, meta: Bool) -> String {
+    public static func authMethod(_ method: AccessObject, meta: Bool) -> String {
         var page = AccessPage(width: 15)
         page.rows(method, ["Name", "Type"])
         if !method["DisplayName"].isEmpty { page.row("DisplayName", method["DisplayName"]) }
@@ -18,7 +18,7 @@ extension AccessPage {
         return page.text + "Config:\n" + Self.json(method.fields["Config"] ?? .null)
     }
 
-    package static func authMethods(_ methods: [AccessObject], meta: Bool) -> String {
+    public static func authMethods(_ methods: [AccessObject], meta: Bool) -> String {
         methods.map { method in
             var page = AccessPage(width: 14, indent: "   ")
             page.row("Type", method["Type"])
@@ -38,14 +38,14 @@ extension AccessPage {
         self.row("Tokens", "\(count) of at most \(most)")
     }
 
-    package static func bindingRule(_ rule: AccessObject, meta: Bool) -> String {
+    public static func bindingRule(_ rule: AccessObject, meta: Bool) -> String {
         var page = AccessPage(width: 14)
         page.row("ID", rule["ID"])
         page.details(of: rule, meta: meta)
         return page.text
     }
 
-    package static func bindingRules(_ rules: [AccessObject], meta: Bool) -> String {
+    public static func bindingRules(_ rules: [AccessObject], meta: Bool) -> String {
         rules.map { rule in
             var page = AccessPage(width: 14, indent: "   ")
             page.details(of: rule, meta: meta)

@@ -1,9 +1,10 @@
+import JSON
 import Terminal
 import Units
 
 /// The output of `serai acl` for people. It is Consul's, with the spaces behind a label without a value, because
 /// scripts cut values out by column.
-package struct AccessPage {
+public struct AccessPage {
     var text = ""
     /// The column of the values.
     private let width: Int
@@ -62,14 +63,14 @@ package struct AccessPage {
     }
 
     /// Converts the API's time to that of Go's program: `2026-12-20 10:57:33.95 +0000 UTC`. Other text stays as it is.
-    package static func time(_ text: String) -> String {
+    public static func time(_ text: String) -> String {
         guard text.hasSuffix("Z"), text.contains("T") else { return text }
         return text.dropLast().replacing("T", with: " ") + " +0000 UTC"
     }
 }
 
 extension AccessPage {
-    package static func token(_ token: AccessObject, meta: Bool) -> String {
+    public static func token(_ token: AccessObject, meta: Bool) -> String {
         var page = AccessPage(width: 18)
         if !token["Name"].isEmpty { page.row("Name", token["Name"]) }
         page.row("AccessorID", token["AccessorID"])
@@ -98,11 +99,11 @@ extension AccessPage {
         self.row("Resolved By", token["ResolvedByAgent"])
     }
 
-    package static func tokens(_ tokens: [AccessObject], meta: Bool) -> String {
+    public static func tokens(_ tokens: [AccessObject], meta: Bool) -> String {
         tokens.map { self.token($0, meta: meta) }.joined(separator: "\n")
     }
 
-    package static func policy(_ policy: AccessObject, meta: Bool) -> String {
+    public static func policy(_ policy: AccessObject, meta: Bool) -> String {
         var page = AccessPage(width: 14)
         page.rows(policy, ["ID", "Name", "Description"])
         page.row("Datacenters", policy.texts("Datacenters").joined(separator: ", "))
@@ -110,7 +111,7 @@ extension AccessPage {
         return page.text + "Rules:\n" + policy["Rules"]
     }
 
-    package static func template(_ template: AccessObject, meta: Bool) -> String {
+    public static func template(_ template: AccessObject, meta: Bool) -> String {
         var page = AccessPage(width: 17)
         let name = template["TemplateName"]
         let hasName = template["Template"].contains(".Name")
@@ -125,7 +126,7 @@ extension AccessPage {
         return page.text + "\nSchema:\n" + template["Schema"] + "\nRaw Template:\n" + template["Template"]
     }
 
-    package static func policies(_ policies: [AccessObject], meta: Bool) -> String {
+    public static func policies(_ policies: [AccessObject], meta: Bool) -> String {
         policies.map { policy in
             var page = AccessPage(width: 14, indent: "   ")
             page.rows(policy, ["ID", "Description"])
@@ -135,7 +136,7 @@ extension AccessPage {
         }.joined()
     }
 
-    package static func role(_ role: AccessObject, meta: Bool) -> String {
+    public static func role(_ role: AccessObject, meta: Bool) -> String {
         var page = AccessPage(width: 14)
         page.rows(role, ["ID", "Name", "Description"])
         if meta { page.meta(role) }
@@ -143,7 +144,7 @@ extension AccessPage {
         return page.text
     }
 
-    package static func roles(_ roles: [AccessObject], meta: Bool) -> String {
+    public static func roles(_ roles: [AccessObject], meta: Bool) -> String {
         roles.map { role in
             var page = AccessPage(width: 14, indent: "   ")
             page.rows(role, ["ID", "Description"])

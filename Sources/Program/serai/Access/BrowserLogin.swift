@@ -1,5 +1,7 @@
+import APIClient
 import FoundationEssentials
 import Glibc
+import NIOHTTP1
 import Processes
 import Terminal
 import Units

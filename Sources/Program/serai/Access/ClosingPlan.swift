@@ -5,7 +5,7 @@ import Terminal
 import Units
 
 /// The policies and tokens that let through what `default_policy = "deny"` would refuse.
-package struct ClosingPlan {
+public struct ClosingPlan {
     /// Who gets a policy.
     fileprivate enum Holder: Hashable {
         /// A token that exists.
@@ -19,20 +19,20 @@ package struct ClosingPlan {
         case everybody
     }
 
-    package struct Part {
+    public struct Part {
         fileprivate var holder: Holder
         /// The name of the policy, of its file and of the file with the secret.
-        package var name: String
-        package var plan: AccessPlan
+        public var name: String
+        public var plan: AccessPlan
         /// For whom it is, in words.
         fileprivate var purpose: String
         fileprivate var nodes: [String]
     }
 
-    package private(set) var parts: [Part] = []
+    public private(set) var parts: [Part] = []
 
     /// - Parameter taken: names of policies that exist, in lower case.
-    package init(_ refusals: [DryRunAnswer.Refusal], isForEverybody: Bool, taken: Set<String>) {
+    public init(_ refusals: [DryRunAnswer.Refusal], isForEverybody: Bool, taken: Set<String>) {
         var taken = taken
         let groups = Dictionary(grouping: refusals) { Self.holder($0.use.user, isForEverybody) }
         for (holder, refusals) in groups.sorted(by: { Self.name($0.key) < Self.name($1.key) }) {
@@ -96,7 +96,7 @@ package struct ClosingPlan {
     // MARK: - Files
 
     /// - Parameter folder: is created, and must be new or empty.
-    package func write(to folder: String) throws {
+    public func write(to folder: String) throws {
         let files = FileManager.default
         if let present = try? files.contentsOfDirectory(atPath: folder), !present.isEmpty {
             throw CommandFailure("\(folder) is not empty: name a new folder")
@@ -115,7 +115,7 @@ package struct ClosingPlan {
         }
     }
 
-    package func summary(of folder: String) -> String {
+    public func summary(of folder: String) -> String {
         if self.parts.isEmpty { return "Nothing would be refused, so \(folder)/apply does nothing." }
         let rows = self.parts.map { ["  policies/\($0.name).hcl", $0.purpose] }
         return "Written to \(folder):\n" + Output.table(rows)
@@ -123,7 +123,7 @@ package struct ClosingPlan {
     }
 
     /// The shell script that creates the policies and tokens. It can run again after a failure.
-    package var script: String {
+    public var script: String {
         """
         #!/bin/sh
         # Creates the policies in this folder, and tokens for them. Run it with a management token:
@@ -153,7 +153,7 @@ package struct ClosingPlan {
 
 extension ClosingPlan.Part {
     /// The policy's file.
-    package var text: String {
+    public var text: String {
         let notes = self.plan.notes.map { "# This allows more than was used. \($0.printable)\n" }.joined()
         return "# For \(self.purpose)\n" + notes + self.plan.rules.text
     }

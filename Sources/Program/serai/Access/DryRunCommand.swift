@@ -1,5 +1,7 @@
+import APIClient
 import AccessPolicy
 import ArgumentParser
+import JSON
 import Terminal
 import Units
 
@@ -58,22 +60,22 @@ struct ACLDryRun: AsyncParsableCommand {
 }
 
 /// The answer of `GET /v1/internal/acl/dry-run`.
-package struct DryRunAnswer {
-    package struct Refusal {
-        package var use: AccessUse
+public struct DryRunAnswer: Sendable {
+    public struct Refusal: Sendable {
+        public var use: AccessUse
         /// The token's name or description.
-        package var label: String
+        public var label: String
         /// Services at the client's address, which probably send the requests.
-        package var services: [String]
-        package var count: UInt64
-        package var last: String
+        public var services: [String]
+        public var count: UInt64
+        public var last: String
     }
 
-    package var refusals: [Refusal]
+    public var refusals: [Refusal]
     private let rights: Int64
-    package let warnings: [String]
+    public let warnings: [String]
 
-    package init(_ answer: AccessObject) {
+    public init(_ answer: AccessObject) {
         self.refusals = answer.list("Refusals").compactMap { Refusal($0) }
         self.rights = answer.fields["Rights"]?.integer ?? 0
         var warnings: [String] = []
@@ -93,7 +95,7 @@ package struct DryRunAnswer {
         self.warnings = warnings
     }
 
-    package func text(since: String) -> String {
+    public func text(since: String) -> String {
         if self.refusals.isEmpty {
             return "default_policy = \"deny\" would refuse nothing of the last \(since) (\(self.rights) rights in use)."
         }
@@ -138,7 +140,7 @@ extension DryRunAnswer.Refusal {
     }
 
     /// Who would be refused.
-    package var who: String {
+    public var who: String {
         let user = self.use.user
         if !user.accessor.isEmpty {
             return "token \(user.accessor.prefix(8))" + (self.label.isEmpty ? "" : " (\(self.label.printable))")

@@ -1,5 +1,7 @@
+import APIClient
 import AccessPolicy
 import ArgumentParser
+import JSON
 import Terminal
 import Units
 
@@ -29,9 +31,9 @@ struct ACLExplain: AsyncParsableCommand {
     }
 }
 
-package enum AccessRight {
+public enum AccessRight {
     /// Converts `service:write api` to the API's question.
-    package static func question(_ arguments: [String]) throws -> AccessObject {
+    public static func question(_ arguments: [String]) throws -> AccessObject {
         let parts = (arguments.first ?? "").split(separator: ":", omittingEmptySubsequences: false).map(String.init)
         guard parts.count == 2, arguments.count <= 2 else {
             throw CommandFailure(
@@ -62,7 +64,7 @@ package enum AccessRight {
 }
 
 extension AccessPage {
-    package static func explanation(_ answer: AccessObject, of question: String) -> String {
+    public static func explanation(_ answer: AccessObject, of question: String) -> String {
         let isAllowed = answer.fields["Allow"] == .bool(true)
         var lines = ["\(isAllowed ? "Allowed" : "Denied"): \(question)"]
         if !answer["Reason"].isEmpty { lines.append(answer["Reason"]) }

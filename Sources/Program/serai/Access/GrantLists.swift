@@ -6,22 +6,22 @@ import Terminal
 import Units
 
 /// What gives a token or a role its rights, by the names of the API's fields: policies, roles, identities, templates.
-package struct GrantLists {
-    package static let fields = [
+public struct GrantLists {
+    public static let fields = [
         "Policies", "Roles", "ServiceIdentities", "NodeIdentities", "TemplatedPolicies",
     ]
 
-    package private(set) var lists: [String: [AccessObject]] = [:]
+    public private(set) var lists: [String: [AccessObject]] = [:]
 
     var isEmpty: Bool { self.lists.values.allSatisfy(\.isEmpty) }
 
-    package init() {}
+    public init() {}
 
-    package mutating func add(_ field: String, _ items: [AccessObject]) { self.lists[field, default: []] += items }
+    public mutating func add(_ field: String, _ items: [AccessObject]) { self.lists[field, default: []] += items }
 
     /// Writes these grants to a token or a role.
     /// - Parameter keeps: whether those that the object has in this field stay.
-    package func apply(to object: inout AccessObject, keeps: (String) -> Bool) {
+    public func apply(to object: inout AccessObject, keeps: (String) -> Bool) {
         for field in Self.fields {
             let new = self.lists[field] ?? []
             let old = keeps(field) ? object.list(field) : []
@@ -45,7 +45,7 @@ package struct GrantLists {
     }
 
     /// `SERVICE` or `SERVICE:DATACENTER,DATACENTER`.
-    package static func serviceIdentity(_ text: String) throws -> AccessObject {
+    public static func serviceIdentity(_ text: String) throws -> AccessObject {
         let parts = text.split(separator: ":", omittingEmptySubsequences: false)
         let datacenters = parts.dropFirst().flatMap { $0.split(separator: ",", omittingEmptySubsequences: false) }
         guard parts.count <= 2, !parts[0].isEmpty, !datacenters.contains("") else {
@@ -58,7 +58,7 @@ package struct GrantLists {
     }
 
     /// `NODE:DATACENTER`.
-    package static func nodeIdentity(_ text: String) throws -> AccessObject {
+    public static func nodeIdentity(_ text: String) throws -> AccessObject {
         let parts = text.split(separator: ":", omittingEmptySubsequences: false).map(String.init)
         guard parts.count == 2, !parts.contains("") else {
             throw CommandFailure("Malformed -node-identity argument: \"\(text)\". Write NODE:DATACENTER.")
@@ -114,7 +114,7 @@ struct TemplateOptions: ParsableArguments {
     }
 }
 
-package enum TemplateFile {
+public enum TemplateFile {
     /// The template with this name, and those of the file.
     static func policies(_ name: String?, _ variables: [String], file: String?) throws -> [AccessObject] {
         let named = try name.map { [try self.policy($0, variables: variables)] } ?? []
@@ -128,7 +128,7 @@ package enum TemplateFile {
     }
 
     /// `name` is the only variable that templates have.
-    package static func variables(_ pairs: [String]) throws -> JSONValue {
+    public static func variables(_ pairs: [String]) throws -> JSONValue {
         guard let pair = pairs.first, pairs.count == 1, pair.lowercased().hasPrefix("name:"), pair.utf8.count > 5 else {
             throw CommandFailure("-var takes the template's only variable, once: -var name:VALUE")
         }
@@ -146,7 +146,7 @@ package enum TemplateFile {
     }
 
     /// Reads blocks such as `TemplatedPolicy "builtin/service" { Name = "web" }`.
-    package static func policies(_ bytes: [UInt8], file: String) throws -> [AccessObject] {
+    public static func policies(_ bytes: [UInt8], file: String) throws -> [AccessObject] {
         let document: HCLValue
         do throws(HCLError) {
             document = try HCLDocument.parse(bytes, syntax: file.hasSuffix(".json") ? .json : .hcl, file: file)

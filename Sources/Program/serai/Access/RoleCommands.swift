@@ -1,4 +1,6 @@
+import APIClient
 import ArgumentParser
+import JSON
 import Terminal
 import Units
 

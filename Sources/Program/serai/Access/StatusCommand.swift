@@ -1,3 +1,4 @@
+import APIClient
 import ArgumentParser
 import Terminal
 import Units
@@ -18,7 +19,7 @@ struct ACLStatus: AsyncParsableCommand {
         try client.show(answer) { Self.text($0) }
     }
 
-    package static func text(_ answer: AccessObject) -> String {
+    public static func text(_ answer: AccessObject) -> String {
         var text = "Node \(answer["Node"]), default policy \(answer["DefaultPolicy"])\n\n"
         text += Output.table(
             [["Token", "AccessorID", "Rights from", "Lacks"]]

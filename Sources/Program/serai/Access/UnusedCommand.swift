@@ -1,4 +1,6 @@
+import APIClient
 import ArgumentParser
+import JSON
 import Terminal
 import Units
 
@@ -18,7 +20,7 @@ struct ACLUnused: AsyncParsableCommand {
         try client.show(answer) { Self.text($0, days: self.days) }
     }
 
-    package static func text(_ answer: AccessObject, days: UInt) -> String {
+    public static func text(_ answer: AccessObject, days: UInt) -> String {
         let tokens = answer.list("Tokens")
         var text =
             tokens.isEmpty

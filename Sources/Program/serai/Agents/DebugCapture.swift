@@ -2,9 +2,11 @@ import APIClient
 import ArgumentParser
 import Files
 import FoundationEssentials
+import NIOCore
 import SnapshotArchive
 import Terminal
 import Units
+import WebClient
 
 /// Consul's `debug`: collects what an agent reports about itself, repeatedly and for a limited time, in one archive.
 struct DebugCapture: AsyncParsableCommand {

@@ -1,8 +1,10 @@
 import APIClient
 import ArgumentParser
+import NIOCore
 import Pattern
 import Terminal
 import Units
+import WebClient
 
 struct EventCommand: AsyncParsableCommand {
     static let configuration = CommandConfiguration(

@@ -55,10 +55,10 @@ struct ForceLeaveCommand: AsyncParsableCommand {
     }
 }
 
-package enum ForcedLeave {
+public enum ForcedLeave {
     /// Tells the user what was done and what remains to do.
     /// - Parameter stillServer: the node's server id, if it is still in the list of servers.
-    package static func report(
+    public static func report(
         _ name: String, wasServer: Bool, stillServer: String?, isInCatalog: Bool
     ) -> String {
         if let id = stillServer {

@@ -3,6 +3,7 @@ import Agent
 import AgentConfig
 import ArgumentParser
 import Glibc
+import HTTPAPI
 import JSON
 import NIOCore
 import Terminal

@@ -13,17 +13,17 @@ struct ServicesCommand: AsyncParsableCommand {
 }
 
 /// Reads service definitions from files and converts them to the API's form.
-package enum ServiceFile {
+public enum ServiceFile {
     /// Reads one file, or every file in a folder. A file contains `{"service": {…}}` or `{"services": [{…}]}` in JSON
     /// or HCL. Keys may be in snake_case or in the API's spelling.
-    package static func definitions(_ path: String) throws -> [HCLValue] {
+    public static func definitions(_ path: String) throws -> [HCLValue] {
         let files = Folder.exists(path) ? try self.files(in: path) : [path]
         let found = try files.flatMap { try self.services(self.read($0), file: $0) }
         if found.isEmpty { throw CommandFailure("Error reading \(path): no service in it") }
         return found
     }
 
-    package static func definitions(_ bytes: [UInt8], file: String) throws -> [HCLValue] {
+    public static func definitions(_ bytes: [UInt8], file: String) throws -> [HCLValue] {
         let found = try self.services(bytes, file: file)
         if found.isEmpty { throw CommandFailure("Error reading \(file): no service in it") }
         return found

@@ -1,6 +1,7 @@
 import APIClient
 import ArgumentParser
 import Glibc
+import Processes
 import Terminal
 import Units
 

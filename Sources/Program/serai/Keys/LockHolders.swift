@@ -1,5 +1,6 @@
 import APIClient
 import Glibc
+import NIOCore
 import Terminal
 import Units
 

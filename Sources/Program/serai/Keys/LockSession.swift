@@ -54,13 +54,13 @@ struct LockSession: Sendable {
 }
 
 /// Decides when to renew a session, and when it counts as lost: at the end of its TTL, even if a request is still running.
-package struct RenewalPlan: Sendable {
+public struct RenewalPlan: Sendable {
     private let ttl: Duration
     /// The time just before the last successful renewal was sent.
     private var good: ContinuousClock.Instant
     private var isFailing = false
 
-    package init(ttl: Duration, good: ContinuousClock.Instant) {
+    public init(ttl: Duration, good: ContinuousClock.Instant) {
         self.ttl = ttl
         self.good = good
     }
@@ -68,20 +68,20 @@ package struct RenewalPlan: Sendable {
     private var end: ContinuousClock.Instant { self.good + self.ttl }
 
     /// Renews after a third of the TTL, or one second after a failure.
-    package func next(after now: ContinuousClock.Instant) -> ContinuousClock.Instant {
+    public func next(after now: ContinuousClock.Instant) -> ContinuousClock.Instant {
         min(now + (self.isFailing ? .seconds(1) : self.ttl / 3), self.end)
     }
 
     /// The time limit for a renewal that starts now. Nil when the session's TTL is over.
-    package func patience(at now: ContinuousClock.Instant) -> Duration? {
+    public func patience(at now: ContinuousClock.Instant) -> Duration? {
         let left = now.duration(to: self.end)
         return left > .zero ? min(.seconds(4), left) : nil
     }
 
-    package mutating func renewed(at begun: ContinuousClock.Instant) {
+    public mutating func renewed(at begun: ContinuousClock.Instant) {
         self.good = begun
         self.isFailing = false
     }
 
-    package mutating func failed() { self.isFailing = true }
+    public mutating func failed() { self.isFailing = true }
 }

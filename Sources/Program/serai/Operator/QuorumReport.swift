@@ -3,15 +3,15 @@ import JSON
 import Units
 
 /// The report for an operator when there is no leader: which servers can't be reached, since when, and what to do.
-package struct QuorumReport {
-    package struct Server {
+public struct QuorumReport {
+    public struct Server {
         var name: String
         var address: String
         var isVoter: Bool
         /// The time since the responding server last had a connection to this one. Nil when unknown.
         var silence: Nanoseconds?
 
-        package init(name: String, address: String, isVoter: Bool, silence: Nanoseconds?) {
+        public init(name: String, address: String, isVoter: Bool, silence: Nanoseconds?) {
             self.name = name
             self.address = address
             self.isVoter = isVoter
@@ -25,12 +25,12 @@ package struct QuorumReport {
     private var servers: [Server]
     private var now: Date
 
-    package init(_ servers: [Server], now: Date = Date()) {
+    public init(_ servers: [Server], now: Date = Date()) {
         self.servers = servers
         self.now = now
     }
 
-    package var text: String {
+    public var text: String {
         let voters = self.servers.filter(\.isVoter)
         let lost = voters.filter { ($0.silence ?? .zero) >= Self.grace }
         let majority = voters.count / 2 + 1

@@ -1,4 +1,5 @@
 import FaultDisk
+import FoundationEssentials
 import Protocol
 import Raft
 import RaftInvariants

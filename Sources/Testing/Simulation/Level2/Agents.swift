@@ -4,6 +4,7 @@ import ClusterAPI
 import LocalAgent
 import Protocol
 import RaftInvariants
+import Replica
 import Units
 
 /// I28: client agents at level 2. Each one runs the product's `AgentCore` and registers services at the simulated cluster.

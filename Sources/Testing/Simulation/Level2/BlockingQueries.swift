@@ -1,6 +1,8 @@
+import Cluster
 import HTTPAPI
 import RaftInvariants
 import Registry
+import Synchronization
 import Units
 
 /// I26: clients that wait for changes through HTTP, at level 2. Each client repeats a query at one server with the

@@ -1,6 +1,9 @@
+import FoundationEssentials
 import Protocol
 import Raft
 import RaftInvariants
+import Registry
+import Replica
 import Units
 
 /// A server's answer to a client that uses locks.

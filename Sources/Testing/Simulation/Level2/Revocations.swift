@@ -1,7 +1,9 @@
 import AccessPolicy
+import Authentication
 import ClusterAPI
 import Protocol
 import RaftInvariants
+import Registry
 import Units
 
 /// I29: rights end on every server when a token is deleted or its policy changes. Somebody does this all the time. Servers

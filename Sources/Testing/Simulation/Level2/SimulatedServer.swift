@@ -1,6 +1,7 @@
 import ACLRoutes
 import AccessPolicy
 import Authentication
+import Certificates
 import Cluster
 import ClusterAPI
 import HTTPAPI

@@ -1,4 +1,6 @@
+import Cluster
 import ClusterAPI
+import FoundationEssentials
 import Protocol
 import Raft
 import RaftInvariants

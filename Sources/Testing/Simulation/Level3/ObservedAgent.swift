@@ -1,6 +1,8 @@
 import AccessPolicy
 import Cluster
+import ClusterAPI
 import Units
+import Views
 
 /// One client agent through all its processes, as its clients see it. This class checks the invariants of level 3.
 final class ObservedAgent {

@@ -1,4 +1,5 @@
 import Cluster
+import HTTPAPI
 import Leases
 import Protocol
 import Units

@@ -1,5 +1,6 @@
 import Raft
 import RaftInvariants
+import Transport
 import Units
 
 /// Everything in a run: servers, network, clients, an operator, a source of faults, and a clock that jumps from event

@@ -2,6 +2,7 @@ import AllRoutes
 import Authentication
 import ClusterAPI
 import FakeServer
+import FoundationEssentials
 import HTTPAPI
 import LocalAgent
 import Logging

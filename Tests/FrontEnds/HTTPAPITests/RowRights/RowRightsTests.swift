@@ -1,3 +1,4 @@
+import ClusterAPI
 import LocalAgent
 import Protocol
 import Registry

@@ -1,10 +1,10 @@
 /// Passes a check to libFuzzer, which calls it with one input after another until the time limit.
-package enum FuzzDriver {
+public enum FuzzDriver {
     // This is set once before libFuzzer begins, and libFuzzer uses only one thread.
     fileprivate nonisolated(unsafe) static var check: ([UInt8]) -> Void = { _ in }
 
     /// - Parameter check: must trap when an invariant is violated, and return for every other input.
-    package static func run(_ check: @escaping ([UInt8]) -> Void) {
+    public static func run(_ check: @escaping ([UInt8]) -> Void) {
         self.check = check
         var count = CommandLine.argc
         var arguments = CommandLine.unsafeArgv

@@ -1,4 +1,6 @@
+import FoundationEssentials
 import MeshPolicy
+import Protocol
 import Registry
 import Testing
 

@@ -1,3 +1,4 @@
+import APIModel
 import ClusterAPI
 import LocalAgent
 import Protocol

@@ -1,6 +1,7 @@
 import APIModel
 import HealthChecks
 import LocalAgent
+import Protocol
 import Testing
 import Units
 

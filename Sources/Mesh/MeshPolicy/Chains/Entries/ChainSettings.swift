@@ -1,3 +1,4 @@
+import JSON
 import Units
 
 /// What `service-defaults` and `proxy-defaults` say about a chain.

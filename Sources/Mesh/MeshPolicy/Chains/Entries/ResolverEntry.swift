@@ -1,3 +1,4 @@
+import HCL
 import Units
 
 /// A `service-resolver`.
