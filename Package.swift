@@ -64,7 +64,9 @@ let modules: [Module] = [
     Module(path: "Mesh/EnvoyProtocol", products: [protobuf], tested: false, optimized: false),
     Module(path: "Network/DNSCodec", imports: ["Units"]),
     Module(path: "State/Raft", imports: ["Units"], products: [deque], testsCompute: true),
-    Module(path: "State/Registry", imports: ["Units", "JSON", "APIModel", "PersistentMap", "Protocol"], products: [protobuf], testProducts: [protobuf]),
+    Module(
+        path: "State/Registry", imports: ["Units", "JSON", "APIModel", "PersistentMap", "Protocol"],
+        products: [protobuf], testProducts: [protobuf]),
     Module(path: "State/CatalogFilters", imports: ["Units", "JSON", "APIModel", "Filter", "Registry"], tested: false),
     Module(
         path: "Mesh/MeshPolicy", imports: ["Units", "JSON", "Pattern", "Filter", "HCL", "Registry", "CatalogFilters"],
@@ -432,7 +434,8 @@ let modules: [Module] = [
     Module(
         path: "Testing/judge", imports: ["Linearizability"], products: [arguments], tested: false, kind: .executable),
     Module(
-        path: "Benchmarks/rows", imports: ["Units", "Protocol", "Registry"], products: [arguments, protobuf], tested: false,
+        path: "Benchmarks/rows", imports: ["Units", "Protocol", "Registry"], products: [arguments, protobuf],
+        tested: false,
         kind: .executable),
     Module(
         path: "Benchmarks/fleet",

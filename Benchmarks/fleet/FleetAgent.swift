@@ -61,7 +61,7 @@ final class FleetAgent: Sendable {
         (access.isEnabled, access.defaultPolicy) = (true, .deny)
         let callers: AgentCallers = AgentCallers(
             forwarder: link, node: name, settings: access, slots: own.slots, clock: { SystemClock.wallTime() })
-        link.observe { callers.take($0) }
+        link.observe { callers.handle($0) }
         let parts: Parts = Parts(link: link)
         self.local = LocalAgent(
             settings: own, cluster: link, catalog: parts, store: parts, facilities: parts, logger: logger)

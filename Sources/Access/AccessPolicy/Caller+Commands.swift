@@ -23,7 +23,7 @@ extension Caller {
         CommandNeeds.of(txn, in: registry).map { self.refusal(of: $0) }
     }
 
-    /// The rights that a node's own registrations need besides its certificate (`WriterStanding`).
+    /// The rights that a node's own registrations need besides its certificate (`WriterRole`).
     public func requireServiceRights(
         for command: LogCommand, in registry: Registry, ofServer: Bool = false
     ) throws(AccessRefusal) {
@@ -35,7 +35,7 @@ extension Caller {
     /// The leader's check of a command that a server has accepted. Nil if the caller may still do it.
     /// - Parameter registry: exactly the state that the command will be applied to.
     public func lastRefusal(
-        of command: LogCommand, in registry: Registry, as standing: WriterStanding
+        of command: LogCommand, in registry: Registry, as standing: WriterRole
     ) -> AccessRefusal? {
         self.isUnlimited ? nil : self.refusal(of: CommandNeeds.finally(of: command, in: registry, from: standing))
     }

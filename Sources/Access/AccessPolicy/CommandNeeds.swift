@@ -4,7 +4,7 @@ import Registry
 import Units
 
 /// What the sender of a write may do without a token.
-public enum WriterStanding: Sendable {
+public enum WriterRole: Sendable {
     /// Nothing.
     case client
     /// Writes its own node with the node's checks, reports the results of all checks there, and removes everything there.
@@ -28,7 +28,7 @@ struct CommandNeeds {
     }
 
     private let registry: Registry
-    private let standing: WriterStanding
+    private let standing: WriterRole
     /// The command will be applied to exactly this state. A row that is missing now can't be reached, and needs no right.
     private var isFinal = false
     private var needs: [Need] = []
@@ -37,19 +37,19 @@ struct CommandNeeds {
     /// The names of the services that earlier parts have written, by node and id.
     private var brought: [[ByteKey]: String] = [:]
 
-    private init(_ registry: Registry, _ standing: WriterStanding) {
+    private init(_ registry: Registry, _ standing: WriterRole) {
         self.registry = registry
         self.standing = standing
     }
 
-    static func of(_ command: LogCommand, in registry: Registry, from standing: WriterStanding = .client) -> [Need] {
+    static func of(_ command: LogCommand, in registry: Registry, from standing: WriterRole = .client) -> [Need] {
         var walk = CommandNeeds(registry, standing)
         walk.add(command)
         return walk.needs
     }
 
     /// For the leader, when a server has accepted the command already.
-    static func finally(of command: LogCommand, in registry: Registry, from standing: WriterStanding) -> [Need] {
+    static func finally(of command: LogCommand, in registry: Registry, from standing: WriterRole) -> [Need] {
         var walk = CommandNeeds(registry, standing)
         walk.isFinal = true
         walk.add(command)

@@ -120,7 +120,7 @@ struct AuditFile: Sendable {
         // In large steps, so that most writes need no further call. Some file systems free the whole range of a call that
         // fails, so it must not contain older room.
         let new = max(self.reservedEnd, self.size)..<Self.end(of: self.size + bytes)
-        if try DiskRoom.take(new, of: self.file, self.settings.path) {
+        if try DiskRoom.allocate(new, of: self.file, self.settings.path) {
             self.reservedEnd = new.upperBound
         } else {
             try DiskRoom.demand(bytes, of: self.file, self.settings.path)
@@ -148,7 +148,7 @@ struct AuditFile: Sendable {
         let draft = self.settings.path + ".new"
         guard let next = try? Self.open(draft, self.settings.mode, flags: O_TRUNC) else { return }
         do {
-            if reserve > 0, try !DiskRoom.take(0..<Self.end(of: reserve), of: next, draft) {
+            if reserve > 0, try !DiskRoom.allocate(0..<Self.end(of: reserve), of: next, draft) {
                 try DiskRoom.demand(reserve, of: next, draft)
             }
             try self.files.rotate(at: SystemClock.wallTime())
@@ -213,7 +213,7 @@ private enum DiskRoom {
     private static let keepsSize: Int32 = 1
 
     /// Returns false if the file system can't reserve anything.
-    static func take(_ range: Range<Int>, of file: Int32, _ path: String) throws(AuditFailure) -> Bool {
+    static func allocate(_ range: Range<Int>, of file: Int32, _ path: String) throws(AuditFailure) -> Bool {
         guard let allocate = self.allocate else { return false }
         while allocate(file, self.keepsSize, off_t(range.lowerBound), off_t(range.count)) != 0 {
             if errno == EINTR { continue }

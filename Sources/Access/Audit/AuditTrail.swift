@@ -36,7 +36,7 @@ public final class AuditTrail: Sendable {
         self.state = state
         self.thread = WorkerThread(name: "serai-audit") { [opened = writer] in
             var writer = opened
-            while let items = waiting.take(timeout: writer.patience) { writer.write(items) }
+            while let items = waiting.take(timeout: writer.timeLimit) { writer.write(items) }
             writer.close()
         }
     }
@@ -160,7 +160,7 @@ private struct AuditWriter: Sendable {
     mutating func open() { self.lookForRoom() }
 
     /// How long the thread may sleep.
-    var patience: Nanoseconds {
+    var timeLimit: Nanoseconds {
         if !self.isOpened || self.missing != nil || self.state.obstacle != nil { return .seconds(1) }
         let now = SystemClock.now()
         return self.repeats.next.map { $0 > now ? $0.since(now) : .milliseconds(1) } ?? .seconds(3600)

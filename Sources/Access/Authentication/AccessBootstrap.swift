@@ -13,14 +13,14 @@ public struct AccessBootstrap: Sendable {
 
     private struct Body: Codable { var accessor: String }
 
-    private let cluster: any ServerAccess
+    private let cluster: any ServerAPI
     /// For the token.
     private let first: DocumentStore
     /// For everything after it.
     private let further: DocumentStore
 
     /// - Parameter documents: the store for the first write, with the number of the request that asks for it.
-    public init(_ cluster: any ServerAccess, _ documents: DocumentStore? = nil) {
+    public init(_ cluster: any ServerAPI, _ documents: DocumentStore? = nil) {
         self.cluster = cluster
         self.further = DocumentStore(cluster)
         self.first = documents ?? self.further

@@ -134,9 +134,9 @@ public final class AgentCallers: CallerDirectory {
         self.change { $0.prefer(secret, at: $1) }
     }
 
-    public func take(_ event: LinkEvent) {
+    public func handle(_ event: LinkEvent) {
         if case .using = event { self.servers.noteNewServer() }
-        self.change { state, _ in state.take(event) }
+        self.change { state, _ in state.handle(event) }
         if event == .away { for task in self.asking.withLock({ Array($0.values) }) { task.cancel() } }
     }
 

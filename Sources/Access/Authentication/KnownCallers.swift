@@ -90,7 +90,7 @@ public struct KnownCallers: Sendable {
     /// Increases whenever rights may have changed.
     public var epoch: UInt64 { self.changes.epoch }
 
-    public mutating func take(_ event: LinkEvent) {
+    public mutating func handle(_ event: LinkEvent) {
         switch event {
         case .using: (self.reach, self.loss, self.changes.wait, self.changes.needsNewWait) = (.server, nil, nil, true)
         case .lost: (self.reach, self.changes.wait) = (.searching, nil)

@@ -8,7 +8,7 @@ extension CallerDirectory {
     /// Throws if the token does not allow the services in a command with which a node writes its own registrations.
     /// - Parameter ofServer: true if the command comes from the server's own agent.
     public func admit(
-        _ command: LogCommand, token: String, to cluster: any ServerAccess, ofServer: Bool = false
+        _ command: LogCommand, token: String, to cluster: any ServerAPI, ofServer: Bool = false
     ) async throws(CallerFailure) {
         // The token that has registered a service may have ended. A dead instance must still leave DNS.
         if let view = cluster.currentView, command.needsNoToken(in: view.registry) { return }

@@ -51,7 +51,7 @@ public final class ServerCallers: CallerDirectory {
         }
     }
 
-    private let cluster: any ServerAccess
+    private let cluster: any ServerAPI
     private let secrets: TokenSecrets
     public let settings: AccessSettings
     public let slots: AccessTokenSlots
@@ -68,7 +68,7 @@ public final class ServerCallers: CallerDirectory {
     private static let readTimeout = Nanoseconds.seconds(5)
 
     public init(
-        cluster: any ServerAccess, settings: AccessSettings, slots: AccessTokenSlots, uses: AccessUses? = nil,
+        cluster: any ServerAPI, settings: AccessSettings, slots: AccessTokenSlots, uses: AccessUses? = nil,
         firstSecret: Secret = "", now: @escaping @Sendable () -> Instant = { SystemClock.now() },
         clock: @escaping @Sendable () -> UInt64
     ) {

@@ -8,8 +8,8 @@ public actor LoginQueue {
         /// Each needs a connection.
         public var running = 100
         public var waiting = 1000
-        /// Client agents wait for this time and that of the provider (`LoginHandlers.patience`).
-        public var patience = Duration.seconds(30)
+        /// Client agents wait for this time and that of the provider (`LoginHandlers.time limit`).
+        public var timeLimit = Duration.seconds(30)
 
         public init() {}
     }
@@ -48,7 +48,7 @@ public actor LoginQueue {
             return
         }
         if self.waiting(for: method) >= self.limits.waiting { throw self.refusal(method) }
-        let wait = Task { [patience = self.limits.patience] in _ = try? await Task.sleep(for: patience) }
+        let wait = Task { [timeLimit = self.limits.timeLimit] in _ = try? await Task.sleep(for: timeLimit) }
         self.lines[method]?.waiting.append(wait)
         await withTaskCancellationHandler {
             await wait.value

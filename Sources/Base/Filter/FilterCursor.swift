@@ -32,7 +32,7 @@ struct FilterCursor {
         if self.reachesFurthest() { self.expectedEnd = true }
     }
 
-    mutating func take(_ literal: StaticString) -> Bool {
+    mutating func accept(_ literal: StaticString) -> Bool {
         let length = literal.utf8CodeUnitCount
         let stands = literal.withUTF8Buffer { self.bytes[self.offset...].prefix(length).elementsEqual($0) }
         if stands { self.offset += length } else { self.missed(goQuoted("\(literal)")) }
@@ -40,7 +40,7 @@ struct FilterCursor {
     }
 
     /// Takes one byte of a class. Errors show `name`.
-    mutating func take(_ name: StaticString, _ isIn: (UInt8) -> Bool) -> Bool {
+    mutating func accept(_ name: StaticString, _ isIn: (UInt8) -> Bool) -> Bool {
         guard let byte = self.current, isIn(byte) else {
             self.missed("\(name)")
             return false
@@ -52,7 +52,7 @@ struct FilterCursor {
     /// Skips blanks; there must be at least one.
     mutating func blanks() -> Bool {
         let start = self.offset
-        while self.take("[ \\t\\r\\n]", { $0 == 0x20 || $0 == 0x09 || $0 == 0x0A || $0 == 0x0D }) {}
+        while self.accept("[ \\t\\r\\n]", { $0 == 0x20 || $0 == 0x09 || $0 == 0x0A || $0 == 0x0D }) {}
         return self.offset > start
     }
 

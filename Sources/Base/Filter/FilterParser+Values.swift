@@ -8,7 +8,7 @@ extension FilterParser {
         var path = [first]
         while true {
             let end = self.cursor.offset
-            if self.cursor.take("."), let name = self.identifier() {
+            if self.cursor.accept("."), let name = self.identifier() {
                 path.append(name)
                 continue
             }
@@ -23,21 +23,21 @@ extension FilterParser {
 
     private mutating func identifier() -> String? {
         let start = self.cursor.offset
-        guard self.cursor.take("[a-zA-Z]", isLetter) else { return nil }
-        while self.cursor.take("[a-zA-Z0-9_]", { isLetter($0) || isDigit($0) || $0 == UInt8(ascii: "_") }) {}
+        guard self.cursor.accept("[a-zA-Z]", isLetter) else { return nil }
+        while self.cursor.accept("[a-zA-Z0-9_]", { isLetter($0) || isDigit($0) || $0 == UInt8(ascii: "_") }) {}
         return String(decoding: self.cursor.bytes[start..<self.cursor.offset], as: UTF8.self)
     }
 
     /// Parses `["key"]`.
     private mutating func key() -> String? {
-        guard self.cursor.take("[") else { return nil }
+        guard self.cursor.accept("[") else { return nil }
         _ = self.cursor.blanks()
         guard let key = self.string() else {
             self.cursor.problem("Invalid index", rule: "index")
             return nil
         }
         _ = self.cursor.blanks()
-        if self.cursor.take("]") { return key }
+        if self.cursor.accept("]") { return key }
         self.cursor.problem("Unclosed index expression", rule: "index")
         return nil
     }
@@ -54,15 +54,15 @@ extension FilterParser {
 
     private mutating func number() -> String? {
         let start = self.cursor.offset
-        _ = self.cursor.take("-")
-        if !self.cursor.take("0") {
-            guard self.cursor.take("[1-9]", { isDigit($0) && $0 != UInt8(ascii: "0") }) else { return nil }
-            while self.cursor.take("[0-9]", isDigit) {}
+        _ = self.cursor.accept("-")
+        if !self.cursor.accept("0") {
+            guard self.cursor.accept("[1-9]", { isDigit($0) && $0 != UInt8(ascii: "0") }) else { return nil }
+            while self.cursor.accept("[0-9]", isDigit) {}
         }
         let whole = self.cursor.offset
-        if self.cursor.take(".") {
+        if self.cursor.accept(".") {
             let point = self.cursor.offset
-            while self.cursor.take("[0-9]", isDigit) {}
+            while self.cursor.accept("[0-9]", isDigit) {}
             if self.cursor.offset == point { self.cursor.offset = whole }
         }
         let end = self.cursor.offset
@@ -78,8 +78,8 @@ extension FilterParser {
     /// Parses a string in double quotes with Go's escapes, or in backquotes without escapes.
     private mutating func string() -> String? {
         let start = self.cursor.offset
-        let isRaw = self.cursor.take("`")
-        guard isRaw || self.cursor.take("\"") else { return nil }
+        let isRaw = self.cursor.accept("`")
+        guard isRaw || self.cursor.accept("\"") else { return nil }
         let quote: UInt8 = isRaw ? 0x60 : 0x22
         guard let end = self.cursor.bytes[self.cursor.offset...].firstIndex(of: quote) else {
             self.cursor.offset = self.cursor.bytes.count

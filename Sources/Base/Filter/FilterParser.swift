@@ -39,7 +39,7 @@ struct FilterParser {
         _ word: StaticString, _ read: (inout FilterParser) throws(FilterError) -> FilterNode?
     ) throws(FilterError) -> FilterNode? {
         let start = self.cursor.offset
-        if self.cursor.blanks(), self.cursor.take(word), self.cursor.blanks(), let node = try read(&self) {
+        if self.cursor.blanks(), self.cursor.accept(word), self.cursor.blanks(), let node = try read(&self) {
             return node
         }
         self.cursor.offset = start
@@ -48,7 +48,7 @@ struct FilterParser {
 
     private mutating func negation(depth: Int) throws(FilterError) -> FilterNode? {
         var starts = [self.cursor.offset]
-        while self.cursor.take("not"), self.cursor.blanks() { starts.append(self.cursor.offset) }
+        while self.cursor.accept("not"), self.cursor.blanks() { starts.append(self.cursor.offset) }
         // A selector may begin with "not" or have this name. If parsing fails, use one "not" less as a negation.
         while let start = starts.popLast() {
             self.cursor.offset = start
@@ -59,7 +59,7 @@ struct FilterParser {
 
     private mutating func group(depth: Int) throws(FilterError) -> FilterNode? {
         let start = self.cursor.offset
-        guard self.cursor.take("(") else { return self.match() }
+        guard self.cursor.accept("(") else { return self.match() }
         guard depth < FilterExpression.Limit.nesting else {
             let limit = FilterExpression.Limit.nesting
             throw .tooLarge("A filter expression may have \(limit) parentheses inside one another, this one has more")
@@ -67,7 +67,7 @@ struct FilterParser {
         _ = self.cursor.blanks()
         if let node = try self.alternatives(depth: depth + 1) {
             _ = self.cursor.blanks()
-            if self.cursor.take(")") { return node }
+            if self.cursor.accept(")") { return node }
             self.cursor.problem("Unmatched parentheses", rule: "grouping")
         }
         self.cursor.offset = start
@@ -129,7 +129,7 @@ struct FilterParser {
         let isSign = comparison == .equal || comparison == .notEqual
         for word in words {
             let isBlank = self.cursor.blanks()
-            guard isBlank || isSign, self.cursor.take(word) else { return false }
+            guard isBlank || isSign, self.cursor.accept(word) else { return false }
         }
         guard endsBlank else { return true }
         return self.cursor.blanks() || isSign

@@ -34,7 +34,7 @@ struct Cursor {
     }
 
     /// Moves past `byte` if it is at the current position.
-    mutating func take(_ byte: UInt8) -> Bool {
+    mutating func accept(_ byte: UInt8) -> Bool {
         guard self.current == byte else { return false }
         self.advance()
         return true

@@ -98,16 +98,16 @@ extension HCLParser {
     mutating func heredoc() throws(HCLError) -> String {
         let start = self.cursor.position
         self.cursor.advance()
-        guard self.cursor.take(UInt8(ascii: "<")) else {
+        guard self.cursor.accept(UInt8(ascii: "<")) else {
             throw self.cursor.error("'<'", expected: "a value", at: start)
         }
-        let isIndented = self.cursor.take(UInt8(ascii: "-"))
+        let isIndented = self.cursor.accept(UInt8(ascii: "-"))
         guard let byte = self.cursor.current, isWordByte(byte) else {
             throw self.cursor.error("\(self.cursor.here) after <<", expected: "a word such as EOF")
         }
         let marker = Array(self.word().utf8)
-        _ = self.cursor.take(UInt8(ascii: "\r"))
-        guard self.cursor.take(UInt8(ascii: "\n")) else {
+        _ = self.cursor.accept(UInt8(ascii: "\r"))
+        guard self.cursor.accept(UInt8(ascii: "\n")) else {
             throw self.cursor.error("\(self.cursor.here) after the heredoc's word", expected: "the end of the line")
         }
         let mayIndent = isIndented || self.takesIndentedEnds
@@ -123,7 +123,7 @@ extension HCLParser {
                 return Self.joined(lines, without: []) + String(decoding: indent, as: UTF8.self)
             }
             lines.append(line)
-            if !self.cursor.take(UInt8(ascii: "\n")) { break }
+            if !self.cursor.accept(UInt8(ascii: "\n")) { break }
         }
         throw self.cursor.error(
             "the heredoc that begins at \(start) does not end",

@@ -136,13 +136,13 @@ struct HCLParser {
         var items: [HCLValue] = []
         while true {
             try self.skipSpace()
-            if self.cursor.take(UInt8(ascii: "]")) { return items }
+            if self.cursor.accept(UInt8(ascii: "]")) { return items }
             if self.cursor.current == nil {
                 throw self.cursor.error("the list that begins at \(opening) does not end", expected: "']'")
             }
             items.append(try self.value(depth: depth + 1))
             try self.skipSpace()
-            if self.cursor.take(UInt8(ascii: ",")) || self.cursor.current == nil { continue }
+            if self.cursor.accept(UInt8(ascii: ",")) || self.cursor.current == nil { continue }
             if self.cursor.current != UInt8(ascii: "]") {
                 throw self.cursor.error("\(self.cursor.here) after an element of a list", expected: "',' or ']'")
             }

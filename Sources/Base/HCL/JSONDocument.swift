@@ -143,11 +143,11 @@ extension Cursor {
     /// Moves past what looks like a number, also if digits are missing or it begins with 0.
     fileprivate mutating func skipLooseNumber() {
         func skipDigits() { while let byte = self.current, isDigit(byte) { self.advance() } }
-        _ = self.take(UInt8(ascii: "-"))
+        _ = self.accept(UInt8(ascii: "-"))
         skipDigits()
-        if self.take(UInt8(ascii: ".")) { skipDigits() }
-        guard self.take(UInt8(ascii: "e")) || self.take(UInt8(ascii: "E")) else { return }
-        _ = self.take(UInt8(ascii: "+")) || self.take(UInt8(ascii: "-"))
+        if self.accept(UInt8(ascii: ".")) { skipDigits() }
+        guard self.accept(UInt8(ascii: "e")) || self.accept(UInt8(ascii: "E")) else { return }
+        _ = self.accept(UInt8(ascii: "+")) || self.accept(UInt8(ascii: "-"))
         skipDigits()
     }
 }

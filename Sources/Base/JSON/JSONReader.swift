@@ -55,8 +55,8 @@ public struct JSONReader {
     }
 
     public mutating func token() throws(JSONSyntaxError) -> Token {
-        if self.take("{") { return .object }
-        if self.take("[") { return .array }
+        if self.accept("{") { return .object }
+        if self.accept("[") { return .array }
         switch self.peek ?? 0 {
         case UInt8(ascii: "\""): return .scalar(.string(try self.string()))
         case UInt8(ascii: "t"): return try self.word("true", as: .bool(true))
@@ -78,7 +78,7 @@ public struct JSONReader {
         guard self.peek == UInt8(ascii: "\"") else { throw self.error(.key) }
         let name = try self.string()
         self.skipSpace()
-        guard self.take(":") else { throw self.error(.afterKey) }
+        guard self.accept(":") else { throw self.error(.afterKey) }
         self.skipSpace()
         return name
     }
@@ -98,9 +98,9 @@ public struct JSONReader {
     /// Nil if a comma or the bracket is missing.
     private mutating func hasMore(before bracket: Unicode.Scalar, isFirst: Bool) -> Bool? {
         self.skipSpace()
-        if self.take(bracket) { return false }
+        if self.accept(bracket) { return false }
         if isFirst { return true }
-        guard self.take(",") else { return nil }
+        guard self.accept(",") else { return nil }
         self.skipSpace()
         return true
     }
@@ -118,11 +118,11 @@ public struct JSONReader {
 
     private mutating func number() throws(JSONSyntaxError) -> String {
         let start = self.position
-        _ = self.take("-")
-        if !self.take("0"), !self.takeDigits() { throw self.error(.integer) }
-        if self.take("."), !self.takeDigits() { throw self.error(.fraction) }
-        if self.take("e") || self.take("E") {
-            _ = self.take("+") || self.take("-")
+        _ = self.accept("-")
+        if !self.accept("0"), !self.takeDigits() { throw self.error(.integer) }
+        if self.accept("."), !self.takeDigits() { throw self.error(.fraction) }
+        if self.accept("e") || self.accept("E") {
+            _ = self.accept("+") || self.accept("-")
             if !self.takeDigits() { throw self.error(.exponent) }
         }
         return String(decoding: self.bytes[start..<self.position], as: UTF8.self)
@@ -142,7 +142,7 @@ public struct JSONReader {
         while let byte = self.peek, byte != UInt8(ascii: "\""), byte != UInt8(ascii: "\\"), byte >= 0x20 {
             self.position += 1
         }
-        if self.take("\"") { return String(decoding: self.bytes[start..<self.position - 1], as: UTF8.self) }
+        if self.accept("\"") { return String(decoding: self.bytes[start..<self.position - 1], as: UTF8.self) }
         var text = Array(self.bytes[start..<self.position])
         while let byte = self.peek, byte >= 0x20 {
             self.position += 1
@@ -157,7 +157,7 @@ public struct JSONReader {
 
     /// Reads what follows a backslash.
     private mutating func escape(into text: inout [UInt8]) throws(JSONSyntaxError) {
-        if self.take("u") { return text.append(contentsOf: try self.escapedScalar().utf8) }
+        if self.accept("u") { return text.append(contentsOf: try self.escapedScalar().utf8) }
         let byte = self.peek ?? 0
         switch byte {
         case UInt8(ascii: "\""), UInt8(ascii: "\\"), UInt8(ascii: "/"): text.append(byte)
@@ -176,7 +176,7 @@ public struct JSONReader {
         let start = self.position - 2
         var unit = try self.hexUnit(ofEscapeAt: start)
         var end = self.position
-        if (0xD800..<0xDC00).contains(unit), self.take("\\"), self.take("u") {
+        if (0xD800..<0xDC00).contains(unit), self.accept("\\"), self.accept("u") {
             let low = try self.hexUnit(ofEscapeAt: start)
             if (0xDC00..<0xE000).contains(low) {
                 unit = 0x10000 + (unit - 0xD800) << 10 + (low - 0xDC00)
@@ -205,7 +205,7 @@ public struct JSONReader {
 
     /// Moves past `character` if it comes next.
     @inline(__always)
-    private mutating func take(_ character: Unicode.Scalar) -> Bool {
+    private mutating func accept(_ character: Unicode.Scalar) -> Bool {
         guard self.peek == UInt8(truncatingIfNeeded: character.value) else { return false }
         self.position += 1
         return true

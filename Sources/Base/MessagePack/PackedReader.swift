@@ -55,20 +55,20 @@ public struct PackedReader {
         }
     }
 
-    private mutating func take(_ count: UInt64) throws(Failure) -> ArraySlice<UInt8> {
+    private mutating func read(_ count: UInt64) throws(Failure) -> ArraySlice<UInt8> {
         guard !self.isAtEnd || count == 0, count <= UInt64(self.input.count - self.offset) else { throw .cutOff }
         defer { self.offset += Int(count) }
         return self.input[self.offset..<self.offset + Int(count)]
     }
 
     private mutating func number(size: Int) throws(Failure) -> UInt64 {
-        try self.take(UInt64(size)).reduce(0) { $0 << 8 | UInt64($1) }
+        try self.read(UInt64(size)).reduce(0) { $0 << 8 | UInt64($1) }
     }
 
-    private mutating func raw(_ count: UInt64) throws(Failure) -> PackedValue { .raw(Array(try self.take(count))) }
+    private mutating func raw(_ count: UInt64) throws(Failure) -> PackedValue { .raw(Array(try self.read(count))) }
 
     private mutating func skipExtension(_ count: UInt64) throws(Failure) -> PackedValue {
-        _ = try self.take(count + 1)
+        _ = try self.read(count + 1)
         return .null
     }
 

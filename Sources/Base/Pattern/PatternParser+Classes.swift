@@ -45,13 +45,13 @@ extension PatternParser {
         guard let first = self.current else { throw self.error(.invalidClassRange, from: start) }
         self.position += 1
         if first != "{" { return String(Character(first)) }
-        if self.take("^") { isInverted.toggle() }
+        if self.accept("^") { isInverted.toggle() }
         var name = ""
         while let scalar = self.current, scalar != "}" {
             name.unicodeScalars.append(scalar)
             self.position += 1
         }
-        guard self.take("}") else { throw self.error(.invalidClassRange, from: start) }
+        guard self.accept("}") else { throw self.error(.invalidClassRange, from: start) }
         return name
     }
 
@@ -94,7 +94,7 @@ extension PatternParser {
 
     /// Parses `\x7F` or `\x{10FFFF}`.
     private mutating func hexadecimal(from start: Int) throws(PatternError) -> Unicode.Scalar {
-        let isBraced = self.take("{")
+        let isBraced = self.accept("{")
         var value: UInt32 = 0
         var digits = 0
         while isBraced || digits < 2 {
@@ -117,7 +117,7 @@ extension PatternParser {
     mutating func characterClass() throws(PatternError) -> ScalarClass {
         let start = self.position
         self.position += 1
-        var set = ScalarClass(isNegated: self.take("^"), folds: self.flags.foldsCase)
+        var set = ScalarClass(isNegated: self.accept("^"), folds: self.flags.foldsCase)
         var isFirst = true
         while isFirst || self.current != "]" {
             isFirst = false

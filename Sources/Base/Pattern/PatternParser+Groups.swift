@@ -7,7 +7,7 @@ extension PatternParser {
         let first = self.position
         while let scalar = self.current, scalar != ">" { self.position += 1 }
         let name = self.scalars[first..<self.position]
-        guard self.take(">") else { throw self.error(.invalidNamedCapture, from: start) }
+        guard self.accept(">") else { throw self.error(.invalidNamedCapture, from: start) }
         let isValid = name.allSatisfy { scalar in wordRanges.contains { $0.contains(scalar.value) } }
         guard isValid, let initial = name.first, !digitRanges.contains(where: { $0.contains(initial.value) }) else {
             throw self.error(.invalidNamedCapture, from: start)

@@ -29,7 +29,7 @@ struct PatternParser {
         self.position + ahead < self.scalars.count ? self.scalars[self.position + ahead] : nil
     }
 
-    mutating func take(_ scalar: Unicode.Scalar) -> Bool {
+    mutating func accept(_ scalar: Unicode.Scalar) -> Bool {
         guard self.current == scalar else { return false }
         self.position += 1
         return true
@@ -56,7 +56,7 @@ struct PatternParser {
 
     private mutating func alternatives(depth: Int) throws(PatternError) -> Piece {
         var pieces = [try self.sequence(depth: depth)]
-        while self.take("|") { pieces.append(try self.sequence(depth: depth)) }
+        while self.accept("|") { pieces.append(try self.sequence(depth: depth)) }
         let weight = pieces.map(\.weight).max() ?? 1
         let node = pieces.count == 1 ? pieces[0].node : .alternatives(pieces.map(\.node))
         return Piece(node: node, weight: weight, repetitions: pieces.map(\.repetitions).max() ?? 0)
@@ -69,7 +69,7 @@ struct PatternParser {
         while let scalar = self.current, scalar != "|", scalar != ")" {
             let start = self.position
             if let (least, most) = try self.repetition() {
-                let isLazy = self.take("?")
+                let isLazy = self.accept("?")
                 if let lastOperator { throw self.error(.invalidRepeatOperator, from: lastOperator) }
                 guard let piece = pieces.popLast() else { throw self.error(.missingRepeatArgument, from: start) }
                 let weight = piece.weight * max(least, most ?? least, 1)
@@ -124,8 +124,8 @@ struct PatternParser {
             return nil
         }
         var most: Int? = least
-        if self.take(",") { most = self.current == "}" ? nil : self.number() ?? -1 }
-        guard most != -1, self.take("}") else {
+        if self.accept(",") { most = self.current == "}" ? nil : self.number() ?? -1 }
+        guard most != -1, self.accept("}") else {
             self.position = start
             return nil
         }
@@ -210,7 +210,7 @@ struct PatternParser {
         }
         guard depth < Pattern.Limit.nesting else { throw self.error(.nestingDepth, self.whole) }
         var piece = try self.alternatives(depth: depth + 1)
-        guard self.take(")") else { throw self.error(.missingParenthesis, self.whole) }
+        guard self.accept(")") else { throw self.error(.missingParenthesis, self.whole) }
         self.flags = outside
         if let index { piece.node = .group(piece.node, index: index) }
         return piece

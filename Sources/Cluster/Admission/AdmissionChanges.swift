@@ -12,7 +12,7 @@ public protocol JoinTokenIssuer: Sendable {
     func clusterSecret() async throws(ClusterError) -> ClusterSecret
 }
 
-extension ServerAccess {
+extension ServerAPI {
     public func ledger(of registry: Registry) -> Ledger {
         Ledger(registry, pin: (self as? any JoinTokenIssuer)?.tokenPin)
     }
@@ -21,7 +21,7 @@ extension ServerAccess {
 /// Carries out an operator's changes: makes and revokes join tokens, shuts nodes out and lets them in again. The caller has
 /// checked the rights.
 public struct AdmissionChanges: Sendable {
-    private let cluster: any ServerAccess
+    private let cluster: any ServerAPI
     /// Writes in the operator's name.
     private let documents: DocumentStore
 
@@ -29,7 +29,7 @@ public struct AdmissionChanges: Sendable {
     /// The names of a node's services, and the tokens that it has used, that a shut-out keeps.
     private static let namesMax = 100
 
-    public init(_ cluster: any ServerAccess, documents: DocumentStore) {
+    public init(_ cluster: any ServerAPI, documents: DocumentStore) {
         self.cluster = cluster
         self.documents = documents
     }

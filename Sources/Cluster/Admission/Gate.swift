@@ -19,7 +19,7 @@ public struct JoinRefusal: Error, Sendable, Equatable {
 /// Carries out on a server what `Ledger` decides about a node that wants to join. It needs a leader, because no other server
 /// can be sure that a token is not revoked.
 public struct Gate: Sendable {
-    private let cluster: any ServerAccess
+    private let cluster: any ServerAPI
     private let servers: [NodeID: String]
     private let logger: Logger
 
@@ -29,7 +29,7 @@ public struct Gate: Sendable {
     private static let stepsMax = 7
 
     /// - Parameter servers: the names of all members of Raft.
-    public init(_ cluster: any ServerAccess, servers: [NodeID: String], logger: Logger) {
+    public init(_ cluster: any ServerAPI, servers: [NodeID: String], logger: Logger) {
         (self.cluster, self.servers, self.logger) = (cluster, servers, logger)
     }
 

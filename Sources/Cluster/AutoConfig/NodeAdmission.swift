@@ -65,7 +65,7 @@ public final class NodeAdmission: Sendable {
 
     /// - Parameter address: the IP address of the sender.
     public func answer(
-        _ request: PeerSignCertificate, _ introduction: Introduction, from address: String
+        _ request: PeerSignCertificate, _ introduction: JoinJWT, from address: String
     ) async -> PeerResponse {
         // The name goes into selectors and logs, so its characters are checked first.
         let node = try? NodeIdentity(
@@ -89,7 +89,7 @@ public final class NodeAdmission: Sendable {
         }
     }
 
-    private func check(_ introduction: Introduction, of node: NodeIdentity) async throws(Refusal) {
+    private func check(_ introduction: JoinJWT, of node: NodeIdentity) async throws(Refusal) {
         guard let rules else {
             throw Refusal(status: 501, text: "this server takes no JWT: set auto_config.authorization on all servers")
         }
@@ -109,7 +109,7 @@ public final class NodeAdmission: Sendable {
 
     /// With an enforced audit file, the certificate leaves only when its line is on the disk.
     private func sign(
-        _ request: PeerSignCertificate, for node: NodeIdentity, key: KeyHash, by introduction: Introduction,
+        _ request: PeerSignCertificate, for node: NodeIdentity, key: KeyHash, by introduction: JoinJWT,
         _ event: AuditEvent
     ) async throws(Refusal) -> PeerResponse {
         let response = self.signer.sign(request, node)

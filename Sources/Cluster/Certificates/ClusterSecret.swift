@@ -159,7 +159,7 @@ extension ClusterSecret {
         guard hasHistory else { return }
         var reader = ByteReader(Self.value(lines[5], "history").flatMap(Hex.decode) ?? [])
         guard let number = Self.value(lines[4], "number").flatMap({ Int64($0) }),
-            self.take(number: number, history: &reader), reader.isAtEnd
+            self.read(number: number, history: &reader), reader.isAtEnd
         else { throw malformed }
     }
 
@@ -170,7 +170,7 @@ extension ClusterSecret {
     private static func checksum(_ body: String) -> String { Hex.encode(SHA256.hash(body.utf8).bytes.prefix(8)) }
 
     /// False if the values are not those of a key.
-    private mutating func take(number: Int64, history reader: inout ByteReader) -> Bool {
+    private mutating func read(number: Int64, history reader: inout ByteReader) -> Bool {
         guard (1...Self.numberMax).contains(number), let history = KeyHistory(&reader) else { return false }
         (self.number, self.history) = (UInt32(number), history)
         return history.replacement == nil || self.other != nil
@@ -201,7 +201,7 @@ extension ClusterSecret {
         }
         try self.init(clusterID: clusterID, createdAt: UnixSeconds(created & ~Self.historyFollows), secret: secret)
         guard created & Self.historyFollows != 0 else { return }
-        guard let number = reader.readInt64(), self.take(number: number, history: &reader), self.hasHistory else {
+        guard let number = reader.readInt64(), self.read(number: number, history: &reader), self.hasHistory else {
             throw .malformedToken("its earlier keys are malformed")
         }
     }

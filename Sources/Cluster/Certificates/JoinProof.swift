@@ -3,7 +3,7 @@ import Units
 
 /// The JWT with which a client agent asks for its first certificate (`auto_config`). It travels in place of a join token,
 /// so older servers refuse it as a malformed one.
-public struct Introduction: Sendable, CustomStringConvertible {
+public struct JoinJWT: Sendable, CustomStringConvertible {
     /// The one in the agent's configuration.
     public let datacenter: String
     public let jwt: Secret
@@ -51,7 +51,7 @@ public struct JoinProof: Sendable, CustomStringConvertible {
 
     /// - Parameter authorities: certificates in DER. One of them must be the CA of a cluster. All others are ignored, so
     ///   that no other CA can vouch for a server.
-    public init(_ introduction: Introduction, trusting authorities: [[UInt8]]) throws(CertificatesError) {
+    public init(_ introduction: JoinJWT, trusting authorities: [[UInt8]]) throws(CertificatesError) {
         var clusters: [String: [[UInt8]]] = [:]
         for der in authorities {
             guard let name = (try? CertificateVerifier.parse(der))?.subject.commonName,

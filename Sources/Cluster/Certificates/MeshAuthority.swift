@@ -30,7 +30,7 @@ public struct MeshAuthority: Sendable {
 
     /// The same with a root in Vault.
     public init(
-        trustDomain: String, settings: MeshAuthoritySettings, intermediate: OutsideIntermediate, sealer: Sealer,
+        trustDomain: String, settings: MeshAuthoritySettings, intermediate: ExternalIntermediate, sealer: Sealer,
         now: UnixSeconds
     ) throws(CertificatesError) {
         try self.init(intermediate.given, settings, trustDomain, sealer, now)
@@ -189,7 +189,7 @@ public struct MeshAuthority: Sendable {
 
     /// The same with an intermediate from Vault.
     public mutating func configure(
-        _ settings: MeshAuthoritySettings, intermediate: OutsideIntermediate, withoutCrossSigning: Bool = false,
+        _ settings: MeshAuthoritySettings, intermediate: ExternalIntermediate, withoutCrossSigning: Bool = false,
         at index: UInt64, now: UnixSeconds
     ) throws(CertificatesError) -> Bool {
         try self.change(settings, intermediate.given, withoutCrossSigning: withoutCrossSigning, at: index, now: now)
@@ -265,10 +265,10 @@ public struct MeshAuthority: Sendable {
     // MARK: - A root in Vault
 
     /// The CA that has signed the intermediate. Nil for the built-in CA.
-    public var vaultIssuer: OutsideIssuer? {
+    public var vaultIssuer: ExternalIssuer? {
         guard self.state.isInVault else { return nil }
         let pem = self.state.signer.certificates.dropFirst().joined() + self.activeRoot
-        return (try? MeshCertificate.all(in: pem)).map { OutsideIssuer(chain: $0) }
+        return (try? MeshCertificate.all(in: pem)).map { ExternalIssuer(chain: $0) }
     }
 
     /// When Vault signs the next intermediate. Nil for the built-in CA, and for an intermediate that ends with its CA: no
@@ -289,7 +289,7 @@ public struct MeshAuthority: Sendable {
     }
 
     /// Adds the signature of the previous CA for the active root. Call it after a change without cross-signing.
-    public mutating func link(by crossCertificate: String, of previous: OutsideIssuer) throws(CertificatesError) {
+    public mutating func link(by crossCertificate: String, of previous: ExternalIssuer) throws(CertificatesError) {
         let chain = [try MeshCertificate(pem: crossCertificate)] + previous.chain.dropLast()
         self.state.roots[0].crossCertificate = chain.map(\.pem).joined()
     }

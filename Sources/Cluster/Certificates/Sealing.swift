@@ -54,7 +54,7 @@ public final class Sealer: Sendable {
     }
 
     /// Uses the keys of this secret from now on.
-    public func take(_ secret: ClusterSecret, now: UnixSeconds = .now()) {
+    public func use(_ secret: ClusterSecret, now: UnixSeconds = .now()) {
         var next = Keys(secret)
         self.keys.withLock { keys in
             next.changingUntil = max(next.changingUntil, min(keys.changingUntil, now))

@@ -22,7 +22,7 @@ public struct ClockComparison: Sendable, Equatable {
     }
 }
 
-extension ServerAccess {
+extension ServerAPI {
     /// For a server that has no peers with clocks of their own.
     public func compareClocks() async -> ClockComparison { ClockComparison() }
 }

@@ -38,8 +38,7 @@ public struct LeaseRenewal: Sendable, Equatable {
     /// How much later the next renewal comes than in a small cluster.
     public var extraTime: Nanoseconds
 
-    public init(sent: Instant, serverContact: Nanoseconds, position: HistoryPosition?, extraTime: Nanoseconds = .zero)
-    {
+    public init(sent: Instant, serverContact: Nanoseconds, position: HistoryPosition?, extraTime: Nanoseconds = .zero) {
         self.extraTime = extraTime
         self.sent = sent
         self.serverContact = serverContact

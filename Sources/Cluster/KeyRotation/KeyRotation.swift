@@ -9,7 +9,7 @@ import Synchronization
 import Units
 
 /// What `KeyRotation` needs from its server.
-public protocol KeyRotationPorts: ServerAccess {
+public protocol KeyRotationPorts: ServerAPI {
     var nodeID: NodeID { get }
     var isLeader: Bool { get }
     var leaderID: NodeID? { get }

@@ -33,7 +33,7 @@ public struct Resealing {
     }
 
     /// - Returns: the number of documents that were written.
-    public func run(on cluster: any ServerAccess) async throws(ClusterError) -> Int {
+    public func run(on cluster: any ServerAPI) async throws(ClusterError) -> Int {
         var count = 0
         // A document that somebody changes meanwhile is left out, and may still have its old seal.
         for _ in 0..<Self.mostRounds {
@@ -44,7 +44,7 @@ public struct Resealing {
         throw .refused(status: 500, text: "some documents change all the time, or can't be written")
     }
 
-    private func round(on cluster: any ServerAccess) async throws(ClusterError) -> (found: Int, written: Int) {
+    private func round(on cluster: any ServerAPI) async throws(ClusterError) -> (found: Int, written: Int) {
         let registry = try await cluster.view(.default, timeout: .seconds(5)).registry
         var documents = Self.kinds.flatMap { registry.documents($0).value }[...]
         var (found, written) = (0, 0)

@@ -4,7 +4,7 @@ import Units
 /// example behind a firewall. Its agents must then go to other servers before their leases end.
 public struct LeaseReports: Sendable {
     /// A lease lasts 10 s. After this time an agent needs up to 2 s to ask again, and its next server 1 s to report.
-    private static let patience: Nanoseconds = .seconds(3)
+    private static let timeLimit: Nanoseconds = .seconds(3)
     /// The time alone would also pass while this process stands still.
     private static let fewestReports: Int = 3
 
@@ -38,7 +38,7 @@ public struct LeaseReports: Sendable {
     /// A new leader gives all agents a full lease, so reports to the one before don't count.
     public func isCutOff(from leader: NodeID?, at now: Instant) -> Bool {
         guard let silence = self.silence, silence.leader == leader else { return false }
-        return silence.reports >= Self.fewestReports && now.since(silence.since) >= Self.patience
+        return silence.reports >= Self.fewestReports && now.since(silence.since) >= Self.timeLimit
     }
 
     /// True once for each time that this server is cut off.

@@ -63,8 +63,8 @@ struct AWSQuery: Sendable {
         try await withThrowingTaskGroup(of: [String].self) { group in
             group.addTask { try await self.ask(surroundings) }
             group.addTask {
-                try await Task.sleep(nanoseconds: surroundings.patience.rawValue)
-                throw DiscoveryError("AWS has not answered completely within \(surroundings.patience)")
+                try await Task.sleep(nanoseconds: surroundings.timeLimit.rawValue)
+                throw DiscoveryError("AWS has not answered completely within \(surroundings.timeLimit)")
             }
             defer { group.cancelAll() }
             return try await group.next() ?? []

@@ -49,7 +49,7 @@ public struct JoinItem: Sendable {
         case .aws(let query):
             try await query.hosts(surroundings).flatMap { ports.addresses(host: $0, port: nil) }
         case .program(let program):
-            try await program.run(within: surroundings.patience).flatMap {
+            try await program.run(within: surroundings.timeLimit).flatMap {
                 ports.addresses(host: $0.host, port: $0.port)
             }
         }

@@ -305,7 +305,7 @@ final class AcceptorHandler: ChannelInboundHandler {
         }
         let handler = self.surroundings.handler
         let address = context.remoteAddress?.ipAddress ?? ""
-        let (isJWT, loop) = (Introduction(signing.token) != nil, context.eventLoop)
+        let (isJWT, loop) = (JoinJWT(signing.token) != nil, context.eventLoop)
         let bound = NIOLoopBound(self, eventLoop: loop)
         self.start(frame.call, context) {
             let response = await handler.sign(signing, from: address)

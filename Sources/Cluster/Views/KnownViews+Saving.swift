@@ -58,7 +58,7 @@ public struct SavedViews: Sendable {
         self.views = file.views.compactMap { view in
             var rows: PartialRegistry = PartialRegistry()
             guard let topic = ViewTopic(kind: view.kind, key: [UInt8](view.key)),
-                (try? rows.take([UInt8](view.rows))) != nil
+                (try? rows.apply([UInt8](view.rows))) != nil
             else { return nil }
             return View(
                 topic: topic, rows: rows, index: view.index, lastContact: aged(view.lastContact),

@@ -138,7 +138,7 @@ public struct KnownViews: Sendable {
 
     // MARK: - Following
 
-    public mutating func take(_ event: LinkEvent, at now: Instant) {
+    public mutating func handle(_ event: LinkEvent, at now: Instant) {
         switch event {
         case .renewed(let renewal):
             self.renewal = renewal

@@ -10,7 +10,7 @@ import Units
 /// The record of used rights: what `serai acl dry-run` and `serai acl unused` ask.
 enum AccessUseHandlers {
     /// How long another server may take to send its record.
-    private static let patience = Nanoseconds.seconds(5)
+    private static let timeLimit = Nanoseconds.seconds(5)
     private static let day: UInt64 = 86_400
 
     /// An agent reports to its server, or a server tells another one about tokens.
@@ -24,7 +24,7 @@ enum AccessUseHandlers {
         let store = try self.store(api)
         // An agent can tell only about requests that arrived at it.
         for place in report.uses.indices where report.uses[place].accessor == nil { report.uses[place].node = node }
-        store.take(report, from: report.tokens == nil ? node : nil, at: self.now)
+        store.merge(report, from: report.tokens == nil ? node : nil, at: self.now)
         return .bool(request, true)
     }
 
@@ -127,7 +127,7 @@ enum AccessUseHandlers {
         let question = api.question(
             "\(NodePath.accessUses)?since=\(request.query.first("since") ?? "24h")", for: request)
         var missing: [String] = []
-        for other in try await api.server.askOthers(question, timeout: self.patience) {
+        for other in try await api.server.askOthers(question, timeout: self.timeLimit) {
             guard let body = other.answer?.body, let report = AccessUseReport(bytes: [UInt8](body)) else {
                 missing.append(other.name)
                 continue

@@ -7,7 +7,7 @@ import Units
 
 /// `GET /v1/internal/acl/agent`: what this agent's own tokens may do, and whether that is enough for its work.
 struct AccessStatusHandlers {
-    let agent: any LocalAgentAccess
+    let agent: any LocalAgentAPI
 
     private struct Slot {
         var name: String

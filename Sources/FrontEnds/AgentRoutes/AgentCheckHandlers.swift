@@ -12,7 +12,7 @@ import Units
 
 /// `/v1/agent/check…` (see Consul's API documentation, "Agent").
 struct AgentCheckHandlers {
-    let agent: any LocalAgentAccess
+    let agent: any LocalAgentAPI
 
     func list(_ api: HTTPAPI, _ request: APIRequest) async throws(APIError) -> APIResponse {
         let filter = try self.filter(request)

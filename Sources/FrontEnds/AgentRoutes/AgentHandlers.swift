@@ -10,7 +10,7 @@ import Units
 
 /// The other routes of `/v1/agent/…`, which concern the process itself (see Consul's API documentation, "Agent").
 struct AgentHandlers {
-    let agent: any LocalAgentAccess
+    let agent: any LocalAgentAPI
 
     func description(_ api: HTTPAPI, _ request: APIRequest) async throws(APIError) -> APIResponse {
         var description = await self.agent.description()

@@ -13,7 +13,7 @@ public struct AgentRoutes {
     private let checks: AgentCheckHandlers
     private let events: EventHandlers
 
-    public init(agent: any LocalAgentAccess, process: any ProcessAccess) {
+    public init(agent: any LocalAgentAPI, process: any ProcessAPI) {
         self.node = AgentHandlers(agent: agent)
         self.accessStatus = AccessStatusHandlers(agent: agent)
         self.metrics = MetricsHandlers(agent: agent)

@@ -11,7 +11,7 @@ import Units
 
 /// `/v1/agent/service…` and the local health routes (see Consul's API documentation, "Agent").
 struct AgentServiceHandlers {
-    let agent: any LocalAgentAccess
+    let agent: any LocalAgentAPI
 
     func list(_ api: HTTPAPI, _ request: APIRequest) async throws(APIError) -> APIResponse {
         let filter = try request.filter(.service)

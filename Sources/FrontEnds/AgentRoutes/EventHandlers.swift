@@ -11,7 +11,7 @@ import Units
 /// `/v1/event/…` (see Consul's API documentation, "Event"). Without gossip, events go through the log. Each agent
 /// selects those that concern its node from all stored events.
 struct EventHandlers {
-    let agent: any LocalAgentAccess
+    let agent: any LocalAgentAPI
     let decisions = EventDecisions()
 
     func fire(_ api: HTTPAPI, _ request: APIRequest) async throws(APIError) -> APIResponse {

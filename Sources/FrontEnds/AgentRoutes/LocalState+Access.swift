@@ -32,7 +32,7 @@ extension HTTPAPI {
     /// Changes what is registered at this agent, and waits for the catalog until the client disconnects.
     /// - Parameter needs: the rights for the row that the request names.
     func change(
-        _ change: AgentRequest, at agent: any LocalAgentAccess, _ request: APIRequest,
+        _ change: AgentRequest, at agent: any LocalAgentAPI, _ request: APIRequest,
         needs: (LocalState) -> [AccessQuestion]
     ) async throws(APIError) -> APIResponse {
         let writer =

@@ -8,7 +8,7 @@ import Units
 
 /// `/v1/agent/metrics…` (see Consul's API documentation, "Agent").
 struct MetricsHandlers {
-    let agent: any LocalAgentAccess
+    let agent: any LocalAgentAPI
 
     /// The time between two messages of a metrics stream. It is Consul's aggregation interval.
     private static let interval = Nanoseconds.seconds(10)
@@ -26,7 +26,7 @@ struct MetricsHandlers {
         let isFirst = OneTime()
         var response = APIResponse()
         response.stream = BodyStream {
-            if !isFirst.take(), await !request.pause(Self.interval) { return nil }
+            if !isFirst.claim(), await !request.pause(Self.interval) { return nil }
             var writer = JSONWriter(pretty: true, capacity: 8192)
             self.write(await self.collect(api), over: self.seconds(api), &writer)
             return writer.finish()
@@ -184,5 +184,5 @@ struct MetricsHandlers {
 /// Returns true only for the first call.
 private final class OneTime: Sendable {
     private let isTaken = Atomic(false)
-    func take() -> Bool { !self.isTaken.exchange(true, ordering: .relaxed) }
+    func claim() -> Bool { !self.isTaken.exchange(true, ordering: .relaxed) }
 }

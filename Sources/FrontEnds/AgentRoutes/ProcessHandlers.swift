@@ -4,7 +4,7 @@ import NIOCore
 
 /// `/v1/agent/monitor` and `/v1/agent/host` (see Consul's API documentation, "Agent").
 struct ProcessHandlers {
-    let process: any ProcessAccess
+    let process: any ProcessAPI
 
     private static let levels: [String: Logger.Level] = [
         "trace": .trace, "debug": .debug, "info": .info, "warn": .warning, "err": .error, "error": .error,

@@ -13,9 +13,9 @@ import UIRoutes
 extension RouteTable {
     /// All routes of a node. Each module gets only the parts that its handlers use.
     public static func complete(
-        agent: any LocalAgentAccess, snapshot: any SnapshotAccess, debug: any DebugAccess = NoDebugAccess(),
-        process: any ProcessAccess = NoProcessAccess(), identities: any IdentityProviders = NoIdentityProviders(),
-        mesh: MeshParts = MeshParts(), doctor: any DoctorAccess = NoDoctor(), migration: ServerMigration? = nil
+        agent: any LocalAgentAPI, snapshot: any SnapshotAPI, debug: any DebugAPI = NoDebugAPI(),
+        process: any ProcessAPI = NoProcessAPI(), identities: any IdentityProviders = NoIdentityProviders(),
+        mesh: MeshParts = MeshParts(), doctor: any DoctorAPI = NoDoctor(), migration: ServerMigration? = nil
     ) -> RouteTable {
         let operators = OperatorRoutes(
             agent: agent, snapshot: snapshot, debug: debug, host: { await process.host() },

@@ -56,7 +56,7 @@ extension DNSServer {
 
     /// A server answers from its own state.
     private func answer(
-        _ packet: [UInt8], overTCP: Bool, _ asker: DNSAsker, by server: any ServerAccess
+        _ packet: [UInt8], overTCP: Bool, _ asker: DNSAsker, by server: any ServerAPI
     ) async throws(ClusterError) -> [UInt8] {
         var asker = asker
         asker.server = server
@@ -82,7 +82,7 @@ extension DNSServer {
             packet: packet, overTCP: overTCP, view: view, asker: asker, seed: self.seed(), wallTime: self.wallTime())
     }
 
-    private func view(of server: any ServerAccess) async throws(ClusterError) -> ReadView {
+    private func view(of server: any ServerAPI) async throws(ClusterError) -> ReadView {
         if self.listener.allowsStale {
             let view = try await server.view(.stale, timeout: self.listener.viewTimeout)
             if view.lastContact <= self.listener.maximumStaleness { return view }

@@ -7,7 +7,7 @@ extension DNSServer {
 
     /// Assigns a permanent virtual address to a service of the mesh. If several servers do this at the same time, the
     /// first one decides, and all of them find its address.
-    func assignVirtualAddress(to service: String, at server: any ServerAccess) async throws(ClusterError) {
+    func assignVirtualAddress(to service: String, at server: any ServerAPI) async throws(ClusterError) {
         let timeout = self.listener.viewTimeout
         let documents = DocumentStore(server, readTimeout: timeout, writeTimeout: timeout)
         for attempt in 0..<Self.mostAttempts {

@@ -17,7 +17,7 @@ public final class DNSServer: Sendable {
     var responder: DNSResponder { self.present.withLock { $0 } }
     private let present: Mutex<DNSResponder>
     let listener: DNSListenerSettings
-    let cluster: any ClusterAccess
+    let cluster: any NodeAPI
     let callers: any CallerDirectory
     /// Nil without an audit file.
     let audit: AuditTrail?
@@ -51,7 +51,7 @@ public final class DNSServer: Sendable {
     ///   - times: records how long each question took.
     ///   - wallTime: seconds since 1970.
     public init(
-        settings: DNSSettings, listener: DNSListenerSettings, cluster: any ClusterAccess,
+        settings: DNSSettings, listener: DNSListenerSettings, cluster: any NodeAPI,
         callers: any CallerDirectory = NoAccessControl(), audit: AuditTrail? = nil,
         token: @escaping @Sendable () -> String = { "" }, ownRows: @escaping OwnRows = { _, _ in nil },
         group: any EventLoopGroup = MultiThreadedEventLoopGroup.singleton, logger: Logger,
@@ -84,7 +84,7 @@ public final class DNSServer: Sendable {
     }
 
     /// Uses other settings from now on. The recursors stay as they were at the start.
-    public func take(_ settings: DNSSettings) {
+    public func reload(_ settings: DNSSettings) {
         var settings = settings
         settings.offersRecursion = self.recursors != nil
         let responder = DNSResponder(settings: settings)

@@ -52,19 +52,19 @@ extension ResponderWork {
         }
         var limit = Int.max
         if self.settings.addressRecordLimit > 0 { limit = self.settings.addressRecordLimit }
-        self.take(wanted, of: items, limit: limit, timeToLive: timeToLive)
+        self.appendChosen(wanted, of: items, limit: limit, timeToLive: timeToLive)
         let areAliases = items.allSatisfy { $0.host != nil || !$0.questions.contains(questions) }
         if areAliases {
             let aliases = items.indices.filter {
                 items[$0].questions.contains(questions) && items[$0].host != self.question.name
             }
-            self.take(aliases, of: items, limit: 1, timeToLive: timeToLive)
+            self.appendChosen(aliases, of: items, limit: 1, timeToLive: timeToLive)
         }
     }
 
     /// Adds one SRV record per target and port (RFC 2782), and the targets' addresses to the additional section.
     private mutating func answerLocations(_ items: [PreparedAnswer.Item], timeToLive: UInt32) {
-        for place in self.take(Array(items.indices), of: items, limit: .max, timeToLive: timeToLive) {
+        for place in self.appendChosen(Array(items.indices), of: items, limit: .max, timeToLive: timeToLive) {
             let item = items[place]
             // Add an address for each location, even if several locations have the same address. Consul does this, too.
             // HAProxy assigns each address record to only one location, and the others would stay without an address.
@@ -76,7 +76,7 @@ extension ResponderWork {
     /// Appends as many items as allowed, in a random order for this answer. It shuffles their positions, because copying a
     /// hundred items takes longer than all other work for an answer with three.
     /// - Returns: the positions of the appended items.
-    @discardableResult private mutating func take(
+    @discardableResult private mutating func appendChosen(
         _ places: [Int], of items: [PreparedAnswer.Item], limit: Int, timeToLive: UInt32
     ) -> ArraySlice<Int> {
         let most = min(limit, self.isPlainUDP ? self.settings.udpAnswerLimit : .max)

@@ -46,7 +46,7 @@ extension HTTPAPI {
             writeTimeout: self.settings.writeTimeout, now: self.surroundings.now)
         if let note = request.auditNote {
             note.begin()
-            documents.onWritten = { note.take($1, of: $0) }
+            documents.onWritten = { note.record($1, of: $0) }
         }
         return documents
     }

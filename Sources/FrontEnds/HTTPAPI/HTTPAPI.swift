@@ -16,7 +16,7 @@ import Units
 /// Serves a table of routes. Each request is parsed, answered by one handler, and forgotten. This class has only what all
 /// routes share. The state of a feature belongs to that feature's handlers.
 public final class HTTPAPI: Sendable {
-    public let cluster: any ClusterAccess
+    public let cluster: any NodeAPI
     /// Answers the routes of the cluster.
     let answerer: ClusterAnswerer
     /// The newest outputs of checks. They replace the outputs in the rows that are shown. Nil if this process keeps none.
@@ -46,7 +46,7 @@ public final class HTTPAPI: Sendable {
 
     /// `settings` must be valid.
     public init(
-        cluster: any ClusterAccess, routes: RouteTable, settings: HTTPAPISettings = HTTPAPISettings(),
+        cluster: any NodeAPI, routes: RouteTable, settings: HTTPAPISettings = HTTPAPISettings(),
         callers: any CallerDirectory = NoAccessControl(), audit: AuditTrail? = nil, relay: (any Relay)? = nil,
         logger: Logger, surroundings: ClusterSurroundings = .process
     ) {
@@ -106,7 +106,7 @@ public final class HTTPAPI: Sendable {
     }
 
     /// The server in this process, for handlers of the cluster's routes. Without one, they are never called.
-    public var server: any ServerAccess {
+    public var server: any ServerAPI {
         get throws(APIError) {
             guard case .here(let server) = self.answerer else { throw APIError(ClusterError.notAServer) }
             return server
@@ -187,7 +187,7 @@ public final class HTTPAPI: Sendable {
     ) -> Result<LogResult, APIError> {
         switch result {
         case .success(let result):
-            note?.take(result)
+            note?.record(result)
             if case .failure(let failure)? = result.kind { return .failure(APIError(failure)) }
             return .success(result)
         case .failure(let error): return .failure(APIError(error))

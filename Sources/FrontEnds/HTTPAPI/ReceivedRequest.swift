@@ -50,7 +50,7 @@ struct ForwardingAgent: Sendable {
     /// The agent's node id as a UUID, from its certificate. Empty when no agent forwarded the request.
     var id = ""
     /// How long the agent waits for the answer.
-    var patience: Nanoseconds?
+    var timeLimit: Nanoseconds?
     /// True when the request came over an agent's authenticated connection.
     var isAgent = false
     /// True when the agent writes the request's line in an audit file.
@@ -135,7 +135,7 @@ extension APIRequest {
     /// The node name of the agent that forwarded this request. Nil when the client sent it directly.
     public var origin: String? { self.received.agent.node }
     public var originID: String { self.received.agent.id }
-    public var patience: Nanoseconds? { self.received.agent.patience }
+    public var timeLimit: Nanoseconds? { self.received.agent.timeLimit }
     public var isFromAgent: Bool { self.received.agent.isAgent }
     var isAuditedByAgent: Bool { self.received.agent.isAudited }
 }

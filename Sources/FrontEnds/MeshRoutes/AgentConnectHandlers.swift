@@ -12,7 +12,7 @@ import Units
 /// `/v1/agent/connect/…`: the requests of proxies and of native mesh services to their agent (see Consul's API
 /// documentation, "Agent Connect").
 struct AgentConnectHandlers {
-    let agent: any LocalAgentAccess
+    let agent: any LocalAgentAPI
     let mesh: MeshParts
 
     func roots(_ api: HTTPAPI, _ request: APIRequest) async throws(APIError) -> APIResponse {

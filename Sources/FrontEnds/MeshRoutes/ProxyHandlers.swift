@@ -23,7 +23,7 @@ extension ProxyStream {
 /// `/v1/agent/connect/proxies`, a route of our own: the proxies that this agent configures, and their acknowledgements.
 /// With `?refused`, also those that it refuses, and the registered ones that have no stream.
 struct ProxyHandlers {
-    let agent: any LocalAgentAccess
+    let agent: any LocalAgentAPI
     let mesh: MeshParts
 
     func list(_ api: HTTPAPI, _ request: APIRequest) async throws(APIError) -> APIResponse {

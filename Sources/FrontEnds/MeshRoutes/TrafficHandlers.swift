@@ -30,7 +30,7 @@ public struct TrafficHandlers: Sendable {
         guard let report = TrafficReport(bytes: request.body.readableBytesView) else {
             throw APIError(400, "Request decode failed: not a report of traffic")
         }
-        try self.store().take(report.traffic, at: Self.now)
+        try self.store().record(report.traffic, at: Self.now)
         return .bool(request, true)
     }
 

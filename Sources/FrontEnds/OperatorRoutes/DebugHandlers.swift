@@ -5,7 +5,7 @@ import Units
 
 /// `/v1/internal/debug/…`: the data on the server's disk. These routes are our own. They never show values.
 struct DebugHandlers {
-    let debug: any DebugAccess
+    let debug: any DebugAPI
 
     private static let defaultCount = 20
 

@@ -9,9 +9,9 @@ import Units
 
 /// `/v1/operator/doctor`, a route of our own, and the route by which nodes collect its facts.
 public struct DoctorRoutes: Sendable {
-    private let doctor: any DoctorAccess
+    private let doctor: any DoctorAPI
 
-    public init(_ doctor: any DoctorAccess) { self.doctor = doctor }
+    public init(_ doctor: any DoctorAPI) { self.doctor = doctor }
 
     public var all: [Route] {
         [
@@ -87,7 +87,7 @@ public struct DoctorRoutes: Sendable {
         guard let agent = request.origin, let notice = AgentNotice(bytes: request.body.readableBytesView) else {
             throw APIError(400, "Request decode failed: not the notice of an agent")
         }
-        examiner.take(notice, of: agent)
+        examiner.record(notice, of: agent)
         return .bool(request, true)
     }
 }

@@ -13,7 +13,7 @@ public struct OperatorRoutes {
     private let debug: DebugHandlers
 
     public init(
-        agent: any LocalAgentAccess, snapshot: any SnapshotAccess, debug: any DebugAccess,
+        agent: any LocalAgentAPI, snapshot: any SnapshotAPI, debug: any DebugAPI,
         host: @escaping @Sendable () async -> JSONValue, authority: @escaping @Sendable () -> MeshAuthorityService?
     ) {
         self.health = ServerHealthHandlers(agent: agent)

@@ -9,7 +9,7 @@ import Units
 /// `/v1/operator/autopilot/health` and `/state`: the same servers in two formats (see Consul's API documentation,
 /// "Operator" and "Autopilot").
 struct ServerHealthHandlers {
-    let agent: any LocalAgentAccess
+    let agent: any LocalAgentAPI
 
     /// The status is 429, with the same body, when the cluster is not healthy.
     func health(_ api: HTTPAPI, _ request: APIRequest) async throws(APIError) -> APIResponse {
@@ -77,7 +77,7 @@ struct ServersHealth {
     private let rules: AutopilotSettings
     private let registry: Registry?
 
-    init(_ api: HTTPAPI, _ agent: any LocalAgentAccess) async throws(APIError) {
+    init(_ api: HTTPAPI, _ agent: any LocalAgentAPI) async throws(APIError) {
         let status = try await OperatorHandlers.status(api)
         // This is also reported while there is no leader.
         let registry = try api.server.currentView?.registry

@@ -7,7 +7,7 @@ import Units
 
 /// The figures of all servers in one answer, for the web interface.
 struct ServersHandlers {
-    let agent: any LocalAgentAccess
+    let agent: any LocalAgentAPI
     /// Describes the machine, as `/v1/agent/host` does.
     let host: @Sendable () async -> JSONValue
 
@@ -50,7 +50,7 @@ struct ServersHandlers {
     }
 
     private func figures(
-        _ server: any ServerAccess, _ address: String, _ question: PeerHTTPRequest
+        _ server: any ServerAPI, _ address: String, _ question: PeerHTTPRequest
     ) async -> JSONValue {
         // Servers of older versions don't know the path.
         guard let answer = await server.ask(question, ofServerAt: address, timeout: .seconds(2)), answer.status == 200

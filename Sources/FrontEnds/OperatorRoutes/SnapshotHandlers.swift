@@ -16,7 +16,7 @@ import Units
 /// `/v1/snapshot` (see Consul's API documentation, "Snapshot" and "Operator"): backups of the complete state, streamed
 /// in both directions.
 struct SnapshotHandlers {
-    let snapshot: any SnapshotAccess
+    let snapshot: any SnapshotAPI
     /// Returns the mesh's CA, which a restore may replace. Nil if there is none here.
     let authority: @Sendable () -> MeshAuthorityService?
 

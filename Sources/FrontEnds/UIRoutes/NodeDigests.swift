@@ -48,7 +48,7 @@ final class NodeDigests: Sendable {
     /// True if they were needed since the timer last looked.
     private let wasUsed = Atomic(false)
     /// Unused digests are deleted after one to two of these times, because they and the old state need memory.
-    private static let patience = Duration.seconds(300)
+    private static let timeLimit = Duration.seconds(300)
 
     /// Calls `body` for each node, in order of the names.
     func forEachNode(of registry: Registry, _ body: (NodeDigest) -> Void) {
@@ -90,7 +90,7 @@ final class NodeDigests: Sendable {
 
     private func deleteWhenUnused() {
         Task.detached { [weak self] in
-            while self?.takeUse() == true { try? await Task.sleep(for: NodeDigests.patience) }
+            while self?.takeUse() == true { try? await Task.sleep(for: NodeDigests.timeLimit) }
             self?.removeAll()
         }
     }

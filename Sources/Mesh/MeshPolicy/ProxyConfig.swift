@@ -40,7 +40,7 @@ public struct ProxyConfig: Sendable, Equatable {
                 if ignored == field.name { continue }
             }
             spellings[key.name] = field.name
-            self.take(field.value, as: key, at: path)
+            self.read(field.value, as: key, at: path)
         }
         self.dropValuesOutOfRange(at: path)
         self.checkBootstrapValues(at: path)
@@ -49,7 +49,7 @@ public struct ProxyConfig: Sendable, Equatable {
         if owner == .defaults { self.checkGatewayAddresses(at: path) }
     }
 
-    private mutating func take(_ written: HCLValue, as key: Key, at path: String) {
+    private mutating func read(_ written: HCLValue, as key: Key, at path: String) {
         var reader = EntryReader()
         let value: HCLValue
         do throws(ConfigEntryError) {

@@ -29,7 +29,7 @@ public struct ServiceSettings: Sendable, Equatable {
     public var upstreams: [String: UpstreamSettings] = [:]
     public var expose = ExposedPaths()
     /// Where the service runs outside of the catalog. Nil if its instances are in the catalog.
-    public var destination: OutsideDestination?
+    public var destination: ExternalDestination?
     public var accessLogs = AccessLogs()
     public var redirection = Redirection()
     public var rateLimits = RateLimits()
@@ -43,8 +43,8 @@ public struct ServiceSettings: Sendable, Equatable {
     public init() {}
 
     init(proxyDefaults: EntryFields?, serviceDefaults: EntryFields?) {
-        if let proxyDefaults { self.take(proxyDefaults: proxyDefaults) }
-        if let serviceDefaults { self.take(serviceDefaults: serviceDefaults) }
+        if let proxyDefaults { self.apply(proxyDefaults: proxyDefaults) }
+        if let serviceDefaults { self.apply(serviceDefaults: serviceDefaults) }
     }
 
     public func upstream(_ service: String) -> UpstreamSettings {
@@ -52,7 +52,7 @@ public struct ServiceSettings: Sendable, Equatable {
     }
 
     /// Applies the lowest layer. `Config` has its own names for settings that are fields in `service-defaults`.
-    private mutating func take(proxyDefaults fields: EntryFields) {
+    private mutating func apply(proxyDefaults fields: EntryFields) {
         let written = fields.proxyConfig
         let config = EntryFields(written)
         if let known = ServiceProtocol(rawValue: config.text("protocol").asciiLowercased) { self.protocol = known }
@@ -67,14 +67,14 @@ public struct ServiceSettings: Sendable, Equatable {
         self.balancesInboundConnections = config.text("balance_inbound_connections") == "exact_balance"
         if let timeout = config.milliseconds("connect_timeout_ms") { self.upstreamDefaults.connectTimeout = timeout }
         self.tracing = Tracing(config)
-        self.tracingTexts.take(written.values)
+        self.tracingTexts.apply(written.values)
         self.proxyConfig = written.values
         self.expose = ExposedPaths(fields.object("Expose"))
-        self.redirection.take(fields)
+        self.redirection.apply(fields)
         self.accessLogs = AccessLogs(fields.object("AccessLogs"))
     }
 
-    private mutating func take(serviceDefaults fields: EntryFields) {
+    private mutating func apply(serviceDefaults fields: EntryFields) {
         if let known = ServiceProtocol(rawValue: fields.text("Protocol").asciiLowercased) { self.protocol = known }
         if let timeout = fields.milliseconds("LocalConnectTimeoutMs") { self.localConnectTimeout = timeout }
         if let timeout = fields.milliseconds("LocalRequestTimeoutMs") { self.localRequestTimeout = timeout }
@@ -83,24 +83,24 @@ public struct ServiceSettings: Sendable, Equatable {
             self.balancesInboundConnections = fields.text("BalanceInboundConnections") == "exact_balance"
         }
         if !fields.object("Expose").isEmpty { self.expose = ExposedPaths(fields.object("Expose")) }
-        self.redirection.take(fields)
+        self.redirection.apply(fields)
         self.rateLimits = RateLimits(fields.object("RateLimits").object("InstanceLevel"))
         let outside = fields.object("Destination")
         if let port = outside.integer("Port") {
-            self.destination = OutsideDestination(addresses: outside.texts("Addresses"), port: port)
+            self.destination = ExternalDestination(addresses: outside.texts("Addresses"), port: port)
         }
         let upstreams = fields.object("UpstreamConfig")
-        self.upstreamDefaults.take(upstreams.object("Defaults"))
+        self.upstreamDefaults.apply(upstreams.object("Defaults"))
         for override in upstreams.list("Overrides") {
             var settings = self.upstreamDefaults
-            settings.take(override)
+            settings.apply(override)
             self.upstreams[override.text("Name").asciiLowercased] = settings
         }
     }
 }
 
 /// The hosts of a service outside of the catalog. A terminating gateway connects to them.
-public struct OutsideDestination: Sendable, Equatable {
+public struct ExternalDestination: Sendable, Equatable {
     /// IP addresses and host names.
     public var addresses: [String]
     public var port: Int
@@ -117,7 +117,7 @@ public struct Redirection: Sendable, Equatable {
 
     public init() {}
 
-    fileprivate mutating func take(_ fields: EntryFields) {
+    fileprivate mutating func apply(_ fields: EntryFields) {
         if fields.has("Mode") { self.isOn = fields.text("Mode") == "transparent" }
         let details = fields.object("TransparentProxy")
         if let port = details.integer("OutboundListenerPort"), port > 0 { self.outboundPort = port }

@@ -12,10 +12,10 @@ public struct UpstreamSettings: Sendable, Equatable {
 
     public init() {}
 
-    mutating func take(_ fields: EntryFields) {
+    mutating func apply(_ fields: EntryFields) {
         if let known = ServiceProtocol(rawValue: fields.text("Protocol").asciiLowercased) { self.protocol = known }
         if let timeout = fields.milliseconds("ConnectTimeoutMs") { self.connectTimeout = timeout }
-        self.limits.take(fields.object("Limits"))
+        self.limits.apply(fields.object("Limits"))
         if fields.has("PassiveHealthCheck") {
             self.passiveHealthCheck = PassiveHealthCheck(fields.object("PassiveHealthCheck"))
         }
@@ -33,7 +33,7 @@ public struct ConnectionLimits: Sendable, Equatable {
 
     public init() {}
 
-    mutating func take(_ fields: EntryFields) {
+    mutating func apply(_ fields: EntryFields) {
         if let limit = fields.integerOrZero("MaxConnections") { self.maxConnections = limit }
         if let limit = fields.integerOrZero("MaxPendingRequests") { self.maxPendingRequests = limit }
         if let limit = fields.integerOrZero("MaxConcurrentRequests") { self.maxConcurrentRequests = limit }

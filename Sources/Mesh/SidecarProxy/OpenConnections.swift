@@ -49,7 +49,7 @@ final class OpenConnections: Sendable {
 
     /// - Returns: the number of connections that the change has closed.
     @discardableResult
-    func take(_ rules: ConnectionRules) -> Int {
+    func enforce(_ rules: ConnectionRules) -> Int {
         let denied = self.state.withLock { state in
             state.rules = rules
             return state.open.values.filter { $0.source.map { !rules.allows($0) } ?? false }.map(\.channel)

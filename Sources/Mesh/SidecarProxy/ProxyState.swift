@@ -23,7 +23,7 @@ final class ProxyState: Sendable {
 
     var credentials: ProxyCredentials? { self.held.withLock { $0 } }
 
-    func take(_ credentials: ProxyCredentials) { self.held.withLock { $0 = credentials } }
+    func use(_ credentials: ProxyCredentials) { self.held.withLock { $0 = credentials } }
 
     /// A promise for the end of the TLS handshake. The channel is closed when that takes longer than `limit` from now.
     static func greeting(

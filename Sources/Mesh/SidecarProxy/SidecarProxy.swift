@@ -30,7 +30,7 @@ public actor SidecarProxy {
             if let definition = proxy.definition {
                 await self.report(unusable: proxy.unusableUpstreams)
                 await self.report(ignored: proxy.settingsWithoutEffect)
-                await self.take(definition)
+                await self.apply(definition)
             } else {
                 logger.error("this service is not a proxy: it is ignored", metadata: ["id": "\(proxyID)"])
             }
@@ -63,12 +63,12 @@ public actor SidecarProxy {
     }
 
     /// If only the upstreams differ, they are opened and closed one by one. After any other change, the proxy restarts.
-    public func take(_ definition: ProxyDefinition) async {
-        if let run, run.isSame(definition) { return await run.take(definition.upstreams) }
+    public func apply(_ definition: ProxyDefinition) async {
+        if let run, run.isSame(definition) { return await run.apply(definition.upstreams) }
         await self.stop()
         let run = ProxyRun(definition, api: self.api, group: self.group, logger: self.logger)
         self.run = run
-        await run.take(definition.upstreams)
+        await run.apply(definition.upstreams)
     }
 
     /// Closes everything.
@@ -111,7 +111,7 @@ private actor ProxyRun {
 
     nonisolated var connections: (inbound: Int, outbound: Int) { (self.state.inbound.count, self.state.outbound.count) }
 
-    func take(_ wanted: [ProxyDefinition.Upstream]) {
+    func apply(_ wanted: [ProxyDefinition.Upstream]) {
         if self.isStopped { return }
         if self.tasks.isEmpty { self.begin() }
         for (upstream, task) in self.upstreams where !wanted.contains(upstream) {
@@ -141,11 +141,11 @@ private actor ProxyRun {
         self.tasks = [
             Task {
                 await self.follow(AgentLeaf.self, "/v1/agent/connect/ca/leaf/\(service)", "certificate") {
-                    await self.take($0)
+                    await self.apply($0)
                 }
             },
             Task {
-                await self.follow(AgentRoots.self, "/v1/agent/connect/ca/roots", "roots") { await self.take($0) }
+                await self.follow(AgentRoots.self, "/v1/agent/connect/ca/roots", "roots") { await self.apply($0) }
             },
         ]
         guard let address = self.definition.listen, let application = self.definition.application else { return }
@@ -154,7 +154,7 @@ private actor ProxyRun {
         self.tasks += [
             Task {
                 await self.follow(ConnectionRules.self, "/v1/agent/connect/rules/\(service)", "rules") { rules in
-                    let ended = state.inbound.take(rules)
+                    let ended = state.inbound.enforce(rules)
                     if ended > 0 {
                         logger.info(
                             "closed connections that intentions no longer allow", metadata: ["count": "\(ended)"])
@@ -179,12 +179,12 @@ private actor ProxyRun {
         }
     }
 
-    private func take(_ leaf: AgentLeaf) {
+    private func apply(_ leaf: AgentLeaf) {
         self.leaf = leaf
         self.renew()
     }
 
-    private func take(_ roots: AgentRoots) {
+    private func apply(_ roots: AgentRoots) {
         self.roots = roots
         self.renew()
     }
@@ -194,7 +194,7 @@ private actor ProxyRun {
     private func renew() {
         guard let leaf, let roots else { return }
         do {
-            self.state.take(try ProxyCredentials(leaf, roots))
+            self.state.use(try ProxyCredentials(leaf, roots))
         } catch {
             self.logger.error("the agent's certificates can't be used", metadata: ["reason": "\(error)"])
         }

@@ -46,7 +46,7 @@ actor UpstreamFollower {
         // then noticed after this time.
         let follower = BlockingQuery(api: self.api, path: self.chainPath, query: self.chainQuery, wait: 60)
         await follower.run(AgentChain.Reply.self) { reply in
-            await self.take(reply.Chain)
+            await self.apply(reply.Chain)
         } failed: { error, count in
             await self.chainFailed(error, count)
         }
@@ -60,7 +60,7 @@ actor UpstreamFollower {
 
     // MARK: - The chain
 
-    private func take(_ chain: AgentChain) async {
+    private func apply(_ chain: AgentChain) async {
         if let targets = chain.connectionTargets(in: self.upstream.datacenter) { return self.follow(targets) }
         if !self.hasSaidWhatNeedsEnvoy {
             self.hasSaidWhatNeedsEnvoy = true
@@ -129,13 +129,13 @@ actor UpstreamFollower {
         let path = "/v1/health/connect/\(PercentEncoding.of(target.service))"
         let logger = self.logger
         await BlockingQuery(api: self.api, path: path, query: query).run([AgentInstance].self) { found in
-            instances.take(found.compactMap { $0.reaching(port: target.port) })
+            instances.update(found.compactMap { $0.reaching(port: target.port) })
             await self.settle()
         } failed: { error, count in
             logger.complain(that: "instances of \(target.service)", failed: error, count)
             // The agent can't find this target, for example because of its filter. The others must not wait for it.
             if count >= 3, let refusal = (error as? APIClientError)?.refusal, !refusal.isTemporary, !instances.isKnown {
-                instances.take([])
+                instances.update([])
                 await self.settle()
             }
         }
@@ -147,7 +147,7 @@ actor UpstreamFollower {
             self.followed[target].map { UpstreamPath.Leg(target: target, instances: $0.instances) }
         }
         guard !legs.isEmpty, legs.allSatisfy(\.instances.isKnown) else { return }
-        self.path.take(legs)
+        self.path.update(legs)
         for (target, one) in self.followed where !self.wanted.contains(target) {
             one.task.cancel()
             self.followed[target] = nil

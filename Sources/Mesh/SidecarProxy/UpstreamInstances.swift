@@ -66,7 +66,7 @@ final class UpstreamInstances: Sendable {
     init(takesOnlyPassing: Bool = false) { self.takesOnlyPassing = takesOnlyPassing }
 
     /// Instances with warnings are used only if no other is healthy.
-    func take(_ instances: [AgentInstance]) {
+    func update(_ instances: [AgentInstance]) {
         let healthy = instances.filter { $0.getsCalls(onlyPassing: self.takesOnlyPassing) }
         let passing = healthy.filter { !$0.has("warning") }
         let usable = passing.isEmpty ? healthy : passing

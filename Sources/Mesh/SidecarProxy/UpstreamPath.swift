@@ -20,7 +20,7 @@ final class UpstreamPath: Sendable {
 
     private let state = Mutex(State())
 
-    func take(_ legs: [Leg]) { self.state.withLock { $0.legs = legs } }
+    func update(_ legs: [Leg]) { self.state.withLock { $0.legs = legs } }
 
     /// True when the agent has sent the targets and their instances, even if there are none.
     var isKnown: Bool { self.state.withLock { !$0.legs.isEmpty } }

@@ -246,7 +246,7 @@ public final class VaultAuthority: Sendable {
 
     /// The CA with a new intermediate. Its root changes if `issuer` has another one.
     func renewed(
-        _ stored: Stored?, under issuer: OutsideIssuer, of mount: VaultMount, _ settings: MeshAuthoritySettings,
+        _ stored: Stored?, under issuer: ExternalIssuer, of mount: VaultMount, _ settings: MeshAuthoritySettings,
         also other: VaultSettings? = nil, withoutCrossSigning: Bool = false
     ) async throws(ClusterError) -> MeshAuthority {
         let trustDomain = self.trustDomain(stored)

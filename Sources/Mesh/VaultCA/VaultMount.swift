@@ -20,12 +20,12 @@ struct VaultMount: Sendable {
     }
 
     /// The CA that the mount signs with.
-    func issuer(now: UnixSeconds) async throws(ClusterError) -> OutsideIssuer {
+    func issuer(now: UnixSeconds) async throws(ClusterError) -> ExternalIssuer {
         let own = try await self.send("ca/pem")
         if Self.isEmpty(own) || Self.isMissing(own) { throw .vault("Vault has no CA at \(self.mount.path)") }
         let (certificate, chain) = (try own.demandSuccess().text, try await self.send("ca_chain").demandSuccess().text)
         do throws(CertificatesError) {
-            return try OutsideIssuer(certificate: certificate, others: chain, now: now)
+            return try ExternalIssuer(certificate: certificate, others: chain, now: now)
         } catch {
             throw ClusterError(changingAuthority: error)
         }
@@ -77,8 +77,8 @@ struct VaultMount: Sendable {
 
     /// Has Vault sign a new key. The mount's `max_lease_ttl` and the end of its CA may cut `life` short.
     func intermediate(
-        under issuer: OutsideIssuer, trustDomain: String, life: Int64, clock: () -> UnixSeconds
-    ) async throws(ClusterError) -> OutsideIntermediate {
+        under issuer: ExternalIssuer, trustDomain: String, life: Int64, clock: () -> UnixSeconds
+    ) async throws(ClusterError) -> ExternalIntermediate {
         let request = try changing { () throws(CertificatesError) in try IntermediateRequest() }
         // Some mounts refuse a life beyond that of their CA, and old versions of Vault grant it.
         let room = max(1, issuer.end.rawValue - clock().rawValue - 5)
@@ -97,7 +97,7 @@ struct VaultMount: Sendable {
     }
 
     /// Has `issuer` sign another root. It need no longer be the default issuer of the mount.
-    func crossSign(_ root: String, by issuer: OutsideIssuer) async throws(ClusterError) -> String {
+    func crossSign(_ root: String, by issuer: ExternalIssuer) async throws(ClusterError) -> String {
         var path = "root"
         if !issuer.isShown(by: try await self.send("ca/pem").demandSuccess().text) {
             path = "issuer/\(try await self.id(of: issuer))"
@@ -106,7 +106,7 @@ struct VaultMount: Sendable {
             .demandText("data", "certificate")
     }
 
-    private func id(of issuer: OutsideIssuer) async throws(ClusterError) -> String {
+    private func id(of issuer: ExternalIssuer) async throws(ClusterError) -> String {
         let listed = try await self.send("issuers?list=true").demandSuccess()["data", "keys"]?.elements ?? []
         for id in listed.prefix(32).compactMap(\.text) {
             if issuer.isShown(by: try await self.send("issuer/\(PercentEncoding.of(id))/pem").text) { return id }

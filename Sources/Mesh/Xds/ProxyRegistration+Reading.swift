@@ -33,11 +33,11 @@ extension ProxyRegistration {
         let config = ProxyConfig(block.take(\.config), of: kind == .sidecar ? .sidecar : .gateway, at: "Config.")
         self.config = config.values
         self.problems = config.withoutEffect
-        self.take(gateway: block.take(\.meshGateway), at: block.path)
+        self.read(gateway: block.take(\.meshGateway), at: block.path)
         if kind == .sidecar {
             self.takeService(&block)
             self.takeRedirection(&block)
-            for upstream in try block.list(\.upstreams) { try self.take(upstream: upstream) }
+            for upstream in try block.list(\.upstreams) { try self.read(upstream: upstream) }
             try self.takeExposedPaths(&block)
         }
         if let address = self.config["bind_address"]?.text, listeningAddress(address) == nil {
@@ -80,7 +80,7 @@ extension ProxyRegistration {
         self.problems += details.unread
     }
 
-    private mutating func take(gateway: ProxyBlock.MeshGateway, at path: String) {
+    private mutating func read(gateway: ProxyBlock.MeshGateway, at path: String) {
         if gateway.isWanted {
             self.problems.append("\(path)MeshGateway.Mode has no effect: \(ConfigEntry.noMeshGateways)")
         }
@@ -107,7 +107,7 @@ extension ProxyRegistration {
 
     // MARK: - Upstreams
 
-    private mutating func take(upstream block: UpstreamBlock) throws(XdsError) {
+    private mutating func read(upstream block: UpstreamBlock) throws(XdsError) {
         var (block, upstream) = (block, Upstream())
         upstream.service = block.take(\.destinationName)
         upstream.port = block.take(\.destinationPort).asciiLowercased
@@ -121,7 +121,7 @@ extension ProxyRegistration {
         if !upstream.port.isEmpty, config.values["protocol"].map({ $0 != .string("tcp") }) == true {
             self.problems.append("\(block.path)Config.protocol has no effect: a DestinationPort gets plain connections")
         }
-        self.take(gateway: block.take(\.meshGateway), at: block.path)
+        self.read(gateway: block.take(\.meshGateway), at: block.path)
         self.problems += config.withoutEffect + block.unread
         self.upstreams.append(upstream)
     }

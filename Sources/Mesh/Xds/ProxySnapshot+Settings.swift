@@ -10,7 +10,7 @@ extension ProxyRegistration {
     /// The settings of the config entries, with those of the registration that concern all its upstreams.
     func settings(over entries: ServiceSettings) -> ServiceSettings {
         var settings = entries
-        settings.tracingTexts.take(self.config)
+        settings.tracingTexts.apply(self.config)
         guard let timeout = self.milliseconds("connect_timeout_ms"), timeout > .zero else { return settings }
         settings.upstreamDefaults.connectTimeout = timeout
         for (name, own) in entries.upstreams where own.connectTimeout == entries.upstreamDefaults.connectTimeout {
@@ -126,7 +126,7 @@ extension ProxySnapshot {
     }
 
     /// The same for a service behind a terminating gateway, which also gets the gateway's own limit for connecting.
-    private mutating func completed(_ service: OutsideService, _ reader: PolicyReader) -> OutsideService {
+    private mutating func completed(_ service: ExternalService, _ reader: PolicyReader) -> ExternalService {
         var service = service
         let name = service.identity.service
         if service.cluster.settings.connectTimeout == ServiceSettings().localConnectTimeout {

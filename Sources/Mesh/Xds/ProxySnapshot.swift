@@ -13,7 +13,7 @@ public struct ProxySnapshot: Sendable, Equatable {
     /// In the order of the registration, one for each listening address.
     public var upstreams: [Upstream]
     /// The connections that the machine redirects to the proxy. Nil if the proxy expects none.
-    public var redirected: RedirectedConnections?
+    public var redirected: TransparentConnections?
     /// Those whose tokens requests to or through this proxy must carry.
     public var issuers: [TokenIssuer] = []
     /// The clusters of services that the proxy's token may not read. They have no endpoints.
@@ -44,7 +44,7 @@ public struct ProxySnapshot: Sendable, Equatable {
         /// The same with routes of its own.
         case api([APIGateway.Port])
         /// A gateway from the mesh to services outside of it.
-        case terminating([OutsideService])
+        case terminating([ExternalService])
     }
 
     /// A service that the proxy connects to.

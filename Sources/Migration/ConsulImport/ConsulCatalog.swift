@@ -56,27 +56,27 @@ public struct ConsulCatalog: Sendable {
     /// From the answer of `/v1/internal/ui/nodes`.
     public init(nodes: [JSONValue]) {
         for node in nodes {
-            guard let key = self.take(node: node, meta: "Meta") else { continue }
-            for service in node[field: "Services"].elements { self.take(service: service, on: key) }
-            for check in node[field: "Checks"].elements { self.take(check: check, on: key) }
+            guard let key = self.add(node: node, meta: "Meta") else { continue }
+            for service in node[field: "Services"].elements { self.add(service: service, on: key) }
+            for check in node[field: "Checks"].elements { self.add(check: check, on: key) }
         }
     }
 
     /// A record of a backup: the node, with at most one service or check.
-    mutating func take(registration record: JSONValue) {
+    mutating func add(registration record: JSONValue) {
         let (service, check): (JSONValue, JSONValue) = (record[field: "Service"], record[field: "Check"])
         let known: ByteKey = ConsulNode.key(record.text("Node"))
         let isRepeated: Bool = !(service.isNull && check.isNull)
         if isRepeated, !record.text("PeerName").isEmpty || !record.isInDefaultScope(["Partition"]) { return }
-        guard let key = isRepeated && self.nodes[known] != nil ? known : self.take(node: record, meta: "NodeMeta")
+        guard let key = isRepeated && self.nodes[known] != nil ? known : self.add(node: record, meta: "NodeMeta")
         else {
             return
         }
-        if !service.isNull { self.take(service: service, on: key) }
-        if !check.isNull { self.take(check: check, on: key) }
+        if !service.isNull { self.add(service: service, on: key) }
+        if !check.isNull { self.add(check: check, on: key) }
     }
 
-    private mutating func take(node: JSONValue, meta: String) -> ByteKey? {
+    private mutating func add(node: JSONValue, meta: String) -> ByteKey? {
         let name: String = node.text("Node")
         guard !name.isEmpty, node.text("PeerName").isEmpty, node.isInDefaultScope(["Partition"]) else {
             self.leftOut.add("Nodes of peers and of other partitions, with their services", name)
@@ -91,7 +91,7 @@ public struct ConsulCatalog: Sendable {
         return key
     }
 
-    private mutating func take(service json: JSONValue, on key: ByteKey) {
+    private mutating func add(service json: JSONValue, on key: ByteKey) {
         guard let node = self.nodes[key]?.row.name else { return }
         if json.text("Service") == "consul" {
             self.nodes[key]?.isServer = true
@@ -110,7 +110,7 @@ public struct ConsulCatalog: Sendable {
         }
     }
 
-    private mutating func take(check json: JSONValue, on key: ByteKey) {
+    private mutating func add(check json: JSONValue, on key: ByteKey) {
         guard let node = self.nodes[key]?.row.name else { return }
         do throws(JSONError) {
             guard json.isInDefaultScope() else { throw JSONError("it is in another namespace") }

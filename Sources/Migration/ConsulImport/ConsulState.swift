@@ -30,10 +30,10 @@ public struct ConsulState: Sendable {
     public init() {}
 
     /// - Parameter seeing: gets each key, which is not kept then.
-    public mutating func take(_ record: ConsulRecord, seeing: ((KVEntry) -> Void)? = nil) throws(DamagedState) {
+    public mutating func add(_ record: ConsulRecord, seeing: ((KVEntry) -> Void)? = nil) throws(DamagedState) {
         switch record.kind {
-        case .key?: self.take(key: record.value, seeing)
-        case .registration?: self.catalog.take(registration: try record.json)
+        case .key?: self.add(key: record.value, seeing)
+        case .registration?: self.catalog.add(registration: try record.json)
         case .tombstone?, .chunks?, .federation?, .freeAddress?, .resource?, .peerRoots?, .peerSecrets?: break
         case .peering?: self.notes.leftOut.add("Peerings: Serai's clusters stand alone")
         case let kind?:
@@ -50,7 +50,7 @@ public struct ConsulState: Sendable {
         }
     }
 
-    private mutating func take(key record: PackedValue, _ seeing: ((KVEntry) -> Void)?) {
+    private mutating func add(key record: PackedValue, _ seeing: ((KVEntry) -> Void)?) {
         let entry: KVEntry = KVEntry(
             key: ByteKey(record["Key"].bytes), value: record["Value"].bytes, flags: record["Flags"].number,
             lockIndex: record["LockIndex"].number, session: record["Session"].text,
@@ -108,10 +108,10 @@ public enum BackupContent: Sendable {
                 guard size <= 2 * Registry.largestRestore, state.keyBytes <= Registry.largestRestore else {
                     throw DamagedState("it holds more than \(Registry.largestRestore) bytes")
                 }
-                for record in try reader.feed(bytes.readableBytesView) { try state.take(record, seeing: seeing) }
+                for record in try reader.feed(bytes.readableBytesView) { try state.add(record, seeing: seeing) }
                 piece = try await unpacker.next()
             }
-            for record in try reader.finish() { try state.take(record, seeing: seeing) }
+            for record in try reader.finish() { try state.add(record, seeing: seeing) }
             let description: [UInt8]? = await unpacker.description
             if description == nil, await unpacker.isArchive { throw DamagedState("it lacks meta.json or SHA256SUMS") }
             try state.finish(lastIndex: reader.lastIndex ?? 0, description: description)

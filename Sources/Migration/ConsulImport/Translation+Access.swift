@@ -14,11 +14,11 @@ import Units
 // Tokens, policies, roles, auth methods and binding rules. Links between them are ids, which stay.
 extension Translation {
     mutating func takeAccessRecords() {
-        for record in self.records(.policy, "Policies") { self.take(policy: record) }
-        for record in self.records(.role, "Roles") { self.take(role: record) }
-        for record in self.records(.authMethod, "Auth methods") { self.take(method: record) }
-        for record in self.records(.bindingRule, "Binding rules", id: "ID") { self.take(rule: record) }
-        for record in self.records(.token, "Tokens", id: "AccessorID") { self.take(token: record) }
+        for record in self.records(.policy, "Policies") { self.translate(policy: record) }
+        for record in self.records(.role, "Roles") { self.translate(role: record) }
+        for record in self.records(.authMethod, "Auth methods") { self.translate(method: record) }
+        for record in self.records(.bindingRule, "Binding rules", id: "ID") { self.translate(rule: record) }
+        for record in self.records(.token, "Tokens", id: "AccessorID") { self.translate(token: record) }
         // Without this document, anybody could make a management token.
         let used: UInt64 = self.state.records[.index]?.last?.number("Value") ?? 0
         let hasTokens: Bool = self.rows.documents(AccessToken.kind).value.contains { $0.name != ReservedID.anonymous }
@@ -27,7 +27,7 @@ extension Translation {
         }
     }
 
-    private mutating func take(policy record: JSONValue) {
+    private mutating func translate(policy record: JSONValue) {
         var policy: StoredAccessPolicy = StoredAccessPolicy()
         policy.id = record.text("ID").lowercased()
         // Serai has these two itself, with the rights of its own routes.
@@ -77,7 +77,7 @@ extension Translation {
         return grants
     }
 
-    private mutating func take(role record: JSONValue) {
+    private mutating func translate(role record: JSONValue) {
         var role: AccessRole = AccessRole()
         (role.id, role.name) = (record.text("ID").lowercased(), record.text("Name"))
         role.description = record.text("Description")
@@ -89,7 +89,7 @@ extension Translation {
         }
     }
 
-    private mutating func take(method record: JSONValue) {
+    private mutating func translate(method record: JSONValue) {
         do {
             let method: AuthMethod = try AuthMethod(record.withoutEmptyFields)
             let stored: AuthMethod? = self.target.present.authMethod(method.name).value
@@ -101,7 +101,7 @@ extension Translation {
         }
     }
 
-    private mutating func take(rule record: JSONValue) {
+    private mutating func translate(rule record: JSONValue) {
         let name: String = record.text("AuthMethod")
         guard let method = self.rows.authMethod(name).value else {
             return self.report.leftOut.add(
@@ -117,7 +117,7 @@ extension Translation {
         }
     }
 
-    private mutating func take(token record: JSONValue) {
+    private mutating func translate(token record: JSONValue) {
         let secret: String = record.text("SecretID")
         var token: AccessToken = AccessToken()
         let written: String = record.text("AccessorID")

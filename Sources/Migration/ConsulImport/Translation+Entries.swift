@@ -23,7 +23,7 @@ extension Translation {
                 continue
             }
             if let kind = ConfigEntry.Kind(rawValue: kind) {
-                self.take(entry: record, kind)
+                self.translate(entry: record, kind)
             } else {
                 self.report.leftOut.add("Config entries of the kind \(kind)", record.text("Name"))
             }
@@ -38,7 +38,7 @@ extension Translation {
         }
     }
 
-    private mutating func take(entry record: JSONValue, _ kind: ConfigEntry.Kind) {
+    private mutating func translate(entry record: JSONValue, _ kind: ConfigEntry.Kind) {
         let name: String = record.text("Name")
         var json: JSONValue = Self.trimmed(record, kind.shape).without("Hash", "CreateIndex", "ModifyIndex", "Status")
         // A copy of `Config.protocol`.

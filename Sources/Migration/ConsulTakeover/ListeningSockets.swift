@@ -42,8 +42,8 @@ public final class ListeningSockets: Sendable {
     public convenience init(offeredIn folder: ConsulFolder) {
         var found: [Int32] = []
         if let connection = Self.unixSocket(in: folder, connect) {
-            var patience: timeval = timeval(tv_sec: 2, tv_usec: 0)
-            setsockopt(connection, SOL_SOCKET, SO_RCVTIMEO, &patience, socklen_t(MemoryLayout<timeval>.size))
+            var timeLimit: timeval = timeval(tv_sec: 2, tv_usec: 0)
+            setsockopt(connection, SOL_SOCKET, SO_RCVTIMEO, &timeLimit, socklen_t(MemoryLayout<timeval>.size))
             while found.count < 64, case let descriptor = descriptor_receive(connection), descriptor >= 0 {
                 found.append(descriptor)
             }

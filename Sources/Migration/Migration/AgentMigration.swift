@@ -16,7 +16,7 @@ public final class AgentMigration: Relay {
         AsyncStream.makeStream(bufferingPolicy: .bufferingNewest(1))
 
     /// - Parameter isExpected: true on a machine that has moved.
-    public init(cluster: any ClusterAccess, forwarder: any RequestForwarder, isExpected: Bool) {
+    public init(cluster: any NodeAPI, forwarder: any RequestForwarder, isExpected: Bool) {
         self.forwarder = forwarder
         self.isActive = Atomic(isExpected)
         cluster.observeHistory { [news = self.news.continuation] in news.yield() }

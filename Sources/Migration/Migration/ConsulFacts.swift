@@ -62,7 +62,7 @@ public struct ConsulFacts: Sendable {
         for address in client.addresses {
             let own: JSONValue = try await ConsulClient(addresses: [address], access: client.access).json(
                 "/v1/agent/self")
-            self.take(own, at: address, hasAccessControl: hasAccessControl)
+            self.inspect(own, at: address, hasAccessControl: hasAccessControl)
         }
         self.members = try await client.members()
         self.nodesOfSerai = try await client.json("/v1/health/state/any?filter=CheckID%3D%3D\(CatalogPlan.leaseCheck)")
@@ -79,7 +79,7 @@ public struct ConsulFacts: Sendable {
         }
     }
 
-    private mutating func take(_ own: JSONValue, at address: String, hasAccessControl: Bool) {
+    private mutating func inspect(_ own: JSONValue, at address: String, hasAccessControl: Bool) {
         let (config, details): (JSONValue, JSONValue) = (own[field: "Config"], own[field: "DebugConfig"])
         if config.text("Revision") == "serai" {
             self.obstacles.append("\(address) is Serai. Name a server of Consul")

@@ -78,8 +78,7 @@ struct MigrationRecord: Sendable, Equatable, Codable {
 
     /// Writes `next` unless the record has changed.
     /// - Returns: it with its index. Nil if somebody else was faster.
-    func replace(by next: MigrationRecord, in cluster: any ServerAccess) async throws(ClusterError) -> MigrationRecord?
-    {
+    func replace(by next: MigrationRecord, in cluster: any ServerAPI) async throws(ClusterError) -> MigrationRecord? {
         let command: LogCommand = DocumentStore.replacing(
             Document(kind: Self.kind, name: Self.name, body: [], modifyIndex: self.modifyIndex), by: next.document)
         let result: LogResult = try await cluster.propose(command, identity: Self.kind, timeout: .seconds(10))

@@ -20,7 +20,7 @@ extension Mirror {
                 let answer: PeerHTTPResponse = try await self.client.wait(
                     for: "/v1/internal/ui/nodes", after: index, seconds: 5)
                 let began: Instant = SystemClock.now()
-                if answer.index != index || index == 0 { try await self.take(catalog: answer, after: index) }
+                if answer.index != index || index == 0 { try await self.apply(catalog: answer, after: index) }
                 // The last change of a large catalog may be followed by many more. A longer time was a wait for Consul.
                 (index, rest) = (answer.index, min(SystemClock.now().since(began), .seconds(2)))
                 self.state.withLock { $0.catalogAt = began }
@@ -33,7 +33,7 @@ extension Mirror {
     }
 
     /// - Parameter index: that of the answer before; 0 after a failure.
-    private func take(catalog answer: PeerHTTPResponse, after index: UInt64) async throws {
+    private func apply(catalog answer: PeerHTTPResponse, after index: UInt64) async throws {
         try await self.client.demandAllRights()
         // Another cluster may have taken the address. Only a backup tells.
         if index == 0 || answer.index < index {

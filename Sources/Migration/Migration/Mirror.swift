@@ -36,7 +36,7 @@ final class Mirror: Sendable {
         var troubles: [String: String] = [:]
     }
 
-    let cluster: any ServerAccess
+    let cluster: any ServerAPI
     let client: ConsulClient
     let logger: Logger
     let state: Mutex<State> = Mutex(State())
@@ -48,7 +48,7 @@ final class Mirror: Sendable {
     private static let longestPause: Nanoseconds = .seconds(30)
 
     init(
-        cluster: any ServerAccess, sealer: Sealer, client: ConsulClient, logger: Logger,
+        cluster: any ServerAPI, sealer: Sealer, client: ConsulClient, logger: Logger,
         passedWrites: @escaping @Sendable (Nanoseconds) async -> PassedWrites
     ) {
         (self.cluster, self.sealer, self.client, self.logger) = (cluster, sealer, client, logger)

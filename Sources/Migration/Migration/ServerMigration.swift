@@ -26,7 +26,7 @@ public final class ServerMigration: Sendable {
         var lastWait: UInt64 = 0
     }
 
-    let cluster: any ServerAccess
+    let cluster: any ServerAPI
     let logger: Logger
     let state: Mutex<State> = Mutex(State())
     /// True until the state shows that there is no migration. So a server that has just started can't take a write by mistake.
@@ -35,7 +35,7 @@ public final class ServerMigration: Sendable {
     private let sealer: Sealer
     private let leads: @Sendable () -> Bool
 
-    public init(cluster: any ServerAccess, sealer: Sealer, leads: @escaping @Sendable () -> Bool, logger: Logger) {
+    public init(cluster: any ServerAPI, sealer: Sealer, leads: @escaping @Sendable () -> Bool, logger: Logger) {
         (self.cluster, self.sealer, self.leads, self.logger) = (cluster, sealer, leads, logger)
     }
 

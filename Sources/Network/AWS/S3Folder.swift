@@ -81,8 +81,8 @@ public struct S3Folder: Sendable {
     /// - Parameter bytes: how large the object may be. The time limit depends on it.
     public func read(_ name: String, upTo bytes: Int) async throws -> Pieces {
         var request = self.request("GET", name)
-        request.headTimeout = Self.patience(for: 0)
-        request.timeout = Self.patience(for: bytes)
+        request.headTimeout = Self.timeLimit(for: 0)
+        request.timeout = Self.timeLimit(for: bytes)
         let first: WebResponse = try await self.send("GetObject", request)
         let download: Download = Download(first.body)
         return { [request, tag = first.headers.first(name: "ETag")] in
@@ -191,7 +191,7 @@ public struct S3Folder: Sendable {
     }
 
     /// 20 s, and one more for each 128 KiB.
-    private static func patience(for bytes: Int) -> TimeAmount { .seconds(20 + Int64(bytes >> 17)) }
+    private static func timeLimit(for bytes: Int) -> TimeAmount { .seconds(20 + Int64(bytes >> 17)) }
 
     /// - Parameter name: nil for the bucket itself.
     private func request(
@@ -212,7 +212,7 @@ public struct S3Folder: Sendable {
             // A bucket with Object Lock refuses an upload without it.
             request.headers.add(name: "Content-MD5", value: Base64.encode(body.withUnsafeReadableBytes(MD5.hash)))
         }
-        request.timeout = Self.patience(for: body.readableBytes)
+        request.timeout = Self.timeLimit(for: body.readableBytes)
         return request
     }
 

@@ -20,7 +20,7 @@ public struct Surroundings: Sendable {
     /// Where ECS serves the path in `AWS_CONTAINER_CREDENTIALS_RELATIVE_URI`.
     let containerService: String
     /// The time for one answer of an item, with all its requests.
-    public var patience = Nanoseconds.seconds(30)
+    public var timeLimit = Nanoseconds.seconds(30)
     public var wallTime: @Sendable () -> CivilTime = { CivilTime(secondsSince1970: time(nil)) }
 
     /// A page of 200 instances has about 2 MB.

@@ -33,7 +33,7 @@ struct DNSReader {
         return UInt32(upper) << 16 | UInt32(lower)
     }
 
-    mutating func take(_ count: Int) throws(DNSCodecError) -> [UInt8] {
+    mutating func read(_ count: Int) throws(DNSCodecError) -> [UInt8] {
         guard count <= self.bytes.count - self.position else { throw .unexpectedEnd(offset: self.position) }
         defer { self.position += count }
         return Array(self.bytes[self.position..<self.position + count])
@@ -159,7 +159,7 @@ struct DNSReader {
             let code = try self.uint16()
             let size = Int(try self.uint16())
             guard self.position + size <= end else { throw .badRecordData(type: .opt, offset: start) }
-            options.append(DNSExtension.Option(code: code, data: try self.take(size)))
+            options.append(DNSExtension.Option(code: code, data: try self.read(size)))
         }
         guard self.position == end else { throw .badRecordData(type: .opt, offset: start) }
         return options
@@ -179,10 +179,10 @@ struct DNSReader {
         switch type {
         case .a:
             guard end - start == 4 else { throw .badRecordData(type: type, offset: start) }
-            return .a(try self.take(4))
+            return .a(try self.read(4))
         case .aaaa:
             guard end - start == 16 else { throw .badRecordData(type: type, offset: start) }
-            return .aaaa(try self.take(16))
+            return .aaaa(try self.read(16))
         case .cname: return .cname(try self.name())
         case .ns: return .ns(try self.name())
         case .ptr: return .ptr(try self.name())
@@ -193,7 +193,7 @@ struct DNSReader {
             let weight = try self.uint16()
             let port = try self.uint16()
             return .srv(DNSServiceLocation(priority: priority, weight: weight, port: port, target: try self.name()))
-        default: return .other(type, try self.take(end - start))
+        default: return .other(type, try self.read(end - start))
         }
     }
 
@@ -215,7 +215,7 @@ struct DNSReader {
         while self.position < end {
             let length = Int(try self.byte())
             guard self.position + length <= end else { throw .badRecordData(type: .txt, offset: start) }
-            strings.append(try self.take(length))
+            strings.append(try self.read(length))
         }
         guard !strings.isEmpty else { throw .badRecordData(type: .txt, offset: start) }
         return strings

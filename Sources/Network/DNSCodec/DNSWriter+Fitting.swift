@@ -46,7 +46,7 @@ extension DNSWriter {
             let mark = self.bytes.count
             let hostsMark = hosts.mark
             try self.record(record)
-            try hosts.take(for: record, &self)
+            try hosts.add(for: record, &self)
             if self.bytes.count + hosts.bytes.count <= room { continue }
             hosts.takeBack(to: hostsMark)
             if count == 0, self.bytes.count + hosts.bytes.count <= room { return 1 }
@@ -82,7 +82,7 @@ private struct HostAddresses {
     }
 
     /// Adds the addresses of the host that a record names. Aliases are followed.
-    mutating func take(for record: DNSRecord, _ writer: inout DNSWriter) throws(DNSCodecError) {
+    mutating func add(for record: DNSRecord, _ writer: inout DNSWriter) throws(DNSCodecError) {
         var name: DNSName?
         switch record.data {
         case .srv(let location): name = location.target

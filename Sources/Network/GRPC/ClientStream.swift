@@ -55,7 +55,7 @@ final class ClientStream: MessageStream, @unchecked Sendable {
     }
 
     /// The connection is established.
-    func take(_ channel: any Channel) {
+    func attach(_ channel: any Channel) {
         self.connection = self.attempts.first { $0.channel === channel }
         self.attempts = []
         if self.end != nil { return channel.close(promise: nil) }

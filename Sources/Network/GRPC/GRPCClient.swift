@@ -120,7 +120,7 @@ public struct GRPCClient: Sendable {
             .whenComplete { result in
                 switch result {
                 // Wait for the next run of the event loop. Only then has the connection sent the HTTP/2 preface.
-                case .success(let channel): stream.eventLoop.execute { stream.take(channel) }
+                case .success(let channel): stream.eventLoop.execute { stream.attach(channel) }
                 case .failure(let error): stream.run { stream.fail(.unreachable(error)) }
                 }
             }

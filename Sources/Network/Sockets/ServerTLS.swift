@@ -90,7 +90,7 @@ public final class ServerTLS: Sendable {
     }
 
     /// Replaces the settings with those of another object, which was created from the current content of the files.
-    public func take(_ other: ServerTLS) {
+    public func reload(_ other: ServerTLS) {
         let new = other.current.withLock { $0 }
         self.current.withLock { $0 = new }
     }

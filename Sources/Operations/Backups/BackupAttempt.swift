@@ -131,7 +131,7 @@ struct BackupAttempt: Sendable {
         let name = BackupName(
             cluster: cluster, number: number, time: Int(SystemClock.wallTime() / 1_000_000_000),
             series: record.series[0])
-        let backup = try await self.scheduler.source.take()
+        let backup = try await self.scheduler.source.makeBackup()
         let bytes = try await Self.add(backup, as: name, to: store)
         var success = BackupRecord.Success(
             name: "\(name)", server: self.scheduler.server, place: "\(self.schedule.place)", index: backup.index,

@@ -23,7 +23,7 @@ public final class BackupScheduler: Sendable {
         var warning: (text: String, at: Instant)?
     }
 
-    let cluster: any ServerAccess
+    let cluster: any ServerAPI
     let clusterID: String
     let source: any BackupSource
     let dataDirectory: String
@@ -34,7 +34,7 @@ public final class BackupScheduler: Sendable {
 
     /// - Parameter leads: returns whether this server is the leader now.
     public init(
-        _ schedule: BackupSchedule?, cluster: any ServerAccess, clusterID: String, source: any BackupSource,
+        _ schedule: BackupSchedule?, cluster: any ServerAPI, clusterID: String, source: any BackupSource,
         dataDirectory: String, leads: @escaping @Sendable () -> Bool,
         isMember: @escaping @Sendable (_ server: String) -> Bool, logger: Logger
     ) {
@@ -56,7 +56,7 @@ public final class BackupScheduler: Sendable {
     public func stop() { self.state.withLock { $0.task?.cancel() } }
 
     /// A running attempt ends with its own schedule.
-    public func take(_ schedule: BackupSchedule?) {
+    public func reload(_ schedule: BackupSchedule?) {
         self.state.withLock { state in
             if schedule == state.schedule { return }
             // The age of a new schedule begins now, not at the start of the process.

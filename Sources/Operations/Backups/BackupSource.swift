@@ -3,7 +3,7 @@ import SnapshotArchive
 /// A server's state as backups.
 public protocol BackupSource: Sendable {
     /// A backup with every write that was confirmed before.
-    func take() async throws -> TakenBackup
+    func makeBackup() async throws -> TakenBackup
 }
 
 public struct TakenBackup: Sendable {

@@ -88,12 +88,12 @@ struct FolderStore: BackupStore {
 
     // MARK: - Calls that may never return
 
-    private static let patience = 30
+    private static let timeLimit = 30
     /// The calls that have not returned.
     private static let pending = Atomic(0)
     private static let pendingMax = 16
 
-    /// A call to a network folder can hang for good. So each has a thread of its own, which is given up after `patience`.
+    /// A call to a network folder can hang for good. So each has a thread of its own, which is given up after `timeLimit`.
     private func call<Value: Sendable>(_ body: @escaping @Sendable (PosixFileSystem) throws -> Value) async throws
         -> Value
     {
@@ -108,8 +108,8 @@ struct FolderStore: BackupStore {
             sender.yield(result)
         }
         let alarm = Task {
-            try await Task.sleep(for: .seconds(Self.patience))
-            sender.yield(.failure(BackupError("the folder has not answered within \(Self.patience) s")))
+            try await Task.sleep(for: .seconds(Self.timeLimit))
+            sender.yield(.failure(BackupError("the folder has not answered within \(Self.timeLimit) s")))
         }
         defer { alarm.cancel() }
         do {

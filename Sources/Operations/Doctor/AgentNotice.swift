@@ -63,7 +63,7 @@ final class AgentNotices: Sendable {
 
     var all: [String: Entry] { self.entries.withLock { $0 } }
 
-    func take(_ notice: AgentNotice, of agent: String) {
+    func record(_ notice: AgentNotice, of agent: String) {
         let entry: Entry = Entry(notice: notice, received: SystemClock.now())
         self.entries.withLock { if $0.count < Self.most || $0[agent] != nil { $0[agent] = entry } }
     }

@@ -55,17 +55,17 @@ public final class Examiner: Sendable {
         }
     }
 
-    public func take(_ notice: AgentNotice, of agent: String) { self.notices.take(notice, of: agent) }
+    public func record(_ notice: AgentNotice, of agent: String) { self.notices.record(notice, of: agent) }
 
-    public var standing: ServerStanding {
+    public var standing: ServerStatus {
         let now: Instant = SystemClock.now()
-        var standing: ServerStanding = self.server.raftStanding
+        var standing: ServerStatus = self.server.raftStanding
         standing.version = SeraiVersion.number
         standing.uptime = now.since(self.started).inMilliseconds
         standing.behind = min(standing.behind, standing.uptime)
         standing.wallTime = SystemClock.wallMilliseconds
         standing.newLeaders = self.newLeaders.withLock { $0 }
-            .filter { now.since($0.at).inMilliseconds < ServerStanding.memory }.map(\.name)
+            .filter { now.since($0.at).inMilliseconds < ServerStatus.memory }.map(\.name)
         return standing
     }
 
@@ -102,7 +102,7 @@ public final class Examiner: Sendable {
     }
 
     private func testLinks() async -> [LinkFacts] {
-        let standing: ServerStanding = self.server.raftStanding
+        let standing: ServerStatus = self.server.raftStanding
         return await withTaskGroup(of: LinkFacts.self) { group in
             for member in standing.members where member.id != standing.id {
                 group.addTask { await LinkTest(server: self.server, member: member).run() }

@@ -8,7 +8,7 @@ import Transport
 import Units
 
 /// The doctor of one node, for its routes.
-public protocol DoctorAccess: Sendable {
+public protocol DoctorAPI: Sendable {
     /// Nil on a client agent.
     var examiner: Examiner? { get }
 
@@ -18,7 +18,7 @@ public protocol DoctorAccess: Sendable {
 }
 
 /// For a process that is no whole node.
-public struct NoDoctor: DoctorAccess {
+public struct NoDoctor: DoctorAPI {
     public init() {}
 
     public var examiner: Examiner? { nil }
@@ -29,7 +29,7 @@ public struct NoDoctor: DoctorAccess {
 }
 
 /// Collects the facts for a report. It calls each server itself, so it needs neither a leader nor one server in use.
-public struct Gatherer: DoctorAccess {
+public struct Gatherer: DoctorAPI {
     private let node: any ServerCalling
     private let check: SelfCheck
     public let examiner: Examiner?

@@ -12,7 +12,7 @@ struct LinkTest {
     private static let (usualTime, longestTime): (Nanoseconds, Nanoseconds) = (.seconds(1), .seconds(2))
 
     let server: any ExaminedServer
-    let member: ServerStanding.Member
+    let member: ServerStatus.Member
 
     /// Takes at most 2.4 s.
     func run() async -> LinkFacts {

@@ -37,7 +37,7 @@ public final class NoticeSender: Sendable {
         self.slots = slots
     }
 
-    public func take(_ event: LinkEvent) {
+    public func handle(_ event: LinkEvent) {
         let isDue: Bool = self.link.withLock { link in
             switch event {
             case .using(let address):

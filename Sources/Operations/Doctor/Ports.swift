@@ -7,7 +7,7 @@ import Transport
 import Units
 
 /// A node's own connections to the servers. They need no leader.
-public protocol ServerCalling: ClusterAccess {
+public protocol ServerCalling: NodeAPI {
     /// The addresses of the servers, without this node's own.
     var otherServers: [String] { get }
 
@@ -16,9 +16,9 @@ public protocol ServerCalling: ClusterAccess {
 }
 
 /// What the doctor needs of the server in this process.
-public protocol ExaminedServer: ServerCalling, ServerAccess {
+public protocol ExaminedServer: ServerCalling, ServerAPI {
     /// Without the version, the times, and the history of leaders.
-    var raftStanding: ServerStanding { get }
+    var raftStanding: ServerStatus { get }
     /// Nil while there is no leader. It is cheap enough for each second.
     var leaderInTerm: (name: String, term: UInt64)? { get }
     /// The client agents that have renewed their lease here in the last seconds.

@@ -38,7 +38,7 @@ public final class Journal: @unchecked Sendable {
     /// Changes are collected for this time, in microseconds.
     private static let pause: UInt32 = 50_000
     /// How long a question waits for its answer.
-    private static let patience = Nanoseconds.seconds(10)
+    private static let timeLimit = Nanoseconds.seconds(10)
     /// The number of log entries whose changes wait for a locked file. The newest stay.
     private static let waitingMax = 10_000
     private static let rowsMax: UInt64 = 100_000
@@ -147,7 +147,7 @@ public final class Journal: @unchecked Sendable {
         if changes.isEmpty { return }
         defer { changes.removeAll() }
         guard let storage else { return }
-        var rows = self.digest.take(changes)
+        var rows = self.digest.add(changes)
         for position in rows.indices {
             guard let value = rows[position].value else { continue }
             rows[position].value = try? self.sealer.seal(value, context: Self.context(rows[position].id))
@@ -190,7 +190,7 @@ public final class Journal: @unchecked Sendable {
         let reply = Reply()
         // The disk may be stuck, and a stopping thread answers no more.
         let timer = Task {
-            try await Task.sleep(nanoseconds: Self.patience.rawValue)
+            try await Task.sleep(nanoseconds: Self.timeLimit.rawValue)
             reply.give(.failure(.overloaded(leaderOnly: false)))
         }
         defer { timer.cancel() }

@@ -37,7 +37,7 @@ struct JournalDigest: Sendable {
     }
 
     /// - Returns: new rows, and rows that replace earlier ones with the same id.
-    mutating func take(_ changes: [LoggedChanges]) -> [JournalRow] {
+    mutating func add(_ changes: [LoggedChanges]) -> [JournalRow] {
         var rows: [JournalRow] = []
         var counted: Set<JournalRow.Kind> = []
         // Under load, nearly all changes only raise the count of further keys. They are added up here first.
@@ -55,7 +55,7 @@ struct JournalDigest: Sendable {
                     keys += 1
                     continue
                 }
-                self.take(change, of: entry, into: &rows, &counted)
+                self.add(change, of: entry, into: &rows, &counted)
                 countsKeys = counted.contains(.key)
             }
         }
@@ -68,7 +68,7 @@ struct JournalDigest: Sendable {
         return counted.compactMap { self.rests[$0] }
     }
 
-    private mutating func take(
+    private mutating func add(
         _ change: Change, of entry: LoggedChanges, into rows: inout [JournalRow], _ counted: inout Set<JournalRow.Kind>
     ) {
         guard let kind = Self.kind(of: change) else { return }

@@ -15,7 +15,7 @@ import Units
 /// of itself and its agents, also in a file, and tells the other servers when tokens were used.
 final class AccessUseReporter: Sendable {
     let uses: AccessUses
-    private let role: Facilities.Role
+    private let role: ProcessControl.Role
     private let path: String
     private let logger: Logger
     /// Writes the file. Nil on a client agent.
@@ -32,7 +32,7 @@ final class AccessUseReporter: Sendable {
     private static let mostWaiting = 16_384
 
     /// Reads the file. This call blocks.
-    init(_ role: Facilities.Role, _ configuration: AgentConfiguration, _ logger: Logger) {
+    init(_ role: ProcessControl.Role, _ configuration: AgentConfiguration, _ logger: Logger) {
         self.role = role
         self.logger = logger
         self.path = "\(configuration.dataDirectory)/used-rights.json"

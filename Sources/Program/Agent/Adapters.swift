@@ -127,7 +127,7 @@ struct AgentCatalog: CatalogReader {
     }
 }
 
-struct ServerDebug: DebugAccess {
+struct ServerDebug: DebugAPI {
     let server: Server
 
     func log(from: LogIndex?, count: Int) async throws(ClusterError) -> LogSummary {

@@ -21,7 +21,7 @@ final class AgentAccess: Sendable {
     private let run = Mutex<Task<Void, Never>?>(nil)
     private let work: @Sendable () async -> Void
 
-    init(_ role: Facilities.Role, _ configuration: AgentConfiguration, logger: Logger) throws(AgentFailure) {
+    init(_ role: ProcessControl.Role, _ configuration: AgentConfiguration, logger: Logger) throws(AgentFailure) {
         let slots = try Self.slots(configuration, logger)
         self.slots = slots
         let useReporter = configuration.access.recordsUses ? AccessUseReporter(role, configuration, logger) : nil
@@ -36,7 +36,7 @@ final class AgentAccess: Sendable {
                 cluster: server, settings: configuration.access, slots: slots, uses: useReporter?.uses,
                 firstSecret: configuration.initialManagementToken, clock: { SystemClock.wallTime() })
             self.storage = nil
-            server.take(self.callers)
+            server.use(self.callers)
             let secret = configuration.initialManagementToken
             self.work = { if !secret.isEmpty { await Self.createFirstToken(secret, server, logger) } }
         case .agent(let link):
@@ -46,7 +46,7 @@ final class AgentAccess: Sendable {
                 uses: useReporter?.uses, stored: file.read(),
                 servers: AccessModeFile.follow(link, configuration, logger),
                 clock: { SystemClock.wallTime() })
-            link.observe { callers.take($0) }
+            link.observe { callers.handle($0) }
             self.callers = callers
             self.storage = (file, callers)
             self.work = { await callers.follow { ["", slots.current.dns.exposed] } }

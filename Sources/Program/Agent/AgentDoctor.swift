@@ -20,10 +20,10 @@ final class AgentDoctor: Sendable {
 
     /// - Parameter mesh: must have its CA and its certificates already.
     init(
-        _ role: Facilities.Role, _ configuration: AgentConfiguration, local: LocalAgent, mesh: MeshParts,
+        _ role: ProcessControl.Role, _ configuration: AgentConfiguration, local: LocalAgent, mesh: MeshParts,
         callers: any CallerDirectory, backups: BackupScheduler?
     ) {
-        let access: MeshAccess = mesh.access
+        let access: MeshAPI = mesh.access
         let check: SelfCheck = SelfCheck(
             folder: configuration.dataDirectory, agent: local, proxies: { await mesh.proxies() },
             certificates: { await access.otherCertificates() + (access.credentials?.certificates() ?? []) })
@@ -41,7 +41,7 @@ final class AgentDoctor: Sendable {
             self.work = { await examiner.run() }
         case .agent(let link):
             let sender: NoticeSender = NoticeSender(link, check: check, slots: callers.slots)
-            link.observe { [weak sender] in sender?.take($0) }
+            link.observe { [weak sender] in sender?.handle($0) }
             self.gatherer = Gatherer(link, check: check, examiner: nil)
             self.work = { await sender.run() }
         }

@@ -19,7 +19,7 @@ enum AgentJoining {
         _ configuration: AgentConfiguration, _ logger: Logger
     ) -> (@Sendable () async throws -> JoinProof)? {
         guard let files = configuration.introduction else { return nil }
-        if let name = IntroductionFiles.variable?.name, files.token != nil || files.tokenFile != nil {
+        if let name = JoinJWTFiles.variable?.name, files.token != nil || files.tokenFile != nil {
             logger.warning("\(name) is set, so auto_config.intro_token and intro_token_file have no effect")
         }
         return { [datacenter = configuration.datacenter] in

@@ -18,11 +18,11 @@ final class AgentMesh: Sendable {
     let manager: MeshCertificateManager
     private let authority: MeshAuthorityService?
     private let vault: VaultAuthority?
-    private let role: Facilities.Role
+    private let role: ProcessControl.Role
     private let run = Mutex<Task<Void, Never>?>(nil)
 
     init(
-        _ role: Facilities.Role, _ local: LocalAgent, _ parts: MeshParts, _ configuration: AgentConfiguration,
+        _ role: ProcessControl.Role, _ local: LocalAgent, _ parts: MeshParts, _ configuration: AgentConfiguration,
         callers: any CallerDirectory, readTimeout: Nanoseconds, logger: Logger
     ) {
         let names = MeshNames(local)
@@ -52,11 +52,11 @@ final class AgentMesh: Sendable {
         self.authority = authority
         self.role = role
         self.vault = authority.map { VaultAuthority($0, own: configuration.meshVault) }
-        var access = MeshAccess(
+        var access = MeshAPI(
             authority: authority, credentials: manager,
             otherCertificates: { Self.ownCertificate(role).map { [$0] } ?? [] })
         access.vault = self.vault
-        parts.take(access)
+        parts.set(access)
     }
 
     /// Call this after the node's services are registered.
@@ -71,7 +71,7 @@ final class AgentMesh: Sendable {
         self.run.withLock { $0 = run }
     }
 
-    func take(reloaded configuration: AgentConfiguration) { self.vault?.takeLogin(of: configuration.meshVault) }
+    func apply(reloaded configuration: AgentConfiguration) { self.vault?.takeLogin(of: configuration.meshVault) }
 
     func stop() async {
         let run = self.run.withLock { run in
@@ -85,7 +85,7 @@ final class AgentMesh: Sendable {
 
     // MARK: - Expiry
 
-    private static func ownCertificate(_ role: Facilities.Role) -> CertificateTimes? {
+    private static func ownCertificate(_ role: ProcessControl.Role) -> CertificateTimes? {
         let (name, times): (String, (notBefore: UnixSeconds, notAfter: UnixSeconds)?) =
             switch role {
             case .server(let server): (server.identity.nodeName, server.certificateTimes)

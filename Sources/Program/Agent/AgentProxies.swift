@@ -28,7 +28,7 @@ final class AgentProxies: Sendable {
 
     /// - Parameter fallback: the action for connections between services that match no intention.
     init(
-        _ configuration: AgentConfiguration, cluster: any ClusterAccess, agent: LocalAgent,
+        _ configuration: AgentConfiguration, cluster: any NodeAPI, agent: LocalAgent,
         credentials: any MeshCredentials, fallback: Intention.Action, callers: any CallerDirectory, audit: AuditTrail?,
         tally: TrafficTally,
         mesh: MeshParts, logger: Logger
@@ -73,7 +73,7 @@ final class AgentProxies: Sendable {
         self.configuration = configuration
         self.agent = agent
         self.logger = logger
-        mesh.take(proxies: { await xds.status() })
+        mesh.set(proxies: { await xds.status() })
     }
 
     private func listeners(_ node: @escaping @Sendable () -> NodeCredentials?) throws -> [(key: String, XdsListener)] {
@@ -127,7 +127,7 @@ final class AgentProxies: Sendable {
     }
 
     /// New connections get these certificates. Open streams continue.
-    func take(_ tls: ServerTLS) { self.tls.withLock { $0 }?.take(tls) }
+    func reload(_ tls: ServerTLS) { self.tls.withLock { $0 }?.reload(tls) }
 
     /// Stops sending updates, so that Envoy proxies continue with their current configuration. Call this before the
     /// node leaves the cluster. Otherwise they would be told that its services are gone.

@@ -16,7 +16,7 @@ final class AutomaticReloads: Sendable {
     init(_ files: WatchedFiles?) { self.known = Mutex(files) }
 
     /// Takes the files of a configuration that was just read. It may name other certificates than the last one.
-    func take(_ files: WatchedFiles?) {
+    func update(_ files: WatchedFiles?) {
         if let files { self.known.withLock { $0 = files } }
     }
 
@@ -45,7 +45,7 @@ final class AutomaticReloads: Sendable {
             defer { last = now }
             guard looks > 0, now == last || looks >= Self.mostLooks else { continue }
             looks = 0
-            self.take(now)
+            self.update(now)
             await reload()
         }
     }

@@ -16,7 +16,7 @@ final class BootstrapEntries: Sendable {
     private let logger: Logger
     private let task = Mutex<Task<Void, Never>?>(nil)
 
-    init(server: any ServerAccess, logger: Logger) {
+    init(server: any ServerAPI, logger: Logger) {
         self.documents = DocumentStore(server)
         self.secrets = server.tokenSecrets
         self.logger = logger

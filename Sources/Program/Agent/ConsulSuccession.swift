@@ -26,7 +26,7 @@ final class ConsulSuccession: Sendable {
     private let logger: Logger
     private let tasks: Mutex<[Task<Void, Never>]> = Mutex([])
 
-    init(_ role: Facilities.Role, _ configuration: AgentConfiguration, logger: Logger) throws {
+    init(_ role: ProcessControl.Role, _ configuration: AgentConfiguration, logger: Logger) throws {
         self.folder = ConsulFolder(around: configuration.dataDirectory)
         self.move = try self.folder?.move()
         self.sockets = self.move == nil ? nil : self.folder.map { ListeningSockets(offeredIn: $0) }

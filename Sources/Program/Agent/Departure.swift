@@ -18,7 +18,7 @@ final class Departure: Sendable {
     var isAsked: Bool { self.state.withLock { $0.isAsked } }
 
     /// Returns when the node has left. A server without a majority goes on: it may be the last one that answers stale reads.
-    func ask(_ role: Facilities.Role, stop: () -> Void) async throws(LocalAgentError) {
+    func ask(_ role: ProcessControl.Role, stop: () -> Void) async throws(LocalAgentError) {
         if case .server(let server) = role, await !server.canLeave() {
             throw .failed(
                 "No cluster leader: this server can't leave, and keeps running. Bring back a majority of the servers, or use "
@@ -45,7 +45,7 @@ final class Departure: Sendable {
     }
 
     /// - Parameter outage: why no server can be asked, if that is known already.
-    func leave(_ role: Facilities.Role, _ outage: ClusterError?, _ logger: Logger) async {
+    func leave(_ role: ProcessControl.Role, _ outage: ClusterError?, _ logger: Logger) async {
         do throws(ClusterError) {
             if let outage { throw outage }
             switch role {

@@ -26,8 +26,8 @@ import Units
 /// A complete server or client agent with its listeners. This class only connects the modules.
 public final class RunningAgent: Sendable {
     let configuration: AgentConfiguration
-    let role: Facilities.Role
-    private let facilities: Facilities
+    let role: ProcessControl.Role
+    private let facilities: ProcessControl
     let local: LocalAgent
     private let store: LocalStore
     let http: HTTPAPI
@@ -76,7 +76,7 @@ public final class RunningAgent: Sendable {
     ) async throws -> RunningAgent {
         for warning in configuration.warnings { logger.warning("\(warning)") }
         let token = try Self.joinToken(configuration)
-        let role: Facilities.Role =
+        let role: ProcessControl.Role =
             configuration.server
             ? .server(
                 try await Server.start(
@@ -87,7 +87,7 @@ public final class RunningAgent: Sendable {
         do {
             let agent = try await RunningAgent(configuration, role, reload: reload, logger: logger, end: end)
             do {
-                if let former { agent.access.slots.take(from: former.access.slots) }
+                if let former { agent.access.slots.copy(from: former.access.slots) }
                 try await agent.succession.start(configuration, group: group)
                 // Clients would take services that are not loaded yet for lost ones.
                 try await agent.local.start(holdsChecks: true)
@@ -119,21 +119,21 @@ public final class RunningAgent: Sendable {
     }
 
     private init(
-        _ configuration: AgentConfiguration, _ role: Facilities.Role,
+        _ configuration: AgentConfiguration, _ role: ProcessControl.Role,
         reload: @escaping @Sendable () throws -> AgentConfiguration, logger: Logger,
         end: @escaping @Sendable (Ending) -> Void
     ) async throws {
         let credentials = try Self.probeCredentials(configuration)
-        let facilities = Facilities(role, configuration)
+        let facilities = ProcessControl(role, configuration)
         let store = try await LocalStore.open(
             directory: configuration.dataDirectory, node: role.cluster.identity.nodeName, logger)
         let succession = try ConsulSuccession(role, configuration, logger: logger)
         self.succession = succession
         let hasTakenOver = try await succession.takeOver(into: store, configuration)
         let catalog: any CatalogReader
-        let snapshots: any SnapshotAccess
+        let snapshots: any SnapshotAPI
         let backups: BackupScheduler?
-        let debug: any DebugAccess
+        let debug: any DebugAPI
         let entries: BootstrapEntries?
         let identities: any IdentityProviders
         switch role {
@@ -149,7 +149,7 @@ public final class RunningAgent: Sendable {
         case .agent(let link):
             catalog = AgentCatalog(link: link)
             (snapshots, backups) = (NoSnapshots(), nil)
-            debug = NoDebugAccess()
+            debug = NoDebugAPI()
             entries = nil
             // Servers answer all logins.
             identities = NoIdentityProviders()
@@ -188,7 +188,7 @@ public final class RunningAgent: Sendable {
             cluster: role.cluster, routes: routes, settings: settings, callers: access.callers, audit: audit,
             relay: succession.relay, logger: logger)
         let traffic = TrafficReporter(role, configuration, logger)
-        meshParts.take(traffic: traffic.store)
+        meshParts.set(traffic: traffic.store)
         self.traffic = traffic
         self.proxies = AgentProxies(
             configuration, cluster: role.cluster, agent: local, credentials: mesh.manager,
@@ -211,7 +211,7 @@ public final class RunningAgent: Sendable {
         self.readAgain = reload
         self.logger = logger
         facilities.set(
-            Facilities.Hooks(
+            ProcessControl.Hooks(
                 leave: { [departure] () async throws(LocalAgentError) in
                     try await departure.ask(role) { end(.stop(leaving: true)) }
                 },
@@ -264,7 +264,7 @@ public final class RunningAgent: Sendable {
             // requests.
             (new, tls, xdsTLS, credentials) = try await NIOThreadPool.singleton.runIfActive {
                 let new = try readAgain()
-                self.automaticReloads.take(new.watchedFiles)
+                self.automaticReloads.update(new.watchedFiles)
                 let (https, xds) = (try new.https.map { try ServerTLS($0) }, try new.xdsTLS.map { try ServerTLS($0) })
                 return (new, https, xds, try Self.probeCredentials(new))
             }
@@ -282,16 +282,16 @@ public final class RunningAgent: Sendable {
         }
         AgentAccess.warn(of: self.access.slots, self.logger)
         AgentLog.level = new.logLevel.level
-        for server in self.listeners.withLock({ $0.names }) { server.take(names) }
-        if let tls { self.listeners.withLock({ $0.tls })?.take(tls) }
-        if let xdsTLS { self.proxies.take(xdsTLS) }
+        for server in self.listeners.withLock({ $0.names }) { server.reload(names) }
+        if let tls { self.listeners.withLock({ $0.tls })?.reload(tls) }
+        if let xdsTLS { self.proxies.reload(xdsTLS) }
         await self.local.setProbeCredentials(credentials)
         await self.local.setDiscardsCheckOutput(new.local.discardsCheckOutput)
         await self.local.setNodeMeta(Self.nodeMeta(new))
-        self.facilities.take(nodeMeta: new.nodeMeta)
+        self.facilities.set(nodeMeta: new.nodeMeta)
         self.watches.set(new.watches)
-        self.mesh.take(reloaded: new)
-        self.backups?.take(new.backups)
+        self.mesh.apply(reloaded: new)
+        self.backups?.reload(new.backups)
         self.reloadFailure.withLock { $0 = nil }
         self.reloaded.withLock { $0 = new }
         for warning in new.warnings { self.logger.warning("\(warning)") }
@@ -314,7 +314,7 @@ public final class RunningAgent: Sendable {
         await self.automaticReloads.stop()
         var outage: ClusterError?
         if case .agent(let link) = self.role {
-            outage = await link.prepareToStop(patience: self.departure.isAsked ? .seconds(5) : nil)
+            outage = await link.prepareToStop(timeLimit: self.departure.isAsked ? .seconds(5) : nil)
         }
         await self.watches.stop()
         self.entries?.stop()
@@ -365,7 +365,7 @@ public final class RunningAgent: Sendable {
         alarm.cancel()
     }
 
-    private static func stop(_ role: Facilities.Role) async {
+    private static func stop(_ role: ProcessControl.Role) async {
         switch role {
         case .server(let server): await server.stop()
         case .agent(let link): await link.stop()

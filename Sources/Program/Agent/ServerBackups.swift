@@ -25,7 +25,7 @@ struct ServerBackups: BackupSource {
             isMember: { name in server.currentConfiguration.allMembers.contains { $0.name == name } }, logger: logger)
     }
 
-    func take() async throws -> TakenBackup {
+    func makeBackup() async throws -> TakenBackup {
         // The data directory holds one unpacked copy at a time. The server's own files are about that large at least.
         let bytes = await self.server.storedBytes()
         try await self.thread.run { try DiskRoom.demand(bytes, in: self.dataDirectory) }

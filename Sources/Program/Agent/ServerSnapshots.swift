@@ -13,7 +13,7 @@ import SnapshotArchive
 import Units
 
 /// Saves a server's state, and restores backups of Serai and of Consul.
-struct ServerSnapshots: SnapshotAccess {
+struct ServerSnapshots: SnapshotAPI {
     let server: Server
     let scheduler: BackupScheduler
     let formerStates: FormerStates

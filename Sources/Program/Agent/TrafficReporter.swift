@@ -15,7 +15,7 @@ final class TrafficReporter: Sendable {
     let tally = TrafficTally()
     /// Nil on a client agent.
     let store: TrafficStore?
-    private let role: Facilities.Role
+    private let role: ProcessControl.Role
     private let path: String
     private let logger: Logger
     private let run = Mutex<Task<Void, Never>?>(nil)
@@ -25,7 +25,7 @@ final class TrafficReporter: Sendable {
     private static let saving = 30
 
     /// Reads the file. This call blocks.
-    init(_ role: Facilities.Role, _ configuration: AgentConfiguration, _ logger: Logger) {
+    init(_ role: ProcessControl.Role, _ configuration: AgentConfiguration, _ logger: Logger) {
         self.role = role
         self.path = "\(configuration.dataDirectory)/traffic.json"
         self.logger = logger
@@ -67,7 +67,7 @@ final class TrafficReporter: Sendable {
         let news = self.tally.takeNews()
         if news.isEmpty { return }
         switch self.role {
-        case .server: self.store?.take(news, at: Self.now)
+        case .server: self.store?.record(news, at: Self.now)
         case .agent(let link):
             if await !link.send(.traffic(TrafficReport(news).bytes)) { self.tally.putBack(news) }
         }

@@ -40,7 +40,7 @@ extension AgentConfiguration {
         func text(_ name: String) -> String? {
             ["tls.internal_rpc.\(name)", "tls.defaults.\(name)", name].compactMap { reader.text($0) }.first
         }
-        let files = IntroductionFiles(
+        let files = JoinJWTFiles(
             token: reader.text("auto_config.intro_token").map { Secret($0) },
             tokenFile: reader.text("auto_config.intro_token_file"),
             authority: text("ca_file"), authorityFolder: text("ca_path"))

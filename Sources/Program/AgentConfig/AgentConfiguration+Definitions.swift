@@ -13,19 +13,19 @@ extension AgentConfiguration {
         var places: [ByteKey: String] = [:]
         for definition in reader.services {
             let before = self.problems.count
-            if definition.isWhole { self.attempt { try $0.take(service: definition, &places) } }
+            if definition.isWhole { self.attempt { try $0.add(service: definition, &places) } }
             if !definition.isWhole || self.problems.count > before { self.examineChecks(of: definition) }
         }
         places = [:]
         let knowsAllServices = reader.problems.isEmpty && self.problems.isEmpty
         for definition in reader.checks where definition.isWhole {
-            self.attempt { try $0.take(check: definition, &places, knowsAllServices: knowsAllServices) }
+            self.attempt { try $0.add(check: definition, &places, knowsAllServices: knowsAllServices) }
         }
-        for definition in reader.watches where definition.isWhole { self.attempt { try $0.take(watch: definition) } }
+        for definition in reader.watches where definition.isWhole { self.attempt { try $0.add(watch: definition) } }
     }
 
     /// - Parameter places: where the earlier services are, by id.
-    private mutating func take(
+    private mutating func add(
         service definition: ConfigurationReader.Definition, _ places: inout [ByteKey: String]
     ) throws(AgentConfigurationError) {
         let service = try self.service(definition)
@@ -53,7 +53,7 @@ extension AgentConfiguration {
         for part in parts { self.attempt { _ = try $0.service(.init(value: .object(part), place: service.place)) } }
     }
 
-    private mutating func take(
+    private mutating func add(
         check definition: ConfigurationReader.Definition, _ places: inout [ByteKey: String], knowsAllServices: Bool
     ) throws(AgentConfigurationError) {
         let check = try self.check(definition)
@@ -74,7 +74,7 @@ extension AgentConfiguration {
         }
     }
 
-    private mutating func take(watch definition: ConfigurationReader.Definition) throws(AgentConfigurationError) {
+    private mutating func add(watch definition: ConfigurationReader.Definition) throws(AgentConfigurationError) {
         if case .text(let datacenter) = definition.value.value(at: "datacenter"),
             !["", self.datacenter].contains(datacenter.lowercased())
         {

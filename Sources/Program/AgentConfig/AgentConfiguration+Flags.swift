@@ -128,14 +128,14 @@ public enum AgentFlags {
             if flag.key == "retry_join", text?.contains("=") == true, rest.first?.hasPrefix("-") == false {
                 throw .badFlag(flag: name, why: "put the whole item into quotes, so that it is one argument")
             }
-            try parsed.take(flag, text)
+            try parsed.apply(flag, text)
         }
         return parsed
     }
 }
 
 extension AgentFlags.Parsed {
-    fileprivate mutating func take(_ flag: AgentFlags.Flag, _ text: String?) throws(AgentConfigurationError) {
+    fileprivate mutating func apply(_ flag: AgentFlags.Flag, _ text: String?) throws(AgentConfigurationError) {
         let value = text ?? ""
         switch flag.kind {
         case .flag:

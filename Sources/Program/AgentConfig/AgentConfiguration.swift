@@ -60,7 +60,7 @@ public struct AgentConfiguration: Sendable {
     /// Read at the start. The content is never logged.
     public var joinTokenFile: String?
     /// Not nil for a client agent that joins with a JWT.
-    public var introduction: IntroductionFiles?
+    public var introduction: JoinJWTFiles?
     /// Not nil for a server that admits such agents.
     public var admission: AdmissionRules?
     /// More names for the node's certificate.
@@ -216,9 +216,6 @@ extension AgentConfiguration {
     public var grpcTLSAddresses: [String] {
         self.addresses.grpcTLS.isEmpty ? self.clientAddresses : self.addresses.grpcTLS
     }
-
-    /// The key that encrypts secrets in the log and in snapshots. The agent creates it at its first start, with mode 0600.
-    public var clusterKeyFile: String { self.dataDirectory + "/cluster.key" }
 
     /// How long a starting node looks for servers. Nil for no limit.
     public var joinTime: Nanoseconds? {

@@ -24,7 +24,7 @@ final class AliasFollower: RunningCheck {
     ///   - own: the alias check itself. It must be ignored, or it would repeat itself.
     ///   - pause: the minimum time between two reads of the catalog.
     init(
-        target: AliasTarget, own: (node: String, check: String), cluster: any ClusterAccess, pause: Nanoseconds,
+        target: AliasTarget, own: (node: String, check: String), cluster: any NodeAPI, pause: Nanoseconds,
         sink: @escaping Sink
     ) {
         self.node = FollowedNode(name: target.node, cluster: cluster)
@@ -88,7 +88,7 @@ private struct FollowedNode: Sendable {
     }
 
     let name: String
-    let cluster: any ClusterAccess
+    let cluster: any NodeAPI
 
     /// Short enough to notice soon when no server confirms the state anymore.
     private static let longestWait = Nanoseconds.seconds(20)

@@ -12,10 +12,10 @@ import Units
 ///
 /// `AgentCore` makes all decisions, and documents the guarantees. This actor passes events to it and carries out its directives. It
 /// contains the clock, the disk, the connection to the servers, the runners of the checks, and the waiting callers.
-public actor LocalAgent: LocalAgentAccess {
+public actor LocalAgent: LocalAgentAPI {
     private var core: AgentCore
     let settings: LocalAgentSettings
-    let cluster: any ClusterAccess
+    let cluster: any NodeAPI
     private let catalog: any CatalogReader
     private let store: any LocalStateStore
     private let facilities: any AgentFacilities
@@ -41,7 +41,7 @@ public actor LocalAgent: LocalAgentAccess {
     private var timer: (deadline: Instant, task: Task<Void, Never>)?
 
     public init(
-        settings: LocalAgentSettings, cluster: any ClusterAccess, catalog: any CatalogReader,
+        settings: LocalAgentSettings, cluster: any NodeAPI, catalog: any CatalogReader,
         store: any LocalStateStore, facilities: any AgentFacilities, logger: Logger
     ) {
         self.core = AgentCore(settings: settings)

@@ -50,7 +50,7 @@ struct ConnectProxy: AsyncParsableCommand {
         logger.logLevel = level
         let proxy = SidecarProxy(api: agent, group: MultiThreadedEventLoopGroup.singleton, logger: logger)
         if let definition = try self.definition() {
-            await proxy.take(definition)
+            await proxy.apply(definition)
             // Runs until a signal ends the process.
             while !Task.isCancelled { try await Task.sleep(for: .seconds(86_400)) }
             await proxy.stop()

@@ -137,8 +137,8 @@ struct ConnectRedirectTraffic: AsyncParsableCommand {
         return ["127.0.0.1", "localhost", "[::1]", "::1"].contains(url.host ?? "") ? url.port : nil
     }
 
-    private func proxy() async throws -> RedirectedProxy? {
+    private func proxy() async throws -> TransparentRedirection? {
         guard let proxyID, !proxyID.isEmpty else { return nil }
-        return try await RedirectedProxy(proxyID, EnvoyAgent(client: try self.api.client()))
+        return try await TransparentRedirection(proxyID, EnvoyAgent(client: try self.api.client()))
     }
 }

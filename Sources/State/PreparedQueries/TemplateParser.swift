@@ -57,7 +57,7 @@ struct TemplateParser {
         self.skipSpace()
         let place = self.place
         let first = try self.operation(atLeast: 0)
-        guard self.take("?") else { return first }
+        guard self.accept("?") else { return first }
         let second = try self.expression()
         try self.expect(":")
         return .choice(first, second, try self.expression(), place)
@@ -99,29 +99,29 @@ struct TemplateParser {
             throw self.fault("more than \(Self.maximumExpressions) expressions in one text")
         }
         let place = self.place
-        if self.take("(") {
+        if self.accept("(") {
             let inner = try self.expression()
             try self.expect(")")
             return inner
         }
-        if self.take("\"") { return try self.pieces(isQuoted: true) }
-        if self.take("-") { return .operation(.arithmetic(.subtract), .value(.whole(0)), try self.term(), place) }
-        if self.take("!") { return .operation(.comparison(.equal), .value(.truth(false)), try self.term(), place) }
+        if self.accept("\"") { return try self.pieces(isQuoted: true) }
+        if self.accept("-") { return .operation(.arithmetic(.subtract), .value(.whole(0)), try self.term(), place) }
+        if self.accept("!") { return .operation(.comparison(.equal), .value(.truth(false)), try self.term(), place) }
         guard let first = self.peek else { throw self.unexpected("expression") }
         if Self.isDigit(first) { return .value(try self.number()) }
         guard first == "_" || first.properties.isAlphabetic else { throw self.unexpected("expression") }
         let name = self.takeText { $0 == "_" || $0 == "-" || $0 == "." || Self.isLetterOrNumber($0) }
         if name == "true" || name == "false" { return .value(.truth(name == "true")) }
-        if self.take("(") { return .call(name, try self.arguments(), place) }
+        if self.accept("(") { return .call(name, try self.arguments(), place) }
         return .variable(name, place)
     }
 
     /// Reads the arguments up to the closing parenthesis.
     private mutating func arguments() throws(TemplateFault) -> [TemplateExpression] {
         var arguments: [TemplateExpression] = []
-        while !self.take(")") {
+        while !self.accept(")") {
             arguments.append(try self.expression())
-            if self.take(",") { continue }
+            if self.accept(",") { continue }
             try self.expect(")")
             break
         }
@@ -182,7 +182,7 @@ struct TemplateParser {
         self.scalars[self.position...].starts(with: text.unicodeScalars)
     }
 
-    private mutating func take(_ scalar: Unicode.Scalar) -> Bool {
+    private mutating func accept(_ scalar: Unicode.Scalar) -> Bool {
         self.skipSpace()
         guard self.peek == scalar else { return false }
         self.advance()
@@ -190,7 +190,7 @@ struct TemplateParser {
     }
 
     private mutating func expect(_ scalar: Unicode.Scalar) throws(TemplateFault) {
-        if !self.take(scalar) { throw self.unexpected("\"\(scalar)\"") }
+        if !self.accept(scalar) { throw self.unexpected("\"\(scalar)\"") }
     }
 
     private func unexpected(_ wanted: String) -> TemplateFault {

@@ -101,7 +101,7 @@ extension RaftNode {
     }
 
     /// After this time without a quorum, the question goes to all servers.
-    private static let witnessPatience = Nanoseconds.milliseconds(10)
+    private static let witnessTimeLimit = Nanoseconds.milliseconds(10)
 
     /// When waiting reads need a tick: a leader then asks more servers, and a follower asks the leader again.
     var nextReadDeadline: Instant? {
@@ -110,15 +110,15 @@ extension RaftNode {
             guard let oldest = leader.reads.batches.first, leader.reads.witnesses.count < leader.peers.count else {
                 return nil
             }
-            return oldest.formedAt + Self.witnessPatience
-        case .follower(let follower): return follower.askedReads.map { $0.sentAt + $0.patience }
+            return oldest.formedAt + Self.witnessTimeLimit
+        case .follower(let follower): return follower.askedReads.map { $0.sentAt + $0.timeLimit }
         case .preCandidate, .candidate: return nil
         }
     }
 
     mutating func askMoreWitnesses(at now: Instant) {
         guard case .leader(let leader) = self.state, let oldest = leader.reads.batches.first,
-            now.since(oldest.formedAt) >= Self.witnessPatience, leader.reads.witnesses.count < leader.peers.count
+            now.since(oldest.formedAt) >= Self.witnessTimeLimit, leader.reads.witnesses.count < leader.peers.count
         else { return }
         self.withLeader { $0.reads.witnesses = $0.peers.map(\.id) }
     }
@@ -180,14 +180,14 @@ extension RaftNode {
     // MARK: - Follower
 
     /// Sends one request to the leader for all waiting reads.
-    private mutating func askReads(patience: Nanoseconds? = nil, at now: Instant) {
+    private mutating func askReads(timeLimit: Nanoseconds? = nil, at now: Instant) {
         guard case .follower(var follower) = self.state, let leader = self.leader, !follower.waitingReads.isEmpty else {
             return
         }
         self.nextContext += 1
         follower.askedReads = AskedReads(
             context: self.nextContext, tokens: follower.waitingReads, sentAt: now,
-            patience: patience ?? self.settings.heartbeatInterval + self.settings.heartbeatInterval)
+            timeLimit: timeLimit ?? self.settings.heartbeatInterval + self.settings.heartbeatInterval)
         follower.waitingReads = []
         self.state = .follower(follower)
         self.send(
@@ -213,19 +213,23 @@ extension RaftNode {
     /// each time; otherwise, a response that is slower than the first wait would never be accepted.
     mutating func retryReads(at now: Instant) {
         guard case .follower(let follower) = self.state, let asked = follower.askedReads,
-            now.since(asked.sentAt) >= asked.patience
+            now.since(asked.sentAt) >= asked.timeLimit
         else { return }
-        self.askReadsAnew(patience: min(asked.patience + asked.patience, self.settings.electionTimeoutMax), at: now)
+        self.askReadsAnew(timeLimit: min(asked.timeLimit + asked.timeLimit, self.settings.electionTimeoutMax), at: now)
     }
 
-    mutating func askReadsAnew(patience: Nanoseconds? = nil, at now: Instant) {
+    mutating func askReadsAnew(timeLimit: Nanoseconds? = nil, at now: Instant) {
         guard case .follower(var follower) = self.state else { return }
         if let asked = follower.askedReads {
             follower.waitingReads = asked.tokens + follower.waitingReads
             follower.askedReads = nil
             self.state = .follower(follower)
         }
-        if self.leader != nil { self.askReads(patience: patience, at: now) } else { self.refuseReads(.notLeader(nil)) }
+        if self.leader != nil {
+            self.askReads(timeLimit: timeLimit, at: now)
+        } else {
+            self.refuseReads(.notLeader(nil))
+        }
     }
 
     mutating func refuseReads(_ reason: RefusalReason) {

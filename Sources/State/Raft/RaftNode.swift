@@ -27,7 +27,7 @@ public struct RaftNode: Sendable {
         var tokens: [UInt64]
         var sentAt: Instant
         /// How long to wait for the response before the request is repeated.
-        var patience: Nanoseconds
+        var timeLimit: Nanoseconds
     }
 
     struct CandidateState: Sendable {

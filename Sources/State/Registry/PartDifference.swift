@@ -135,7 +135,7 @@ public struct PartialRegistry: Sendable {
     }
 
     /// Throws `badRow` when the bytes can't be read; the registry is then unchanged.
-    public mutating func take(_ difference: [UInt8]) throws(RegistryError) {
+    public mutating func apply(_ difference: [UInt8]) throws(RegistryError) {
         var reader = RowReader(difference)
         guard try reader.number() == version else { throw .badRow("a difference of another version") }
         var next = try reader.number() == 1 ? PartialRegistry() : self

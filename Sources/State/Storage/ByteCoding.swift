@@ -26,7 +26,7 @@ struct ByteReader {
 
     var isAtEnd: Bool { self.position == self.bytes.count }
 
-    mutating func take<Value: FixedWidthInteger>(_ type: Value.Type = Value.self) -> Value? {
+    mutating func read<Value: FixedWidthInteger>(_ type: Value.Type = Value.self) -> Value? {
         let size = MemoryLayout<Value>.size
         guard self.bytes.count - self.position >= size else { return nil }
         let value = self.bytes.withUnsafeBytes { $0.loadUnaligned(fromByteOffset: self.position, as: Value.self) }
@@ -34,15 +34,15 @@ struct ByteReader {
         return Value(bigEndian: value)
     }
 
-    mutating func take(count: Int) -> [UInt8]? {
+    mutating func read(count: Int) -> [UInt8]? {
         guard count >= 0, self.bytes.count - self.position >= count else { return nil }
         defer { self.position += count }
         return Array(self.bytes[self.position..<self.position + count])
     }
 
     mutating func takeSized() -> [UInt8]? {
-        guard let count = self.take(UInt32.self) else { return nil }
-        return self.take(count: Int(count))
+        guard let count = self.read(UInt32.self) else { return nil }
+        return self.read(count: Int(count))
     }
 
     mutating func takeText() -> String? {

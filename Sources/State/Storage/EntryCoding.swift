@@ -49,13 +49,13 @@ enum EntryCoding {
 
     static func decodeConfiguration(_ bytes: [UInt8]) -> Configuration? {
         var reader = ByteReader(bytes)
-        guard let joint = reader.take(UInt8.self), joint <= 1 else { return nil }
+        guard let joint = reader.read(UInt8.self), joint <= 1 else { return nil }
         var lists: [[Member]] = []
         for _ in 0..<3 {
-            guard let count = reader.take(UInt32.self) else { return nil }
+            guard let count = reader.read(UInt32.self) else { return nil }
             var members: [Member] = []
             for _ in 0..<count {
-                guard let id = reader.take(UInt64.self), let name = reader.takeText(), let address = reader.takeText()
+                guard let id = reader.read(UInt64.self), let name = reader.takeText(), let address = reader.takeText()
                 else { return nil }
                 members.append(Member(id: NodeID(id), name: name, address: address))
             }
@@ -79,9 +79,9 @@ enum EntryCoding {
 
     static func decodeMeta(_ bytes: [UInt8]) -> SnapshotMeta? {
         var reader = ByteReader(bytes)
-        guard let index = reader.take(UInt64.self), let term = reader.take(UInt64.self),
+        guard let index = reader.read(UInt64.self), let term = reader.read(UInt64.self),
             let configuration = reader.takeSized().flatMap(Self.decodeConfiguration),
-            let configurationIndex = reader.take(UInt64.self), let totalBytes = reader.take(UInt64.self),
+            let configurationIndex = reader.read(UInt64.self), let totalBytes = reader.read(UInt64.self),
             let sha256 = reader.takeSized(), sha256.count == 32,
             let chain = reader.takeSized(), chain.count == Chain.byteCount, reader.isAtEnd
         else { return nil }

@@ -144,7 +144,7 @@ struct LogScan {
     }
 
     /// Takes the next row. Entries up to `snapshot` stay in memory only while the kept entries are smaller than `bytes`.
-    mutating func take(_ row: LogRow, snapshot: LogIndex, tailBytes bytes: Int) throws(StorageError) {
+    mutating func add(_ row: LogRow, snapshot: LogIndex, tailBytes bytes: Int) throws(StorageError) {
         self.highestSeen = max(self.highestSeen, row.index)
         let entry: Entry
         let link: Chain

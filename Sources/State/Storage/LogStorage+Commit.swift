@@ -115,7 +115,7 @@ extension LogStorage {
         return found
     }
 
-    // MARK: - Founding
+    // MARK: - Bootstrapper
 
     /// Starts the log of a new cluster. Entry 1 is `configuration`, in term 1 or in the stored term if that is later.
     /// (This server may have voted in an earlier cluster whose other members have lost their disks.) Returns false and

@@ -45,7 +45,7 @@ extension LogStorage {
 
     private static func decode(_ bytes: [UInt8]) -> BootstrapPromise? {
         var reader = ByteReader(bytes)
-        guard let founder = reader.take(UInt64.self), let ballot = reader.take(UInt64.self),
+        guard let founder = reader.read(UInt64.self), let ballot = reader.read(UInt64.self),
             let configuration = reader.takeSized().flatMap(EntryCoding.decodeConfiguration), reader.isAtEnd
         else { return nil }
         return BootstrapPromise(founder: NodeID(founder), ballot: ballot, configuration: configuration)

@@ -101,7 +101,7 @@ extension LogStorage {
             try self.readBase(&scan)
             let rows = try self.file.prepare("\(LogStatements.rows) ORDER BY idx")
             while scan.isSound, try rows.step() {
-                try scan.take(LogRow(rows), snapshot: snapshot, tailBytes: self.settings.tailBytes.rawValue)
+                try scan.add(LogRow(rows), snapshot: snapshot, tailBytes: self.settings.tailBytes.rawValue)
             }
             rows.reset()
             if !scan.isSound {

@@ -69,18 +69,18 @@ struct Promise: Equatable {
 
     static func decode(_ bytes: [UInt8]) -> Slot {
         var head = ByteReader(bytes)
-        guard bytes.count == Self.slotBytes, head.take(UInt64.self) == Self.magic, let format = head.take(UInt32.self),
-            let checksum = head.take(UInt32.self)
+        guard bytes.count == Self.slotBytes, head.read(UInt64.self) == Self.magic, let format = head.read(UInt32.self),
+            let checksum = head.read(UInt32.self)
         else { return .damaged }
         let body = Array(bytes[Self.headBytes...])
         guard CRC32C.checksum(body) == checksum else { return .damaged }
         if format > Self.format { return .newer(Int(format)) }
         var reader = ByteReader(body)
-        guard let sequence = reader.take(UInt64.self), let index = reader.take(UInt64.self),
-            let term = reader.take(UInt64.self), let chain = reader.take(count: Chain.byteCount).flatMap({ Chain($0) }),
-            let hardTerm = reader.take(UInt64.self), let hasVote = reader.take(UInt8.self),
-            let vote = reader.take(UInt64.self), let commitHint = reader.take(UInt64.self),
-            let isQuarantined = reader.take(UInt8.self), let quarantine = reader.take(UInt64.self),
+        guard let sequence = reader.read(UInt64.self), let index = reader.read(UInt64.self),
+            let term = reader.read(UInt64.self), let chain = reader.read(count: Chain.byteCount).flatMap({ Chain($0) }),
+            let hardTerm = reader.read(UInt64.self), let hasVote = reader.read(UInt8.self),
+            let vote = reader.read(UInt64.self), let commitHint = reader.read(UInt64.self),
+            let isQuarantined = reader.read(UInt8.self), let quarantine = reader.read(UInt64.self),
             let node = reader.takeText(), let cluster = reader.takeText()
         else { return .damaged }
         return .valid(

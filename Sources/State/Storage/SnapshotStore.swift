@@ -221,8 +221,8 @@ public struct SnapshotStore: Sendable {
         guard let size = try self.fileSystem.size(path), size < 1 << 20 else { return nil }
         let bytes = try self.fileSystem.read(path, at: 0, count: Int(size))
         var reader = ByteReader(bytes)
-        guard reader.take(UInt64.self) == Self.magic, let format = reader.take(UInt32.self),
-            let checksum = reader.take(UInt32.self)
+        guard reader.read(UInt64.self) == Self.magic, let format = reader.read(UInt32.self),
+            let checksum = reader.read(UInt32.self)
         else { return nil }
         let body = Array(bytes[reader.position...])
         guard CRC32C.checksum(body) == checksum else { return nil }

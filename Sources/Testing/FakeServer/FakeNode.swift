@@ -4,7 +4,7 @@ import Registry
 import Units
 
 /// A node for tests. It is always in the catalog, has no coordinate, and never sees another history.
-public protocol FakeNode: ClusterAccess {}
+public protocol FakeNode: NodeAPI {}
 
 extension FakeNode {
     /// Ignores the token. A fake whose tests look at rights needs its own.

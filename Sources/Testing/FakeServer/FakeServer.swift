@@ -6,7 +6,7 @@ import Units
 
 /// A server for tests. A fake implements `identity`, `propose`, `view`, `currentView` and `waitForChange`, and whatever else its
 /// tests look at. The rest comes from here: the fast paths run in tasks, and there are no other servers and no journal.
-public protocol FakeServer: FakeNode, ServerAccess {}
+public protocol FakeServer: FakeNode, ServerAPI {}
 
 private let sharedSecrets = TokenSecrets(Sealer(.generate()))
 

@@ -81,8 +81,9 @@ struct AgentCallersTests {
     @Test("In a large cluster, the down policy waits for the search for another server")
     func awaitsSearch() async {
         let callers = self.callers { $0.downPolicy = .allow }
-        callers.take(.renewed(LeaseRenewal(sent: .start, serverContact: .zero, position: nil, extraTime: .seconds(2))))
-        callers.take(.lost)
+        callers.handle(
+            .renewed(LeaseRenewal(sent: .start, serverContact: .zero, position: nil, extraTime: .seconds(2))))
+        callers.handle(.lost)
         self.link.failsOnce.store(true, ordering: .relaxed)
         await #expect(throws: CallerFailure.refused(.unknownToken)) { try await callers.find("revoked") }
     }
@@ -130,7 +131,7 @@ struct AgentCallersTests {
         let callers = self.callers()
         _ = try await callers.find("secret")
         self.link.isLost.withLock { $0 = true }
-        callers.take(.lost)
+        callers.handle(.lost)
         for _ in 0..<23 {
             self.clock.pass(3600)
             // Each request first looks for the caller, and then uses what is known.

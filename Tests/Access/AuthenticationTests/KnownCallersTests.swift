@@ -26,7 +26,7 @@ private final class Agent {
         self.moment.wallTime += Nanoseconds.seconds(seconds).rawValue
     }
 
-    func take(_ event: LinkEvent) { self.callers.take(event) }
+    func take(_ event: LinkEvent) { self.callers.handle(event) }
     func hear(change index: UInt64) { self.callers.hear(change: index) }
     func prefer(_ secret: String) { self.callers.prefer(secret, at: self.moment) }
 

@@ -12,9 +12,9 @@ import Testing
         let begun = Mutex<[Int]>([])
         let mayEnd = Atomic(false)
 
-        init(running: Int, waiting: Int, patience: Duration = .seconds(3600)) {
+        init(running: Int, waiting: Int, timeLimit: Duration = .seconds(3600)) {
             var limits = LoginQueue.Limits()
-            (limits.running, limits.waiting, limits.patience) = (running, waiting, patience)
+            (limits.running, limits.waiting, limits.timeLimit) = (running, waiting, timeLimit)
             self.queue = LoginQueue(limits, logger: Logger(label: "test") { _ in SwiftLogNoOpLogHandler() })
         }
 
@@ -68,7 +68,7 @@ import Testing
         }
         // One login runs with Kubernetes. With a JWT, all wait for the same keys.
         (surroundings.limits.running, surroundings.limits.waiting) = (1, kind == .jwt ? 3 : 2)
-        surroundings.limits.patience = .seconds(3600)
+        surroundings.limits.timeLimit = .seconds(3600)
         let verifier = IdentityVerifier(sealer: Sealer(.generate()), surroundings)
         var settings = AuthMethodSettings()
         (settings.kind, settings.keysURL, settings.host) = (kind, "https://id.test", "id.test")
@@ -84,7 +84,7 @@ import Testing
     }
 
     @Test func aWaitHasAnEnd() async throws {
-        let crowd = Crowd(running: 2, waiting: 4, patience: .milliseconds(1))
+        let crowd = Crowd(running: 2, waiting: 4, timeLimit: .milliseconds(1))
         let running = [try await crowd.add(0), try await crowd.add(1)]
         #expect(await !crowd.login(2))
         #expect(await crowd.queue.waiting(for: "pods") == 0)

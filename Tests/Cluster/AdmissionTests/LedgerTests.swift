@@ -167,7 +167,7 @@ import Units
     }
 
     @Test func aJWTHasOneFingerprintWhateverItsSignatureIs() {
-        let prints = ["a.b.c", "a.b.d\n", "a.x.c"].map { Introduction(datacenter: "dc1", jwt: Secret($0)).fingerprint }
+        let prints = ["a.b.c", "a.b.d\n", "a.x.c"].map { JoinJWT(datacenter: "dc1", jwt: Secret($0)).fingerprint }
         #expect(prints[0] == prints[1] && prints[0] != prints[2] && !JoinToken.isID(prints[0]))
     }
 }

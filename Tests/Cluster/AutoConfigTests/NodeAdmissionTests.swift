@@ -76,7 +76,7 @@ private struct Issuer: IdentityProviders {
         var request = PeerSignCertificate()
         (request.name, request.nodeID, request.role) = (name, (id ?? self.keys[key].nodeID).rawValue, role)
         request.csrDer = .init((try? self.keys[key].certificateRequest(name: "any")) ?? [])
-        let introduction = Introduction(datacenter: datacenter, jwt: Secret(jwt ?? "for:\(name.lowercased())"))
+        let introduction = JoinJWT(datacenter: datacenter, jwt: Secret(jwt ?? "for:\(name.lowercased())"))
         let response = await admission.answer(request, introduction, from: address)
         return response.error.isEmpty ? response.certificate.clusterID : response.error
     }

@@ -143,7 +143,7 @@ import Units
     @Test func aReplacedKeysHashCountsAsRecentOnlyForAWhile() throws {
         let sealer = Sealer(self.first)
         let hash = sealer.keyedHash(of: "t", context: "c")
-        for state in self.states { sealer.take(state, now: UnixSeconds(100)) }
+        for state in self.states { sealer.use(state, now: UnixSeconds(100)) }
         #expect(sealer.keyedHash(of: "t", context: "c") != hash)
         #expect(sealer.otherKeyedHashes(of: "t", context: "c") == [hash])
         #expect(sealer.recentKeyedHash(of: "t", context: "c", since: UnixSeconds(100)) == hash)

@@ -37,11 +37,11 @@ private struct Outside {
                 name, key.publicKey, identifier: key.publicKey.identifier, life: life))
     }
 
-    func intermediate(above: String = "", life: Int64 = days(365)) throws -> OutsideIntermediate {
+    func intermediate(above: String = "", life: Int64 = days(365)) throws -> ExternalIntermediate {
         let request = try IntermediateRequest()
         let wish = try CertificateRequest(der: PEM(request.pem).bytes)
         let pem = try self.sign(wish.subject, wish.publicKey, identifier: wish.publicKey.identifier, life: life)
-        return try request.signed(pem, by: OutsideIssuer(certificate: self.pem, others: above, now: start), now: start)
+        return try request.signed(pem, by: ExternalIssuer(certificate: self.pem, others: above, now: start), now: start)
     }
 }
 
@@ -50,7 +50,7 @@ extension Mesh {
         try self.authority.configure(MeshAuthoritySettings(), material, at: 7, now: start)
     }
 
-    fileprivate mutating func take(_ intermediate: OutsideIntermediate, force: Bool = false) throws -> Bool {
+    fileprivate mutating func take(_ intermediate: ExternalIntermediate, force: Bool = false) throws -> Bool {
         try self.authority.configure(
             MeshAuthoritySettings(), intermediate: intermediate, withoutCrossSigning: force, at: 7, now: start)
     }
@@ -126,13 +126,13 @@ extension Mesh {
             ({ _ = try mount.intermediate() }, "import the issuer of 'Mount' into the mount"),
             ({ _ = try mount.intermediate(above: company.pem) }, "'Company' allows no further intermediate"),
             (
-                { _ = try OutsideIssuer(certificate: vault.pem, others: "", now: start.adding(seconds: days(901))) },
+                { _ = try ExternalIssuer(certificate: vault.pem, others: "", now: start.adding(seconds: days(901))) },
                 "is expired"
             ),
-            ({ _ = try OutsideIssuer(certificate: "<html>", others: "", now: start) }, "not a certificate in PEM"),
+            ({ _ = try ExternalIssuer(certificate: "<html>", others: "", now: start) }, "not a certificate in PEM"),
             (
                 {
-                    let issuer = try OutsideIssuer(certificate: vault.pem, others: "", now: start)
+                    let issuer = try ExternalIssuer(certificate: vault.pem, others: "", now: start)
                     _ = try IntermediateRequest().signed(vault.pem, by: issuer, now: start)
                 }, "not an intermediate for this request"
             ),

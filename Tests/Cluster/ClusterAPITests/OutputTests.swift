@@ -163,11 +163,11 @@ private struct Catalog {
         try catalog.write("passing", "one")
         #expect(self.shown(catalog.registry) == "one")
         #expect(
-            self.outputStore.take([Self.output("two", status: "passing")], ofNode: "n1", in: catalog.registry) == [])
+            self.outputStore.store([Self.output("two", status: "passing")], ofNode: "n1", in: catalog.registry) == [])
         #expect(self.shown(catalog.registry) == "two")
         let version = self.outputStore.version
         #expect(
-            self.outputStore.take([Self.output("two", status: "passing")], ofNode: "n1", in: catalog.registry) == [])
+            self.outputStore.store([Self.output("two", status: "passing")], ofNode: "n1", in: catalog.registry) == [])
         #expect(self.outputStore.version == version)
     }
 
@@ -178,10 +178,10 @@ private struct Catalog {
         try catalog.write("critical", "gone")
         // The output was on its way while the status changed.
         #expect(
-            self.outputStore.take([Self.output("two", status: "passing")], ofNode: "n1", in: catalog.registry) == [0])
+            self.outputStore.store([Self.output("two", status: "passing")], ofNode: "n1", in: catalog.registry) == [0])
         #expect(self.shown(catalog.registry) == "gone")
         // The output arrived at a server that had not applied the change yet.
-        #expect(self.outputStore.take([Self.output("two", status: "passing")], ofNode: "n1", in: before) == [])
+        #expect(self.outputStore.store([Self.output("two", status: "passing")], ofNode: "n1", in: before) == [])
         #expect(self.shown(before) == "two")
         #expect(self.shown(catalog.registry) == "gone")
     }
@@ -193,20 +193,20 @@ private struct Catalog {
             Self.output("two", of: "d", status: "passing"), Self.output("two", status: "passing"),
             Self.output("two", status: "warning"),
         ]
-        #expect(self.outputStore.take(outputs, ofNode: "n1", in: catalog.registry) == [0, 2])
-        #expect(self.outputStore.take(outputs, ofNode: "n2", in: catalog.registry) == [0, 1, 2])
+        #expect(self.outputStore.store(outputs, ofNode: "n1", in: catalog.registry) == [0, 2])
+        #expect(self.outputStore.store(outputs, ofNode: "n2", in: catalog.registry) == [0, 1, 2])
     }
 
     @Test func whatAnotherServerTellsWaitsForItsRow() throws {
         var catalog = Catalog()
         try catalog.write("passing", "one")
         let next = catalog.registry.appliedIndex.next.rawValue
-        self.outputStore.take(passedOn: [Self.output("two", modifyIndex: next)], in: catalog.registry)
+        self.outputStore.store(passedOn: [Self.output("two", modifyIndex: next)], in: catalog.registry)
         #expect(self.shown(catalog.registry) == "one")
         try catalog.write("critical", "gone")
         #expect(self.shown(catalog.registry) == "two")
         // An output that belongs to the previous row arrives late.
-        self.outputStore.take(passedOn: [Self.output("three", modifyIndex: next - 1)], in: catalog.registry)
+        self.outputStore.store(passedOn: [Self.output("three", modifyIndex: next - 1)], in: catalog.registry)
         #expect(self.shown(catalog.registry) == "two")
         #expect(self.outputStore.own.isEmpty)
     }
@@ -215,8 +215,8 @@ private struct Catalog {
         var catalog = Catalog()
         try catalog.write("passing", "one")
         let long = String(repeating: "x", count: 100_000)
-        _ = self.outputStore.take([Self.output(long, status: "passing")], ofNode: "n1", in: catalog.registry)
-        self.outputStore.take(passedOn: [Self.output(long, modifyIndex: 1)], in: catalog.registry)
+        _ = self.outputStore.store([Self.output(long, status: "passing")], ofNode: "n1", in: catalog.registry)
+        self.outputStore.store(passedOn: [Self.output(long, modifyIndex: 1)], in: catalog.registry)
         #expect(self.shown(catalog.registry) == "one" && self.outputStore.size.outputs == 0)
     }
 
@@ -225,7 +225,7 @@ private struct Catalog {
         for number in 0..<20 {
             try catalog.write("passing", "", on: "n\(number)")
             let text = String(repeating: "x", count: 60_000)
-            _ = self.outputStore.take(
+            _ = self.outputStore.store(
                 [Self.output(text, status: "passing")], ofNode: "n\(number)", in: catalog.registry)
         }
         var keys = Array(self.outputStore.takeNews())[...]
@@ -233,7 +233,7 @@ private struct Catalog {
         #expect(first.count == 9 && keys.count == 11)
         #expect(first.allSatisfy { $0.modifyIndex > 0 && $0.status.isEmpty })
         let other = OutputStore(life: 2)
-        other.take(
+        other.store(
             passedOn: first + self.outputStore.report(&keys) + self.outputStore.report(&keys), in: catalog.registry)
         #expect(keys.isEmpty && other.size == self.outputStore.size)
     }

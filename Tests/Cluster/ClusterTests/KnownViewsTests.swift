@@ -104,7 +104,7 @@ private final class Agent {
     func pass(_ seconds: UInt64) { self.now = self.now + .seconds(seconds) }
 
     func take(_ event: LinkEvent) {
-        self.views.take(event, at: self.now)
+        self.views.handle(event, at: self.now)
         self.obey()
     }
 

@@ -57,7 +57,7 @@ private final class Server: PeerSearchPorts {
         var end = Instant.start
         var network: [String: (id: NodeID, knows: [String])] = [:]
         var connections: Set<String> = []
-        var standing = PeerStanding(
+        var standing = PeerHealth(
             configuration: Configuration(voters: (1...3).map { Member(id: NodeID($0), address: "old\($0):1") }),
             isLeader: false, knowsLeader: false)
         var searches = 0
@@ -103,7 +103,7 @@ private final class Server: PeerSearchPorts {
             }, random: { _ in 0 }, executor: nil)
     }
 
-    var standing: PeerStanding { self.state.withLock { $0.standing } }
+    var standing: PeerHealth { self.state.withLock { $0.standing } }
     var connectedAddresses: [String] { self.state.withLock { $0.connections.sorted() } }
     func close(_ address: String) { self.state.withLock { _ = $0.connections.remove(address) } }
 

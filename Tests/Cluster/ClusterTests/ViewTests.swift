@@ -113,7 +113,7 @@ extension PeerResponse {
             settings, group: MultiThreadedEventLoopGroup.singleton,
             logger: Logger(label: "test", factory: { _ in SwiftLogNoOpLogHandler() }))
         views.start { request, _ async throws(ClusterError) in try await source.ask(request) }
-        views.take(.using("s1"))
+        views.handle(.using("s1"))
         return views
     }
 
@@ -205,7 +205,7 @@ extension PeerResponse {
             try await views.view(of: self.topic, timeout: .seconds(60))
         }
         source.state.withLock { $0.refusal = nil }
-        views.take(.using("s2"))
+        views.handle(.using("s2"))
         try await self.await(["one"], in: views, self.topic)
     }
 
@@ -231,7 +231,7 @@ extension PeerResponse {
         #expect(try await registry().allServices().value.count == 2)
         // The next server has a newer version.
         source.state.withLock { $0.firstUnknownKind = .max }
-        views.take(.using("s2"))
+        views.handle(.using("s2"))
         // The topic itself has no nodes, its substitute has them.
         for _ in 0..<40_000 where try await !registry().allNodes().value.isEmpty {
             try await Task.sleep(nanoseconds: 1_000_000)
@@ -285,7 +285,7 @@ extension PeerResponse {
         for _ in 0..<40_000 where source.state.withLock({ $0.questions.count }) < 2 {
             try await Task.sleep(nanoseconds: 1_000_000)
         }
-        views.take(.using("s2"))
+        views.handle(.using("s2"))
         for _ in 0..<40_000 where source.state.withLock({ $0.questions.count }) < 3 {
             try await Task.sleep(nanoseconds: 1_000_000)
         }
@@ -338,7 +338,7 @@ extension PeerResponse {
         let whole = try #require(await source.cache.difference(to: new, of: self.topic, from: [1, 2, 3]))
         #expect(short.count < 300 && whole.count > 5000)
         var rows = PartialRegistry()
-        try rows.take(whole)
+        try rows.apply(whole)
         #expect(rows.digest == new.digest)
     }
 }

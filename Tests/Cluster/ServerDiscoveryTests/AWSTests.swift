@@ -92,7 +92,7 @@ import WebClient
             try await Task.sleep(for: .seconds(600))
             return (200, "")
         }.surroundings()
-        surroundings.patience = .milliseconds(50)
+        surroundings.timeLimit = .milliseconds(50)
         #expect(await found("provider=aws tag_key=k", surroundings) == "AWS has not answered completely within 50ms")
     }
 

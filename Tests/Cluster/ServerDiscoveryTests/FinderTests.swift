@@ -11,7 +11,7 @@ import Units
 
     private func finder(_ items: [String], _ cloud: FakeCloud = FakeCloud()) throws -> ServerFinder {
         var surroundings = cloud.surroundings()
-        surroundings.patience = .seconds(600)
+        surroundings.timeLimit = .seconds(600)
         return ServerFinder(
             try items.map { try JoinItem($0) }, spare: ["spare:1"], ports: JoinPorts(server: 8300),
             interval: .seconds(1), surroundings: surroundings)

@@ -35,7 +35,7 @@ import Units
 
     @Test func aProgramHasADeadline() async {
         var surroundings = FakeCloud().surroundings()
-        surroundings.patience = .milliseconds(50)
+        surroundings.timeLimit = .milliseconds(50)
         #expect(await found("exec=sleep 600", surroundings) == "the program was killed after 50ms")
     }
 }

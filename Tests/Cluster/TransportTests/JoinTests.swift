@@ -69,7 +69,7 @@ import Units
     {
         let error = await self.refusal {
             let proof = try JoinProof(
-                Introduction(datacenter: "dc1", jwt: "a.b.c"), trusting: [cluster.authority.certificateDER])
+                JoinJWT(datacenter: "dc1", jwt: "a.b.c"), trusting: [cluster.authority.certificateDER])
             _ = try await JoinClient.join(
                 [server.address, next], proof: proof, name: "web-1", nodeID: NodeID(9), key: .generate(),
                 group: group, settings: patient, logger: silent)

@@ -10,7 +10,7 @@ import Units
 /// Tests with real loopback sockets.
 @Suite(.timeLimit(.minutes(1)), .inBothRoles) struct ListenerTests {
     private func server(
-        _ cluster: any ClusterAccess, _ change: (inout DNSListenerSettings) -> Void = { _ in }
+        _ cluster: any NodeAPI, _ change: (inout DNSListenerSettings) -> Void = { _ in }
     ) async throws -> DNSServer {
         var listener = DNSListenerSettings(port: 0)
         change(&listener)

@@ -205,7 +205,7 @@ final class TestCluster: FakeServer, FakeForwarder {
         if self.isServer { return TopicView(view: try await self.view(.stale, timeout: timeout), wasThere: true) }
         var rows = PartialRegistry()
         guard self.beyond != nil, let bytes = self.registry.part(topic).difference(from: nil, bytesMax: 1 << 24),
-            (try? rows.take(bytes)) != nil
+            (try? rows.apply(bytes)) != nil
         else { throw .noServers }
         return TopicView(
             view: ReadView(registry: rows.registry, lastContact: .zero, knownLeader: true), wasThere: true)

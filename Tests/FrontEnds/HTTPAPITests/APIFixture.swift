@@ -148,7 +148,7 @@ struct Reply: Sendable {
 }
 
 /// A log with 100 entries.
-struct FakeDebug: DebugAccess {
+struct FakeDebug: DebugAPI {
     func log(from: LogIndex?, count: Int) async throws(ClusterError) -> LogSummary {
         var look = LogSummary()
         look.node = "n"
@@ -180,7 +180,7 @@ struct FakeDebug: DebugAccess {
 }
 
 /// A log that tests write to.
-final class FakeProcess: ProcessAccess {
+final class FakeProcess: ProcessAPI {
     final class Follower: LogFollower {
         let lines = AsyncStream.makeStream(of: ByteBuffer.self)
         let onEnd: @Sendable () -> Void

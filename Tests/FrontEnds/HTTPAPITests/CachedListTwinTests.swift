@@ -1,3 +1,5 @@
+import Authentication
+import ClusterAPI
 import HTTPAPI
 import TestSupport
 import Testing
@@ -34,6 +36,8 @@ import Testing
             for twin in twins where event >= 94 {
                 await twin.put(
                     "acl/token/" + TwinFixture.id(1 + token, "a"), #"{"Policies":[{"Name":"list\#(number)"}]}"#)
+                // No server tells this agent of the change.
+                (twin.fixture.ownCallers as? AgentCallers)?.handle(.newHistory)
             }
             let request =
                 "GET /v1/\(random.pick(Self.lists)) HTTP/1.1\r\nHost: x\r\nConnection: close\r\n"

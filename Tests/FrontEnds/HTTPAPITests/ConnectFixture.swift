@@ -43,8 +43,8 @@ struct ConnectFixture {
         let servers = fixture.api === server ? self.local : self.forwarded
         self.manager = MeshCertificateManager(
             store: Memory(), isRegistered: { await names.contains($0) }, logger: logger, servers: servers)
-        self.fixture.mesh.take(MeshAccess(credentials: self.manager))
-        self.fixture.serverMesh.take(MeshAccess(authority: self.authority, credentials: self.manager))
+        self.fixture.mesh.set(MeshAPI(credentials: self.manager))
+        self.fixture.serverMesh.set(MeshAPI(authority: self.authority, credentials: self.manager))
     }
 
     /// Adds the header with which a server marks requests from an agent.

@@ -12,7 +12,7 @@ import Synchronization
 import Units
 
 /// Registrations in memory, in their catalog form.
-final class FakeAgent: LocalAgentAccess {
+final class FakeAgent: LocalAgentAPI {
     private struct State {
         var generation: UInt64 = 0
         var services: [LogService] = []
@@ -198,7 +198,7 @@ final class FakeAgent: LocalAgentAccess {
 }
 
 /// Returns three chunks, and keeps the bytes that are restored.
-final class FakeSnapshot: SnapshotAccess {
+final class FakeSnapshot: SnapshotAPI {
     private let kept = Mutex<[UInt8]>([])
     var restored: [UInt8] { self.kept.withLock { $0 } }
 

@@ -150,7 +150,7 @@ final class FakeCluster: FakeServer, FakeForwarder {
         for waiter in woken { waiter.wake.resume() }
     }
 
-    // MARK: ServerAccess, RequestForwarder
+    // MARK: ServerAPI, RequestForwarder
 
     private var isServer: Bool { self.identity.role == .server }
     var answerer: ClusterAnswerer { self.isServer ? .here(self) : .elsewhere(self) }
@@ -236,7 +236,7 @@ final class FakeCluster: FakeServer, FakeForwarder {
         guard let source, hasViews else { return nil }
         let registry = source.state.withLock { $0.registry }
         var rows = PartialRegistry()
-        guard let bytes = registry.part(topic).difference(from: nil, bytesMax: 1 << 20), (try? rows.take(bytes)) != nil
+        guard let bytes = registry.part(topic).difference(from: nil, bytesMax: 1 << 20), (try? rows.apply(bytes)) != nil
         else { return nil }
         let view = ReadView(registry: rows.registry, lastContact: self.viewAge, knownLeader: true)
         return TopicView(view: view, wasThere: wasThere)
@@ -337,7 +337,7 @@ final class FakeCluster: FakeServer, FakeForwarder {
         guard let server = self.server else { throw .noServers }
         self.state.withLock { $0.forwarded.append((request, retry)) }
         var request = request
-        request.headers.append(PeerHeader(ForwardedHeader.patience, "\(timeout.rawValue / 1_000_000)"))
+        request.headers.append(PeerHeader(ForwardedHeader.timeLimit, "\(timeout.rawValue / 1_000_000)"))
         let answer = await server(request)
         // A connection to a real server does not wait for the answer to a cancelled call.
         if Task.isCancelled { throw .shuttingDown }

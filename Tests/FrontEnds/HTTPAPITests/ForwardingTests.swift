@@ -131,7 +131,7 @@ import Units
         // The client's time ends in 50 ms, and the agent adds its own margin.
         let left = 50 + self.server.api.forwardMargin.rawValue / 1_000_000
         let reply = await self.server.ask(
-            "GET", "/v1/kv/a?index=11&wait=10m&raw", headers: [(ForwardedHeader.patience, "\(left)")])
+            "GET", "/v1/kv/a?index=11&wait=10m&raw", headers: [(ForwardedHeader.timeLimit, "\(left)")])
         #expect(reply.short == "200 1")
         #expect(reply["X-Consul-Index"] == "11")
     }

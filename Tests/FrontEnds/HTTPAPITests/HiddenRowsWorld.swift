@@ -75,8 +75,8 @@ final class HiddenRowsWorld {
         services.seen += services.seen.map { "\($0)-proxy" } + ["lone", "way-in", "way-out"]
         self.seesOwnNode = nodes.seen.contains("s1")
         self.mesh = ConnectFixture(self.access.fixture)
-        self.access.fixture.serverMesh.take(traffic: self.traffic)
-        self.access.fixture.mesh.take(proxies: { [streams = self.streams] in streams.all.withLock { Array($0.values) } }
+        self.access.fixture.serverMesh.set(traffic: self.traffic)
+        self.access.fixture.mesh.set(proxies: { [streams = self.streams] in streams.all.withLock { Array($0.values) } }
         )
         self.management = await self.access.bootstrap()
         let rules = [
@@ -228,7 +228,7 @@ final class HiddenRowsWorld {
                 var counts = TrafficCounts()
                 counts.requests = 1
                 let pair = TrafficPair(source: service, destination: self.services.seen[1])
-                self.traffic.take([pair: counts], at: SystemClock.wallTime() / 1_000_000_000)
+                self.traffic.record([pair: counts], at: SystemClock.wallTime() / 1_000_000_000)
             },
         ]
     }

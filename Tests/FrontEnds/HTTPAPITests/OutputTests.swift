@@ -25,7 +25,7 @@ import Units
         output.output = text
         output.status = status
         guard let registry = self.fixture.cluster.currentView?.registry else { return }
-        _ = self.fixture.cluster.outputStore.take([output], ofNode: "n1", in: registry)
+        _ = self.fixture.cluster.outputStore.store([output], ofNode: "n1", in: registry)
     }
 
     @Test(

@@ -20,7 +20,7 @@ import Units
         let tls = try ServerTLS(try folder.settings("one"))
         try await self.serving(tls) { port in
             #expect(try await TLSClient.get(port, trusting: folder.certificate("one"), name: "one").contains("200 OK"))
-            tls.take(try ServerTLS(try folder.settings("two")))
+            tls.reload(try ServerTLS(try folder.settings("two")))
             #expect(try await TLSClient.get(port, trusting: folder.certificate("two"), name: "two").contains("200 OK"))
             await #expect(throws: (any Error).self) {
                 _ = try await TLSClient.get(port, trusting: folder.certificate("one"), name: "one")
@@ -56,7 +56,7 @@ import Units
             await #expect(throws: (any Error).self) {
                 _ = try await TLSClient.get(port, trusting: trusted, name: "later")
             }
-            tls.take(try ServerTLS(later))
+            tls.reload(try ServerTLS(later))
             #expect(try await TLSClient.get(port, trusting: trusted, name: "later").contains("200 OK"))
         }
     }

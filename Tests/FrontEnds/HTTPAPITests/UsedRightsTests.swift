@@ -93,7 +93,7 @@ extension APIFixture {
     /// What an agent does every few seconds.
     private func deliver(_ fixture: APIFixture) {
         guard let store = fixture.uses[0].store else { return }
-        for uses in fixture.uses.dropFirst() { store.take(uses.collect(at: self.now), from: "s1", at: self.now) }
+        for uses in fixture.uses.dropFirst() { store.merge(uses.collect(at: self.now), from: "s1", at: self.now) }
     }
 
     private var now: UInt64 { SystemClock.wallTime() / 1_000_000_000 }

@@ -108,7 +108,7 @@ struct QueryTests {
         try shelf.write(#"{"Kind":"ingress-gateway","Name":"gw","Listeners":[]}"#)
         var view = PartialRegistry()
         let part = shelf.registry.part(.meshPolicy)
-        try view.take(#require(part.difference(from: nil, bytesMax: 1 << 20)))
+        try view.apply(#require(part.difference(from: nil, bytesMax: 1 << 20)))
         let (own, whole) = (view.registry, shelf.registry)
         #expect(own.rules(toward: "api", fallback: .deny) == whole.rules(toward: "api", fallback: .deny))
         #expect(own.serviceSettings("web") == whole.serviceSettings("web"))

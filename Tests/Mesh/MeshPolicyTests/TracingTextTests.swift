@@ -46,7 +46,7 @@ struct TracingTextTests {
         let text = #"{"http":\#(Self.provider(type, settings))}"#
         #expect(try TracingTexts.bootstrap(text) == nil)
         var texts = TracingTexts()
-        texts.take(["envoy_tracing_json": .string(text)])
+        texts.apply(["envoy_tracing_json": .string(text)])
         #expect(String(decoding: texts.uncheckedProvider, as: UTF8.self).contains(type))
     }
 

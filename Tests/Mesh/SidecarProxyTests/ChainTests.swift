@@ -28,7 +28,7 @@ private struct Chained {
             try self.mesh.tellLeaf(service)
             try self.mesh.tellRules(service, ["web": true])
             self.mesh.tellInstances(service, [port])
-            await proxy.take(
+            await proxy.apply(
                 ProxyDefinition(
                     service: service, listen: .port(host: "127.0.0.1", port),
                     application: .port(host: "127.0.0.1", self.program.port)))
@@ -41,7 +41,7 @@ private struct Chained {
 
     /// After the chain and the instances are told.
     func begin() async {
-        await self.web.take(
+        await self.web.apply(
             ProxyDefinition(
                 service: "web", upstreams: [.init(service: "api", listen: .port(host: "127.0.0.1", self.port))]))
         #expect(await Self.isOpen(self.port))

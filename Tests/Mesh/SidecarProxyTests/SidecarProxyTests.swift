@@ -31,12 +31,12 @@ private struct Neighbourhood {
         self.api = Self.proxy(self.mesh)
         self.web = Self.proxy(self.mesh)
         self.batch = Self.proxy(self.mesh)
-        await self.api.take(
+        await self.api.apply(
             ProxyDefinition(
                 service: "api", listen: .port(host: "127.0.0.1", self.apiPort),
                 application: .port(host: "127.0.0.1", echo.port)))
-        await self.web.take(Self.upstream("web", self.webPort))
-        await self.batch.take(Self.upstream("batch", self.batchPort))
+        await self.web.apply(Self.upstream("web", self.webPort))
+        await self.batch.apply(Self.upstream("batch", self.batchPort))
         for port in [self.apiPort, self.webPort, self.batchPort] { #expect(await Self.isOpen(port)) }
     }
 
@@ -184,7 +184,7 @@ private struct Neighbourhood {
         let place = try await Neighbourhood()
         await place.web.stop()
         let port = try await freePort()
-        await place.web.take(
+        await place.web.apply(
             ProxyDefinition(
                 service: "web", upstreams: [.init(service: "api", listen: .port(host: "127.0.0.1", port))],
                 mostConnections: 2))

@@ -54,7 +54,7 @@ final class MemoryCluster: FakeServer {
             return TopicView(view: ReadView(registry: registry, lastContact: .zero, knownLeader: true), wasThere: true)
         }
         var rows = PartialRegistry()
-        guard let all = registry.part(topic).difference(from: nil, bytesMax: .max), (try? rows.take(all)) != nil else {
+        guard let all = registry.part(topic).difference(from: nil, bytesMax: .max), (try? rows.apply(all)) != nil else {
             throw .noServers
         }
         return TopicView(view: ReadView(registry: rows.registry, lastContact: .zero, knownLeader: true), wasThere: true)
@@ -86,7 +86,7 @@ final class MemoryCluster: FakeServer {
 }
 
 /// This machine's registrations, in memory.
-final class MemoryAgent: LocalAgentAccess {
+final class MemoryAgent: LocalAgentAPI {
     private let held = Mutex(LocalState(generation: 1, services: [], checks: []))
 
     func set(_ services: [LogService]) {

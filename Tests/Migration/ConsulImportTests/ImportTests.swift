@@ -35,9 +35,9 @@ struct ImportTests {
     private func translation(_ bytes: [UInt8], piece: Int = 7) throws(DamagedState) -> Translation {
         var (state, reader) = (ConsulState(), RecordReader())
         for start in stride(from: 0, to: bytes.count, by: piece) {
-            for record in try reader.feed(bytes[start...].prefix(piece)) { try state.take(record) }
+            for record in try reader.feed(bytes[start...].prefix(piece)) { try state.add(record) }
         }
-        for record in try reader.finish() { try state.take(record) }
+        for record in try reader.finish() { try state.add(record) }
         return Translation(state, for: Translation.Target(now: 1_800_000_000_000_000_000))
     }
 

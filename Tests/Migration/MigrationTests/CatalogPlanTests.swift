@@ -67,7 +67,7 @@ struct CatalogPlanTests {
             PackedValue(["LastIndex": .unsigned(5)]).encoded, row("seraiHealth"), row(check), [3], session.encoded,
         ]
         var (state, reader) = (ConsulState(), RecordReader())
-        for record in try reader.feed(Array(parts.joined())[...]) + reader.finish() { try state.take(record) }
+        for record in try reader.feed(Array(parts.joined())[...]) + reader.finish() { try state.add(record) }
         let found = Translation(state, for: .init(now: 1)).failedSession(in: self.moved())
         #expect(found?.id == (check == "gone" ? "s" : nil))
     }

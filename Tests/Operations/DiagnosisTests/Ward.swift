@@ -15,7 +15,7 @@ struct Ward {
         var catalog = CatalogFacts()
         catalog.nodes = (names + agents).map { .init(name: $0, host: "\($0).example", version: "0.4.0") }
         for name in names {
-            var standing = ServerStanding(id: "id-\(name)", name: name)
+            var standing = ServerStatus(id: "id-\(name)", name: name)
             standing.members = names.map { .init(id: "id-\($0)", name: $0, address: Self.address($0), isVoter: true) }
             (standing.leader, standing.version, standing.uptime, standing.folder) = ("id-s1", "0.4.0", 60_000, "/data")
             standing.expectedVoters = servers
@@ -35,7 +35,7 @@ struct Ward {
         }
     }
 
-    mutating func standing(_ servers: String..., change: (inout ServerStanding) -> Void) {
+    mutating func standing(_ servers: String..., change: (inout ServerStatus) -> Void) {
         for name in servers {
             guard var standing = self.answers[name]?.standing else { continue }
             change(&standing)

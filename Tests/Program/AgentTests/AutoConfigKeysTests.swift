@@ -123,7 +123,7 @@ import Units
             try withFiles(["jwt": jwt, "ca": ca]) { folder in
                 var files = try #require(try self.configuration(Self.client).introduction)
                 (files.tokenFile, files.authority) = ("\(folder)/jwt", "\(folder)/ca")
-                do { return Introduction(try files.proof(datacenter: "dc1").text)?.jwt.exposed ?? "" } catch {
+                do { return JoinJWT(try files.proof(datacenter: "dc1").text)?.jwt.exposed ?? "" } catch {
                     return "\(error)"
                 }
             }

@@ -8,10 +8,10 @@ import Testing
 
 /// Tests the messages to systemd, with sockets like those that systemd creates.
 @Suite(.timeLimit(.minutes(2))) struct ServiceManagerTests {
-    private func manager(_ box: Mailbox, _ more: [String: String] = [:], patience: Duration = .seconds(60))
+    private func manager(_ box: Mailbox, _ more: [String: String] = [:], timeLimit: Duration = .seconds(60))
         -> ServiceManager
     {
-        ServiceManager(more.merging(["NOTIFY_SOCKET": box.name]) { $1 }, patience: patience)
+        ServiceManager(more.merging(["NOTIFY_SOCKET": box.name]) { $1 }, timeLimit: timeLimit)
     }
 
     private func agent(
@@ -44,7 +44,7 @@ import Testing
 
     @Test func whoReachesNoLeaderIsReadyAfterAWhile() async throws {
         let box = try Mailbox()
-        let manager = self.manager(box, patience: .milliseconds(400))
+        let manager = self.manager(box, timeLimit: .milliseconds(400))
         let began = ContinuousClock.now
         manager.follow(self.agent({ "Alone" }, { .waits }))
         #expect(await box.next() == "READY=1\nSTATUS=Alone")
@@ -53,7 +53,7 @@ import Testing
 
     @Test func whoCatchesUpIsNotReadyBefore() async throws {
         let box = try Mailbox()
-        let manager = self.manager(box, patience: .zero)
+        let manager = self.manager(box, timeLimit: .zero)
         let hasCaughtUp = Atomic(false)
         manager.follow(self.agent({ "Fine" }, { hasCaughtUp.load(ordering: .relaxed) ? .serves : .catchesUp }))
         #expect(await box.next(within: 0.5) == nil)

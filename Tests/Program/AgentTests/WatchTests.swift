@@ -77,13 +77,13 @@ struct WatchTests {
 
     @Test func onlyAnAnswerThatSaysSomethingElseIsHandedOver() throws {
         var progress = WatchProgress(.services)
-        #expect(try progress.take(answer(5, "{\"a\":[]}\n"))?.json == Array("{\"a\":[]}".utf8))
+        #expect(try progress.handle(answer(5, "{\"a\":[]}\n"))?.json == Array("{\"a\":[]}".utf8))
         #expect(progress.index == 5)
-        #expect(try progress.take(answer(9, "{\"a\":[]}\n")) == nil)
+        #expect(try progress.handle(answer(9, "{\"a\":[]}\n")) == nil)
         #expect(progress.index == 9)
-        #expect(try progress.take(answer(10, "{}\n"))?.index == 10)
+        #expect(try progress.handle(answer(10, "{}\n"))?.index == 10)
         // The servers' state was restored, so the index starts again from 0.
-        #expect(try progress.take(answer(3, "{\"b\":[]}\n"))?.index == 3)
+        #expect(try progress.handle(answer(3, "{\"b\":[]}\n"))?.index == 3)
         #expect(progress.index == 0)
     }
 
@@ -92,22 +92,23 @@ struct WatchTests {
         var progress = WatchProgress(.agentService)
         #expect(progress.position == nil)
         let first = AgentReply(status: 200, headers: [("X-Consul-ContentHash", "a+b")], body: Array("{}".utf8))
-        #expect(try progress.take(first) != nil)
+        #expect(try progress.handle(first) != nil)
         #expect(progress.position == "hash=a%2Bb")
-        #expect(throws: WatchFailure.self) { try progress.take(answer(0, "unknown service ID: web", status: 404)) }
+        #expect(throws: WatchFailure.self) { try progress.handle(answer(0, "unknown service ID: web", status: 404)) }
     }
 
     @Test func aKeyIsOnePairOrNull() throws {
         var progress = WatchProgress(.key)
-        #expect(try progress.take(answer(1, "", status: 404))?.json == Array("null".utf8))
+        #expect(try progress.handle(answer(1, "", status: 404))?.json == Array("null".utf8))
         #expect(
-            try progress.take(answer(2, "[{\"Key\":\"a\"}]\n"))?.json == Array("{\"Key\":\"a\",\"Session\":\"\"}".utf8))
-        #expect(throws: WatchFailure.self) { try progress.take(answer(2, "No cluster leader", status: 500)) }
+            try progress.handle(answer(2, "[{\"Key\":\"a\"}]\n"))?.json
+                == Array("{\"Key\":\"a\",\"Session\":\"\"}".utf8))
+        #expect(throws: WatchFailure.self) { try progress.handle(answer(2, "No cluster leader", status: 500)) }
     }
 
     @Test func aKeyThatNobodyHoldsHasAnEmptySession() throws {
         var progress = WatchProgress(.keyprefix)
-        let json = try progress.take(answer(1, #"[{"Key":"a","Session":"s"}, {"Key":"b"}]"#))?.json
+        let json = try progress.handle(answer(1, #"[{"Key":"a","Session":"s"}, {"Key":"b"}]"#))?.json
         #expect(json == Array(#"[{"Key":"a","Session":"s"},{"Key":"b","Session":""}]"#.utf8))
     }
 
@@ -118,31 +119,31 @@ struct WatchTests {
     @Test func eachNewEventIsHandedOverOnce() throws {
         var progress = WatchProgress(.event)
         let (a, b, c, d) = (self.event("a", 3), self.event("b", 5), self.event("c", 8), self.event("d", 9))
-        #expect(try progress.take(answer(70, "[\(a)]")) == nil)
+        #expect(try progress.handle(answer(70, "[\(a)]")) == nil)
         #expect(progress.index == 70)
         // The indexes of events are in no particular order.
-        let news = try #require(try progress.take(answer(9, "[\(a),\(b),\(c)]\n")))
+        let news = try #require(try progress.handle(answer(9, "[\(a),\(b),\(c)]\n")))
         #expect(news.index == 9 && String(decoding: news.json, as: UTF8.self) == "[\(b),\(c)]")
         #expect(progress.index == 9)
         // The last event disappears and comes back.
-        #expect(try progress.take(answer(50, "[\(a),\(b)]")) == nil)
-        #expect(try progress.take(answer(9, "[\(a),\(b),\(c)]")) == nil)
-        #expect(try progress.take(answer(1, "[]")) == nil && progress.index == 1)
-        #expect(try progress.take(answer(2, "[\(d)]"))?.json == Array("[\(d)]".utf8))
-        #expect(throws: WatchFailure.self) { try progress.take(answer(2, "{}")) }
+        #expect(try progress.handle(answer(50, "[\(a),\(b)]")) == nil)
+        #expect(try progress.handle(answer(9, "[\(a),\(b),\(c)]")) == nil)
+        #expect(try progress.handle(answer(1, "[]")) == nil && progress.index == 1)
+        #expect(try progress.handle(answer(2, "[\(d)]"))?.json == Array("[\(d)]".utf8))
+        #expect(throws: WatchFailure.self) { try progress.handle(answer(2, "{}")) }
     }
 
     @Test func eventsOfANewHistoryAreHandedOverAndRestoredOnesAreNot() throws {
         var progress: WatchProgress = WatchProgress(.event)
-        #expect(try progress.take(answer(70, "[\(self.event("old", 500))]")) == nil)
-        #expect(try progress.take(answer(1, "[]")) == nil)
+        #expect(try progress.handle(answer(70, "[\(self.event("old", 500))]")) == nil)
+        #expect(try progress.handle(answer(1, "[]")) == nil)
         let (restored, new): (String, String) = (self.event("old", 20), self.event("new", 25))
-        #expect(try progress.take(answer(9, "[\(restored),\(new)]"))?.json == Array("[\(new)]".utf8))
+        #expect(try progress.handle(answer(9, "[\(restored),\(new)]"))?.json == Array("[\(new)]".utf8))
     }
 
     @Test func whoeverWantsOldEventsGetsTheListAsItIs() throws {
         var progress = WatchProgress(.event, takesOldEvents: true)
-        #expect(try progress.take(answer(7, "[\n]\n"))?.json == Array("[\n]\n".utf8))
+        #expect(try progress.handle(answer(7, "[\n]\n"))?.json == Array("[\n]\n".utf8))
     }
 
     @Test func failuresAreWaitedForLongerEachTime() throws {
@@ -150,7 +151,7 @@ struct WatchTests {
         #expect(progress.fail() == .seconds(5) && progress.fail() == .seconds(10))
         for _ in 0..<100 { _ = progress.fail() }
         #expect(progress.fail() == .seconds(180))
-        _ = try progress.take(answer(1, "[]"))
+        _ = try progress.handle(answer(1, "[]"))
         #expect(progress.fail() == .seconds(5))
     }
 

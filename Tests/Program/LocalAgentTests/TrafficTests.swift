@@ -16,9 +16,9 @@ struct TrafficTests {
         let store = TrafficStore()
         #expect(store.isEmpty)
         let noon: UInt64 = 1_800_000_000 / 86_400 * 86_400
-        store.take([self.pair: self.requests(1)], at: noon)
-        store.take([self.pair: self.requests(10)], at: noon + 600)
-        store.take([self.pair: self.requests(100)], at: noon + 7200)
+        store.record([self.pair: self.requests(1)], at: noon)
+        store.record([self.pair: self.requests(10)], at: noon + 600)
+        store.record([self.pair: self.requests(100)], at: noon + 7200)
         let now = noon + 7230
         #expect(store.traffic(ofLast: 60, at: now)[self.pair] == self.requests(100))
         #expect(store.traffic(ofLast: 86_400, at: now)[self.pair] == self.requests(111))
@@ -26,7 +26,7 @@ struct TrafficTests {
         #expect(next.restore(store.stored))
         #expect(next.traffic(ofLast: 86_400, at: now) == store.traffic(ofLast: 86_400, at: now))
         // A day later, new calls make room.
-        store.take([self.pair: self.requests(1000)], at: now + 86_400)
+        store.record([self.pair: self.requests(1000)], at: now + 86_400)
         #expect(store.traffic(ofLast: 86_400, at: now + 86_400)[self.pair] == self.requests(1100))
         #expect(!next.restore(Array("[]".utf8)))
     }

@@ -141,14 +141,14 @@ struct RenewalTests {
         var tries = 0
         while true {
             now = plan.next(after: now)
-            guard let patience = plan.patience(at: now) else { break }
+            guard let timeLimit = plan.timeLimit(at: now) else { break }
             // Each attempt takes its maximum time.
-            now += patience
+            now += timeLimit
             plan.failed()
             tries += 1
         }
         #expect(now == start + .seconds(seconds) && tries >= 2)
         plan.renewed(at: now)
-        #expect(plan.next(after: now) == now + .seconds(seconds) / 3 && plan.patience(at: now) == .seconds(4))
+        #expect(plan.next(after: now) == now + .seconds(seconds) / 3 && plan.timeLimit(at: now) == .seconds(4))
     }
 }

@@ -74,7 +74,7 @@ struct IndexTests {
         #expect(found("db", in: world.registry) == ["b"])
 
         var view = PartialRegistry()
-        try view.take(
+        try view.apply(
             try #require(world.registry.part(.documents("service-router")).difference(from: nil, bytesMax: .max)))
         #expect(found("web", in: view.registry) == ["a", "b"])
 

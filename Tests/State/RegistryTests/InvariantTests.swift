@@ -140,7 +140,7 @@ struct InvariantTests {
             var bytes = try #require(part.difference(from: older, bytesMax: 1 << 20))
             if generator.random.chance(50) { older = part }
             if generator.random.chance(50) { bytes[generator.random.below(bytes.count)] ^= 1 }
-            if (try? view.take(bytes)) != nil { taken += 1 }
+            if (try? view.apply(bytes)) != nil { taken += 1 }
             var copy = view.registry
             let isKnown = copy.tryOut((0..<5).map { _ in LogCommand.with(generator.command(world)) })
             #expect(isKnown)
@@ -163,7 +163,7 @@ struct InvariantTests {
         registry.applyEmpty(at: LogIndex(.max), term: Term(1))
         let bytes = try #require(registry.part(.nodes).difference(from: nil, bytesMax: 100))
         var view = PartialRegistry()
-        #expect(throws: RegistryError.self) { try view.take(bytes) }
+        #expect(throws: RegistryError.self) { try view.apply(bytes) }
     }
 
     @Test(arguments: [

@@ -51,7 +51,7 @@ struct LongNodeTests {
             try world.register(node: name, service: Make.service("web"), checks: [Make.check("c")])
         }
         var part = world.registry.part(topic)
-        try view.take(#require(part.difference(from: nil, bytesMax: 1 << 20)))
+        try view.apply(#require(part.difference(from: nil, bytesMax: 1 << 20)))
         for name in self.names {
             try world.deregister(node: name, check: "c")
             let older = part
@@ -59,7 +59,7 @@ struct LongNodeTests {
             let difference = try #require(part.difference(from: older, bytesMax: 1 << 20))
             let key: [UInt8] = name.utf8.flatMap { $0 == 0 ? [0, 0xFF] : [$0] } + Array("\0\0c\0\0".utf8)
             #expect(difference.indices.contains { difference[$0...].starts(with: key) })
-            try view.take(difference)
+            try view.apply(difference)
             #expect(view.digest == part.digest)
         }
     }

@@ -28,12 +28,12 @@ struct PartTests {
             let part = world.registry.part(topic)
             // Sometimes the older part is discarded, so that the complete part is sent.
             let older = generator.random.chance(10) ? nil : parts[chosen]
-            try views[chosen].take(#require(part.difference(from: older, bytesMax: 1 << 20)))
+            try views[chosen].apply(#require(part.difference(from: older, bytesMax: 1 << 20)))
             parts[chosen] = part
             #expect(views[chosen].digest == part.digest)
             Self.compare(views[chosen].registry, world.registry, topic)
             var fresh = PartialRegistry()
-            try fresh.take(#require(part.difference(from: nil, bytesMax: 1 << 20)))
+            try fresh.apply(#require(part.difference(from: nil, bytesMax: 1 << 20)))
             #expect(fresh.bytes == views[chosen].bytes)
         }
     }
@@ -114,11 +114,11 @@ struct PartTests {
         try world.document("query", "b", alias: "web")
         let older = world.registry.part(.documents("query"))
         var view = PartialRegistry()
-        try view.take(#require(older.difference(from: nil, bytesMax: 1 << 20)))
+        try view.apply(#require(older.difference(from: nil, bytesMax: 1 << 20)))
         try world.document("query", "b", alias: "other")
         try world.document("query", "a", alias: "web")
         let newer = world.registry.part(.documents("query"))
-        try view.take(#require(newer.difference(from: older, bytesMax: 1 << 20)))
+        try view.apply(#require(newer.difference(from: older, bytesMax: 1 << 20)))
         #expect(view.digest == newer.digest)
         #expect(view.registry.document("query", "web").value?.name == "a")
         #expect(view.registry.document("query", "other").value?.name == "b")
@@ -133,8 +133,8 @@ struct PartTests {
         let newer = world.registry.part(.documents("setting"))
         #expect(older.digest != newer.digest && newer.index == world.index)
         var view = PartialRegistry()
-        try view.take(#require(older.difference(from: nil, bytesMax: 1 << 20)))
-        try view.take(#require(newer.difference(from: older, bytesMax: 1 << 20)))
+        try view.apply(#require(older.difference(from: nil, bytesMax: 1 << 20)))
+        try view.apply(#require(newer.difference(from: older, bytesMax: 1 << 20)))
         #expect(view.registry.documents("setting") == world.registry.documents("setting"))
     }
 
@@ -152,14 +152,14 @@ struct PartTests {
         let bytes = try #require(world.registry.part(.checks(nil)).difference(from: nil, bytesMax: 1 << 20))
         var view = PartialRegistry()
         for length in 0..<bytes.count {
-            #expect(throws: RegistryError.self) { try view.take(Array(bytes[..<length])) }
+            #expect(throws: RegistryError.self) { try view.apply(Array(bytes[..<length])) }
         }
-        #expect(throws: RegistryError.self) { try view.take(bytes + [0]) }
+        #expect(throws: RegistryError.self) { try view.apply(bytes + [0]) }
         #expect(view.digest == PartialRegistry().digest)
         for place in bytes.indices {
             var changed = bytes
             changed[place] ^= 0x55
-            try? view.take(changed)
+            try? view.apply(changed)
         }
     }
 }

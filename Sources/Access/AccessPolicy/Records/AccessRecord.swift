@@ -16,7 +16,7 @@ public protocol AccessRecord: Sendable, Equatable, Codable {
     /// What the hash is made from.
     var hashedContent: Self { get }
     /// Takes over the alias of its document.
-    mutating func take(alias: String)
+    mutating func adopt(alias: String)
 }
 
 extension AccessRecord {
@@ -29,7 +29,7 @@ extension AccessRecord {
         guard let record = try? JSONDecoder().decode(Self.self, from: Data(document.body)) else { return nil }
         self = record
         self.id = document.name
-        self.take(alias: document.alias)
+        self.adopt(alias: document.alias)
         self.createIndex = document.createIndex
         self.modifyIndex = document.modifyIndex
     }
@@ -41,7 +41,7 @@ extension AccessRecord {
         return Self.body(content)
     }
 
-    public func take(alias: String) {}
+    public func adopt(alias: String) {}
 
     public var hashedContent: Self { self }
 

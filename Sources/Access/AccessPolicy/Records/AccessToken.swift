@@ -44,7 +44,7 @@ public struct AccessToken: AccessRecord {
     public init() {}
 
     public var alias: String { self.secretHash }
-    public mutating func take(alias: String) { self.secretHash = alias }
+    public mutating func adopt(alias: String) { self.secretHash = alias }
 
     /// Tokens with the same rights have the same hash.
     public var hashedContent: AccessToken {

@@ -9,10 +9,10 @@ import Units
 // Where an agent looks for its servers: at the configured addresses, at those that the cluster last reported, and at those that
 // a search finds if these fail. The reported ones are stored for the next start.
 extension AgentLink {
-    func learnServers(_ wire: Wire, from server: String) async {
+    func learnServers(_ connections: Connections, from server: String) async {
         var request = PeerRequest()
         request.status = PeerStatus()
-        let response = await wire.pool.ask(request, of: server, timeout: .seconds(2))
+        let response = await connections.pool.ask(request, of: server, timeout: .seconds(2))
         if case .status(let status) = response?.kind { self.learn(Array(status.peers.prefix(32))) }
     }
 
@@ -90,7 +90,7 @@ extension AgentLink {
     }
 
     private func meet(_ place: String) async throws(TransportError) {
-        guard self.state.withLock({ $0.wire != nil }) else {
+        guard self.state.withLock({ $0.connections != nil }) else {
             do {
                 return try await self.enter(at: [place])
             } catch let error as TransportError {
@@ -125,9 +125,11 @@ extension AgentLink {
     public func call(
         _ request: PeerRequest, at address: String, timeout: Nanoseconds
     ) async throws(TransportError) -> PeerResponse {
-        guard let wire = self.state.withLock({ $0.wire }) else { throw self.withoutCertificate(at: address) }
+        guard let connections = self.state.withLock({ $0.connections }) else {
+            throw self.withoutCertificate(at: address)
+        }
         let isExtra: Bool = self.state.withLock { state in
-            if state.extraCalls[address] == nil, wire.pool.addresses.contains(address) { return false }
+            if state.extraCalls[address] == nil, connections.pool.addresses.contains(address) { return false }
             state.extraCalls[address, default: 0] += 1
             return true
         }
@@ -136,9 +138,9 @@ extension AgentLink {
                 if isExtra { state.extraCalls[address] = state.extraCalls[address].flatMap { $0 > 1 ? $0 - 1 : nil } }
                 return isExtra && state.extraCalls[address] == nil && state.server != address
             }
-            if isLast { wire.pool.close(address) }
+            if isLast { connections.pool.close(address) }
         }
-        return try await wire.pool.call(request, to: address, timeout: timeout)
+        return try await connections.pool.call(request, to: address, timeout: timeout)
     }
 }
 

@@ -9,15 +9,15 @@ import Synchronization
 import Transport
 import Units
 
-extension AgentLink: ClusterAccess, RequestForwarder {
+extension AgentLink: NodeAPI, RequestForwarder {
     public var answerer: ClusterAnswerer { .elsewhere(self) }
 
     /// Returns the server in use for one more call, and counts the call.
     private func takeServer() -> (pool: PeerPool, server: String)? {
         self.state.withLock { state in
-            guard let wire = state.wire, let server = state.server else { return nil }
+            guard let connections = state.connections, let server = state.server else { return nil }
             state.calls += 1
-            return (wire.pool, server)
+            return (connections.pool, server)
         }
     }
 
@@ -295,12 +295,16 @@ extension AgentLink: ClusterAccess, RequestForwarder {
 
     /// The seconds until this node's certificate expires. Negative after that, nil without a certificate.
     public var certificateExpiry: Int64? {
-        self.state.withLock { $0.wire }.map { $0.security.credentials.expiry.rawValue - UnixSeconds.now().rawValue }
+        self.state.withLock { $0.connections }.map {
+            $0.security.credentials.expiry.rawValue - UnixSeconds.now().rawValue
+        }
     }
 
     /// Nil without a certificate.
     public var certificateTimes: (notBefore: UnixSeconds, notAfter: UnixSeconds)? {
-        self.state.withLock { $0.wire }.map { ($0.security.credentials.notBefore, $0.security.credentials.expiry) }
+        self.state.withLock { $0.connections }.map {
+            ($0.security.credentials.notBefore, $0.security.credentials.expiry)
+        }
     }
 
     /// The servers that this agent knows.

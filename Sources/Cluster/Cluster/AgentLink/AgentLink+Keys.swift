@@ -28,29 +28,29 @@ extension AgentLink {
 
     /// Joins again if the cluster's key was replaced without this agent. The agent keeps its id, its key and its services.
     /// The failed connections say in the log what the operator must do. Runs until cancelled.
-    func joinAfterNewKeys(_ wire: Wire) async {
+    func joinAfterNewKeys(_ connections: Connections) async {
         var told: String = ""
-        for await _ in wire.security.newerAuthorities where self.serverInUse.isEmpty {
-            await self.attemptJoin(wire, "with the cluster's new key", &told)
+        for await _ in connections.security.newerAuthorities where self.serverInUse.isEmpty {
+            await self.attemptJoin(connections, "with the cluster's new key", &told)
             try? await Task.sleep(nanoseconds: 2_000_000_000)
         }
     }
 
     /// The same while the certificate has expired by this clock. Runs until cancelled.
-    func joinAfterExpiry(_ wire: Wire) async {
+    func joinAfterExpiry(_ connections: Connections) async {
         var told: String = ""
         while (try? await Task.sleep(nanoseconds: 10_000_000_000)) != nil {
-            guard wire.security.credentials.hasEnded(at: .now()), self.serverInUse.isEmpty else { continue }
-            await self.attemptJoin(wire, "after the end of the certificate", &told)
+            guard connections.security.credentials.hasEnded(at: .now()), self.serverInUse.isEmpty else { continue }
+            await self.attemptJoin(connections, "after the end of the certificate", &told)
         }
     }
 
     /// - Parameter told: the last failure, which is not logged again.
-    private func attemptJoin(_ wire: Wire, _ occasion: String, _ told: inout String) async {
+    private func attemptJoin(_ connections: Connections, _ occasion: String, _ told: inout String) async {
         do {
-            try await self.joinAgain(wire.security.credentials)
+            try await self.joinAgain(connections.security.credentials)
             self.logger.notice(
-                "joined the cluster \(occasion)", metadata: ["key": "\(wire.security.credentials.keyNumber)"])
+                "joined the cluster \(occasion)", metadata: ["key": "\(connections.security.credentials.keyNumber)"])
             told = ""
         } catch {
             if told != "\(error)", !Task.isCancelled {

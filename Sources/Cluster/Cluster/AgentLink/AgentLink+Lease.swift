@@ -23,12 +23,12 @@ extension AgentLink {
     }
 
     /// Runs until cancelled.
-    func keepLease(_ wire: Wire) async {
-        var observers: [@Sendable (LinkEvent) -> Void] = [{ [views = self.views] in views.take($0) }]
+    func keepLease(_ connections: Connections) async {
+        var observers: [@Sendable (LinkEvent) -> Void] = [{ [views = self.views] in views.handle($0) }]
         var timer: (due: Instant, task: Task<Void, Never>)?
         defer { timer?.task.cancel() }
         for directive in self.state.withLock({ $0.core.start(at: SystemClock.now()) }) {
-            self.obey(directive, wire, observers)
+            self.obey(directive, connections, observers)
         }
         self.inputs.continuation.yield(.tick)
         for await input in self.inputs.stream {
@@ -49,11 +49,11 @@ extension AgentLink {
                 $0.core.wallClockOffset = SystemClock.wallTime() &- SystemClock.now().rawValue
                 return (
                     Self.step(&$0.core, input, at: now), $0.core.nextDeadline,
-                    $0.renewalTimes.warning(wire.security.credentials, now: .now())
+                    $0.renewalTimes.warning(connections.security.credentials, now: .now())
                 )
             }
             if let warning { self.logger.warning("\(warning)") }
-            for directive in directives { self.obey(directive, wire, observers) }
+            for directive in directives { self.obey(directive, connections, observers) }
             if case .tick = input { timer?.due = .start }
             guard let deadline, deadline != timer?.due else { continue }
             timer?.task.cancel()
@@ -76,14 +76,16 @@ extension AgentLink {
         }
     }
 
-    private func obey(_ directive: LinkCore.Directive, _ wire: Wire, _ observers: [@Sendable (LinkEvent) -> Void]) {
+    private func obey(
+        _ directive: LinkCore.Directive, _ connections: Connections, _ observers: [@Sendable (LinkEvent) -> Void]
+    ) {
         let inputs: AsyncStream<Input>.Continuation = self.inputs.continuation
         switch directive {
         case .lookUp(let name, let number):
             Task { inputs.yield(.lookedUp(number, await ResolvedAddresses.of([name]).found)) }
         case .askLease(let address, let isFirst, let number):
-            Task { inputs.yield(.answered(number, await self.askLease(of: address, isFirst: isFirst, wire))) }
-        case .close(let address): wire.pool.close(address)
+            Task { inputs.yield(.answered(number, await self.askLease(of: address, isFirst: isFirst, connections))) }
+        case .close(let address): connections.pool.close(address)
         case .announce(let event):
             if case .using(let address) = event {
                 self.logger.info("using a server", metadata: ["address": "\(address)"])
@@ -97,7 +99,9 @@ extension AgentLink {
         }
     }
 
-    func askLease(of address: String, isFirst: Bool, _ wire: Wire) async -> Result<PeerResponse, TransportError> {
+    func askLease(of address: String, isFirst: Bool, _ connections: Connections) async -> Result<
+        PeerResponse, TransportError
+    > {
         var request: PeerRequest = PeerRequest()
         request.leaseKeep.node = self.settings.nodeName
         request.leaseKeep.nodeID = self.nodeID.rawValue
@@ -105,7 +109,7 @@ extension AgentLink {
         if let coordinate = self.coordinates.coordinate { request.leaseKeep.coordinate = coordinate.message }
         do throws(TransportError) {
             let time: Nanoseconds = self.state.withLock { $0.core.answerTime }
-            var response: PeerResponse = try await wire.pool.call(request, to: address, timeout: time)
+            var response: PeerResponse = try await connections.pool.call(request, to: address, timeout: time)
             if !response.ack.moveTo.isEmpty, self.state.withLock({ $0.singleAttempts > 0 }) { response.ack.moveTo = "" }
             let servers: [String] = Array(response.ack.servers.prefix(32))
             if response.error.isEmpty, !servers.isEmpty, self.state.withLock({ $0.heardServers != servers }) {
@@ -151,11 +155,11 @@ extension AgentLink {
 
     /// Updates the list of servers and renews the certificate. That may be slow, so the lease does not wait for it. Runs until
     /// cancelled.
-    func maintain(_ wire: Wire) async {
+    func maintain(_ connections: Connections) async {
         var (wanted, wasInCatalog): (ServedNames?, Bool) = (nil, false)
         for await (server, learnsServers) in self.maintenanceRequests.stream {
-            if learnsServers { await self.learnServers(wire, from: server) }
-            let credentials: NodeCredentials = wire.security.credentials
+            if learnsServers { await self.learnServers(connections, from: server) }
+            let credentials: NodeCredentials = connections.security.credentials
             let names: ServedNames =
                 wanted
                 ?? ServedNames(
@@ -168,7 +172,7 @@ extension AgentLink {
                 return $0.trust.attemptIsDue(credentials, at: SystemClock.now())
                     || $0.renewalTimes.attemptIsDue(credentials, names: names, now: .now())
             }
-            if isDue { await self.renew(wire, at: server) }
+            if isDue { await self.renew(connections, at: server) }
         }
     }
 }

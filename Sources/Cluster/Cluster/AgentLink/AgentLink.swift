@@ -44,7 +44,7 @@ public final class AgentLink: Sendable {
 
     struct State {
         /// The parts that need a certificate. Nil until the agent has one.
-        var wire: Wire?
+        var connections: Connections?
         var core: LinkCore
         var calls: UInt64 = 0
         var changes: LogIndex = .zero
@@ -75,7 +75,7 @@ public final class AgentLink: Sendable {
         var server: String? { self.isStopping || self.hasGivenUp ? nil : self.core.server }
     }
 
-    struct Wire: Sendable {
+    struct Connections: Sendable {
         var security: TransportSecurity
         var pool: PeerPool
     }
@@ -159,15 +159,15 @@ public final class AgentLink: Sendable {
 
     /// Closes the connection. The lease then expires.
     public func stop() async {
-        let (tasks, wire) = self.state.withLock { state in
+        let (tasks, connections) = self.state.withLock { state in
             state.isStopping = true
             defer { state.tasks = [] }
-            return (state.tasks, state.wire)
+            return (state.tasks, state.connections)
         }
         for task in tasks { task.cancel() }
         self.views.stop()
         self.wakeCalls()
-        wire?.pool.shutdown()
+        connections?.pool.shutdown()
         for task in tasks { await task.value }
         await self.settings.search?.stop()
         await self.state.withLock { $0.saving }?.value
@@ -186,13 +186,13 @@ public final class AgentLink: Sendable {
     // MARK: - Certificate
 
     /// Nil until the cluster has admitted this agent.
-    public var credentials: NodeCredentials? { self.state.withLock { $0.wire }?.security.credentials }
+    public var credentials: NodeCredentials? { self.state.withLock { $0.connections }?.security.credentials }
 
     func use(_ credentials: NodeCredentials) throws(StartError) {
         defer { self.credentialNotices.continuation.yield() }
         do throws(TransportError) {
-            if let wire = self.state.withLock({ $0.wire }) {
-                try wire.security.update(credentials)
+            if let connections = self.state.withLock({ $0.connections }) {
+                try connections.security.update(credentials)
                 return
             }
             let security = try TransportSecurity(credentials)
@@ -206,7 +206,7 @@ public final class AgentLink: Sendable {
                         self?.inputs.continuation.yield(.lost(address, reason: reason))
                     }
                 })
-            self.state.withLock { $0.wire = Wire(security: security, pool: pool) }
+            self.state.withLock { $0.connections = Connections(security: security, pool: pool) }
         } catch {
             throw .network("\(error)")
         }
@@ -216,7 +216,7 @@ public final class AgentLink: Sendable {
     /// because a retry would change nothing. A JWT may be replaced, and a name may become free.
     private func joinCluster() async {
         var (told, attempts) = ("", 0)
-        while !Task.isCancelled, self.state.withLock({ $0.wire == nil }) {
+        while !Task.isCancelled, self.state.withLock({ $0.connections == nil }) {
             guard self.settings.joinToken != nil || self.settings.introduction != nil else {
                 return self.settings.fatal(self.settings.tokenLack)
             }
@@ -263,7 +263,7 @@ public final class AgentLink: Sendable {
         self.logger.notice("joined the cluster", metadata: ["as": "\(joined.credentials.identity)"])
     }
 
-    func renew(_ wire: Wire, at server: String) async {
+    func renew(_ connections: Connections, at server: String) async {
         do {
             var request = PeerRequest()
             request.signCertificate.csrDer = .init(
@@ -272,7 +272,7 @@ public final class AgentLink: Sendable {
             request.signCertificate.nodeID = self.nodeID.rawValue
             request.signCertificate.role = NodeRole.agent.rawValue
             request.signCertificate.trustsSeveral = true
-            let response = try await wire.pool.call(request, to: server, timeout: .seconds(5))
+            let response = try await connections.pool.call(request, to: server, timeout: .seconds(5))
             if response.errorCode == 503 {
                 throw TransportError.unreachable(address: server, reason: response.error, reached: .node)
             }
@@ -281,10 +281,10 @@ public final class AgentLink: Sendable {
             }
             let renewed = try NodeCredentials(signed, key: self.key)
             // This server is at an earlier step of a replacement of the cluster's key than one before it.
-            if renewed.trustStep < wire.security.credentials.trustStep { return }
+            if renewed.trustStep < connections.security.credentials.trustStep { return }
             try renewed.checkDates(at: .now())
             let directory = self.settings.dataDirectory
-            let before: NodeCredentials = wire.security.credentials
+            let before: NodeCredentials = connections.security.credentials
             let isCheck: Bool =
                 self.state.withLock { exchange(&$0.trust.doubtsFiles, with: false) }
                 && renewed.trustStep == before.trustStep
@@ -332,12 +332,12 @@ public final class AgentLink: Sendable {
     // MARK: - The server in use
 
     private func run() async {
-        if self.state.withLock({ $0.wire == nil }) { await self.joinCluster() }
-        guard let wire = self.state.withLock({ $0.wire }) else { return }
-        self.keep(Task { await self.maintain(wire) })
-        self.keep(Task { await self.joinAfterNewKeys(wire) })
-        if self.files != nil { self.keep(Task { await self.joinAfterExpiry(wire) }) }
-        await self.keepLease(wire)
+        if self.state.withLock({ $0.connections == nil }) { await self.joinCluster() }
+        guard let connections = self.state.withLock({ $0.connections }) else { return }
+        self.keep(Task { await self.maintain(connections) })
+        self.keep(Task { await self.joinAfterNewKeys(connections) })
+        if self.files != nil { self.keep(Task { await self.joinAfterExpiry(connections) }) }
+        await self.keepLease(connections)
     }
 
     /// Why no server is in use.
@@ -371,16 +371,18 @@ public final class AgentLink: Sendable {
     private func measureRoundTrips() async {
         while !Task.isCancelled {
             do { try await Task.sleep(nanoseconds: self.coordinates.rest.rawValue) } catch { return }
-            let (wire, servers, spreadTime) = self.state.withLock { state in
-                (state.server == nil ? nil : state.wire, state.core.candidates.addresses, state.core.spreadTime)
+            let (connections, servers, spreadTime) = self.state.withLock { state in
+                (state.server == nil ? nil : state.connections, state.core.candidates.addresses, state.core.spreadTime)
             }
             // Each round costs each server a handshake. So all agents together begin about two rounds a second.
             let shortest: Nanoseconds = Nanoseconds(300 * spreadTime.rawValue)
-            guard let wire, let server = self.coordinates.next(of: servers, atMostEvery: shortest) else { continue }
+            guard let connections, let server = self.coordinates.next(of: servers, atMostEvery: shortest) else {
+                continue
+            }
             // The connection stays open if requests use it.
-            let isInUse = wire.pool.addresses.contains(server)
-            await self.coordinates.look(at: server, through: wire.pool)
-            if !isInUse, self.state.withLock({ $0.server != server }) { wire.pool.close(server) }
+            let isInUse = connections.pool.addresses.contains(server)
+            await self.coordinates.look(at: server, through: connections.pool)
+            if !isInUse, self.state.withLock({ $0.server != server }) { connections.pool.close(server) }
         }
     }
 }

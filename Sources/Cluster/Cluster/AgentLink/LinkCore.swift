@@ -57,7 +57,7 @@ public struct LinkCore: Sendable {
     /// The server accepts the lease but answers with this code, without an error text, if the node is not in the catalog.
     static let unknownNode: UInt32 = 404
     /// After this time without a server, the servers count as away. An election takes less.
-    private static let patience: Nanoseconds = .seconds(3)
+    private static let timeLimit: Nanoseconds = .seconds(3)
     /// How long a former server may still answer pending requests.
     private static let farewell: Nanoseconds = .seconds(10)
 
@@ -109,8 +109,8 @@ public struct LinkCore: Sendable {
     }
 
     /// The servers of a large cluster are slow while thousands of agents connect. Those that gave up would begin again.
-    public var answerTime: Nanoseconds { Self.leaseTimeout + self.extraPatience }
-    private var extraPatience: Nanoseconds { min(self.spreadTime + self.spreadTime, .milliseconds(2500)) }
+    public var answerTime: Nanoseconds { Self.leaseTimeout + self.extraTimeLimit }
+    private var extraTimeLimit: Nanoseconds { min(self.spreadTime + self.spreadTime, .milliseconds(2500)) }
 
     /// The event that describes the present, for somebody who has missed the earlier ones.
     public var standing: LinkEvent { self.server.map { .using($0) } ?? (self.isAway ? .away : .lost) }
@@ -310,7 +310,7 @@ public struct LinkCore: Sendable {
         self.beginSearch(at: now)
         // The servers are not away before one was asked, and has had the time to answer.
         let asked: Instant = max(now, self.search?.firstRound ?? now)
-        self.awayAt = asked + Self.patience + self.extraPatience
+        self.awayAt = asked + Self.timeLimit + self.extraTimeLimit
     }
 
     mutating func becomeAway() {

@@ -108,7 +108,7 @@ public struct AgentService<Ports: AgentPorts>: Sendable {
                 (leases.reports, leases.moves) = (LeaseReports(), (ack.moveTo, ack.moves))
                 return leases.census.stranded(at: now, grace: grace)
             }
-            self.take(leasesOf: stranded)
+            self.hold(leasesOf: stranded)
             return nil
         }
         let leader: Member = known.member
@@ -129,7 +129,7 @@ public struct AgentService<Ports: AgentPorts>: Sendable {
 
     /// At the leader: these agents are alive.
     public func answer(_ report: PeerLeaseReport) -> PeerResponse {
-        self.take(leasesOf: report.names)
+        self.hold(leasesOf: report.names)
         var response: PeerResponse = PeerResponse()
         response.ack.spreadMs = self.ports.withLeases { $0.hasOlderServer } ? 0 : 1
         let now: Instant = self.ports.surroundings.now()
@@ -143,7 +143,7 @@ public struct AgentService<Ports: AgentPorts>: Sendable {
         return response
     }
 
-    private func take(leasesOf names: [String]) {
+    private func hold(leasesOf names: [String]) {
         if !names.isEmpty { _ = self.ports.ask(.input(.leasesHeld(names: names))) }
     }
 

@@ -10,7 +10,7 @@ import Units
 
 extension Server {
     /// Stores the settings, and removes dead servers after others have replaced them. Runs until cancelled.
-    func lookAfterServers() async {
+    func runAutopilot() async {
         while !Task.isCancelled {
             let isStored = self.autopilot.document != nil
             do {

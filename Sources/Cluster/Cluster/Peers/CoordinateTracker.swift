@@ -25,7 +25,7 @@ final class CoordinateTracker: Sendable {
     /// The number of measurements. Only the shortest round trip counts, because delays usually have causes other than
     /// the network.
     private static let questions = 3
-    private static let patience = Nanoseconds.seconds(1)
+    private static let timeLimit = Nanoseconds.seconds(1)
 
     private let surroundings: ClusterSurroundings
     private let state = Mutex(State())
@@ -74,7 +74,7 @@ final class CoordinateTracker: Sendable {
         // The first request may have to wait for the connection, so it is not measured.
         for question in 0...Self.questions {
             let asked = self.surroundings.now()
-            let response = await pool.ask(request, of: server, timeout: Self.patience)
+            let response = await pool.ask(request, of: server, timeout: Self.timeLimit)
             let time = Double(self.surroundings.now().since(asked).rawValue) / 1e9
             guard case .status(let status) = response?.kind, status.hasCoordinate else { break }
             if question == 0 { continue }

@@ -12,7 +12,7 @@ public protocol PeerSearchPorts: Sendable {
     /// False before the replica has started and after it has ended.
     var isRunning: Bool { get }
     /// The state of the replica that it last published.
-    var standing: PeerStanding { get }
+    var standing: PeerHealth { get }
 
     /// The server that answers at an address. Nil while there is no connection. Opens one if there is none.
     func server(at address: String) -> NodeID?
@@ -28,7 +28,7 @@ public protocol PeerSearchPorts: Sendable {
     func record(_ moved: [Member]) async
 }
 
-public struct PeerStanding: Sendable {
+public struct PeerHealth: Sendable {
     public var configuration: Configuration
     public var isLeader: Bool
     /// True if this server is the leader or knows it.

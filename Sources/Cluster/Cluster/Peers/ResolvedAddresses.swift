@@ -10,7 +10,7 @@ struct ResolvedAddresses: Sendable {
     var unknown: [String] = []
 
     /// The time limit for name servers.
-    private static let patience = Nanoseconds.seconds(2)
+    private static let timeLimit = Nanoseconds.seconds(2)
     private static let limit = 128
 
     /// Resolves all names in parallel and keeps their order. The servers behind one name are in random order, so that
@@ -19,7 +19,7 @@ struct ResolvedAddresses: Sendable {
         let answers = await withTaskGroup(of: (Int, [String]?).self) { group in
             for (position, address) in addresses.enumerated() {
                 group.addTask {
-                    (position, try? await NameLookups.shared.places(of: address, within: Self.patience))
+                    (position, try? await NameLookups.shared.places(of: address, within: Self.timeLimit))
                 }
             }
             return await group.reduce(into: [Int: [String]]()) { $0[$1.0] = $1.1 }

@@ -33,7 +33,7 @@ public protocol RouterPorts: AnyObject, Sendable {
 }
 
 /// Executes requests at this server's replica or at the leader's, and retries them as long as that may help. It
-/// implements `ServerAccess`.
+/// implements `ServerAPI`.
 ///
 /// The fast paths, for a write and for a state to read from, make their first attempt on the caller's thread. The
 /// thread that gets the outcome sends the answer. A task for further attempts is created only if the first one fails.

@@ -12,7 +12,7 @@ import Transport
 import Units
 
 // The cluster's key on this server, and the certificate that the server makes from it.
-extension Server: KeyRotationPorts, KeyAccess {
+extension Server: KeyRotationPorts, KeyAPI {
     /// It changes when the cluster's key is replaced, so don't keep it.
     public var authority: CertificateAuthority { self.presentAuthority.withLock { $0 } }
     var keyRotation: KeyRotation { KeyRotation(self, logger: self.logger) }
@@ -69,7 +69,7 @@ extension Server: KeyRotationPorts, KeyAccess {
             // A start must be able to use the stored key.
             _ = try authority.issue(self.security.credentials.identity, key: self.security.credentials.key)
             try secret.save(to: "\(self.settings.dataDirectory)/\(ClusterSecret.fileName)")
-            self.sealer.take(secret)
+            self.sealer.use(secret)
             try self.certify(with: authority, now: .now())
             self.presentAuthority.withLock { $0 = authority }
             guard secret.step != before.step || secret.number != before.number else { return }

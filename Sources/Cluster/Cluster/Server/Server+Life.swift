@@ -138,14 +138,14 @@ extension Server {
         self.keep(Task { await self.removeOverdueServices() })
         self.keep(Task { await self.removeExpiredTokens() })
         self.keep(Task { await self.sealStoredSecrets() })
-        self.keep(Task { await self.lookAfterServers() })
+        self.keep(Task { await self.runAutopilot() })
         self.keep(Task { await self.recordOwnToken() })
         self.keep(Task { await self.obeyAdmissionRecords() })
         self.keep(Task { await self.bindConnectedAgents() })
         self.keep(Task { await PeerSearch(self).run() })
         self.keep(Task { [stored = files.generations.newest] in await self.followGenerations(stored: stored) })
         self.keep(Task { await self.callFormerServers() })
-        self.keep(Task { await self.answerOperator() })
+        self.keep(Task { await self.serveRecoveryRequests() })
         self.keep(Task { await self.finishLeaving() })
         self.keep(Task { await self.measureRoundTrips() })
         self.keep(Task { await self.recordCoordinates() })
@@ -161,9 +161,9 @@ extension Server {
         if isStopping { task.cancel() }
     }
 
-    private func makeFounding(_ log: OpenedLog) throws(StorageError) -> Founding {
+    private func makeFounding(_ log: OpenedLog) throws(StorageError) -> Bootstrapper {
         let me = Member(id: self.nodeID, name: self.settings.nodeName, address: self.settings.address)
-        return try Founding(
+        return try Bootstrapper(
             me: me, terms: self.joinTerms, settings: self.settings, log: log, pool: self.pool,
             generations: self.generations,
             thread: self.files, logger: self.logger)
@@ -173,7 +173,7 @@ extension Server {
     private static let blankTime = Nanoseconds.seconds(5)
 
     /// Searches for a cluster until this server's log has an entry.
-    private func find(_ founding: Founding, _ log: OpenedLog) async {
+    private func find(_ founding: Bootstrapper, _ log: OpenedLog) async {
         var founding = founding
         do {
             while true {
@@ -296,7 +296,7 @@ extension Server {
             let loop = self.loop
             let asked = StorageItem.chain(at: request.index) { chain in
                 if let chain {
-                    snapshots.post(.take(request, chain: chain), always: true)
+                    snapshots.post(.write(request, chain: chain), always: true)
                 } else {
                     loop.report(.snapshotWritten(nil))
                 }

@@ -17,7 +17,7 @@ extension Server {
         let registry = self.loop.published.withLock { $0.registry }
         var noted = PeerOutputsNoted()
         noted.life = self.outputStore.life
-        noted.behind = self.outputStore.take(outputs, ofNode: self.identity.nodeName, in: registry)
+        noted.behind = self.outputStore.store(outputs, ofNode: self.identity.nodeName, in: registry)
         return noted
     }
 
@@ -26,13 +26,13 @@ extension Server {
         var response = PeerResponse()
         response.outputs.life = self.outputStore.life
         if peer.role == .server {
-            self.outputStore.take(passedOn: report.outputs, in: registry)
+            self.outputStore.store(passedOn: report.outputs, in: registry)
             return response
         }
         guard Self.concernsOwnNode(report, of: peer, in: registry) else {
             return .failure(403, "an agent may report only the outputs of its own node's checks")
         }
-        response.outputs.behind = self.outputStore.take(report.outputs, ofNode: peer.name, in: registry)
+        response.outputs.behind = self.outputStore.store(report.outputs, ofNode: peer.name, in: registry)
         return response
     }
 

@@ -12,9 +12,9 @@ import Units
 extension Server: PeerSearchPorts {
     public var ownAddress: String { self.settings.address }
 
-    public var standing: PeerStanding {
+    public var standing: PeerHealth {
         self.loop.published.withLock {
-            PeerStanding(
+            PeerHealth(
                 configuration: $0.configuration, isLeader: $0.isLeader, knowsLeader: $0.isLeader || $0.leader != nil)
         }
     }

@@ -163,7 +163,7 @@ extension Server {
     // MARK: - The command
 
     /// Runs until cancelled.
-    func answerOperator() async {
+    func serveRecoveryRequests() async {
         let directory = self.settings.dataDirectory
         var ticket: (number: UInt64, until: Instant, shown: Situation) = (0, .start, Situation(own: nil))
         var seconds: Int = 0

@@ -66,7 +66,7 @@ struct ServerPeerHandler: PeerHandler {
         if let successor = self.server.generations.successor {
             return .failure(503, "this server is from before \(successor)")
         }
-        guard let introduction = Introduction(request.token) else {
+        guard let introduction = JoinJWT(request.token) else {
             return await self.server.admit(request, from: address)
         }
         let answer = self.server.handlers.withLock { $0.introductions }
@@ -120,8 +120,8 @@ extension Server {
         envelope.decidedInTerm = 0
     }
 
-    private static func standing(of envelope: LogEnvelope, forwardedBy server: NodeIdentity) -> WriterStanding {
-        WriterStanding(of: envelope, forwardedBy: server.name, id: server.nodeID)
+    private static func standing(of envelope: LogEnvelope, forwardedBy server: NodeIdentity) -> WriterRole {
+        WriterRole(of: envelope, forwardedBy: server.name, id: server.nodeID)
     }
 
     /// Nil for the usual registrations, so that the leader need not apply them twice. The agent's server has checked them, and
@@ -220,7 +220,7 @@ extension Server {
     ) async -> PeerResponse {
         guard let answer = self.handlers.withLock({ $0.http }) else { return .failure(503, "this server is starting") }
         var http = http
-        if milliseconds > 0 { http.headers.append(PeerHeader(ForwardedHeader.patience, String(milliseconds))) }
+        if milliseconds > 0 { http.headers.append(PeerHeader(ForwardedHeader.timeLimit, String(milliseconds))) }
         // The last header counts, because the agent itself may have written one before it.
         http.headers.append(PeerHeader(ForwardedHeader.agentID, peer.nodeID.uuid))
         var response = PeerResponse()
@@ -343,7 +343,7 @@ extension Server {
     }
 
     private func author(
-        _ standing: WriterStanding, of command: LogCommand, token: String
+        _ standing: WriterRole, of command: LogCommand, token: String
     ) async throws(ClusterError) -> WriteAuthor? {
         guard let callers = try self.callers() else {
             return standing == .agent ? Self.agentWithoutToken(command) : nil

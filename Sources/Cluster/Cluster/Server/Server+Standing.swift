@@ -10,12 +10,12 @@ import Units
 
 // What `serai doctor` needs of a server. Nothing here waits for the replica's thread or the disk, because they may hang.
 extension Server {
-    public var raftStanding: ServerStanding {
+    public var raftStanding: ServerStatus {
         let now: Instant = SystemClock.now()
         let published: Published = self.loop.published.withLock { $0 }
         let configuration: Configuration = self.currentConfiguration
         let voters: Set<NodeID> = Set((configuration.voters + (configuration.outgoing ?? [])).map(\.id))
-        var standing: ServerStanding = ServerStanding(id: self.nodeID.uuid, name: self.identity.nodeName)
+        var standing: ServerStatus = ServerStatus(id: self.nodeID.uuid, name: self.identity.nodeName)
         standing.members = configuration.allMembers.map {
             .init(id: $0.id.uuid, name: $0.name, address: $0.address, isVoter: voters.contains($0.id))
         }
@@ -31,7 +31,7 @@ extension Server {
         standing.damagedSnapshot = self.snapshotLoop.watch.damage
         (standing.folder, standing.isFull) = (self.settings.dataDirectory, self.fullFolder != nil)
         standing.rolledBack = published.lostEntries.filter {
-            now.since($0.value) < .milliseconds(ServerStanding.memory)
+            now.since($0.value) < .milliseconds(ServerStatus.memory)
         }
         .map(\.key.uuid).sorted()
         standing.connected = configuration.allMembers.filter {

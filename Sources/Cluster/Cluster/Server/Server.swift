@@ -81,7 +81,7 @@ public final class Server: Sendable {
 
     struct Life {
         /// Set while the log is empty and no cluster has been founded.
-        var founding: Founding?
+        var founding: Bootstrapper?
         /// Set until the storage thread takes it.
         var log: OpenedLog?
         var listener: PeerListener?
@@ -171,14 +171,14 @@ public final class Server: Sendable {
 
     /// Answers a client agent that asks for its first certificate with a JWT.
     public typealias IntroductionHandler =
-        @Sendable (PeerSignCertificate, Introduction, _ address: String) async -> PeerResponse
+        @Sendable (PeerSignCertificate, JoinJWT, _ address: String) async -> PeerResponse
 
     public func takeIntroductions(_ handler: @escaping IntroductionHandler) {
         self.handlers.withLock { $0.introductions = handler }
     }
 
     /// With `ServerSettings.hasAccessControl`, other nodes can write from now on, with the rights of their tokens.
-    public func take(_ callers: any CallerDirectory) {
+    public func use(_ callers: any CallerDirectory) {
         self.handlers.withLock { $0.callers = callers }
     }
 
@@ -201,9 +201,9 @@ public final class Server: Sendable {
     }
 }
 
-// MARK: - ServerAccess
+// MARK: - ServerAPI
 
-extension Server: ServerAccess {
+extension Server: ServerAPI {
     public func waitForChange(
         of watches: [WatchKey], after index: LogIndex, timeout: Nanoseconds
     ) async throws(ClusterError) {

@@ -11,7 +11,7 @@ import Units
 
 /// Requests from other threads to the snapshot thread.
 enum SnapshotItem: Sendable {
-    case take(SnapshotRequest, chain: [UInt8])
+    case write(SnapshotRequest, chain: [UInt8])
     case readChunk(peer: NodeID, meta: SnapshotMeta, offset: UInt64, maxBytes: Int)
     case storeChunk(Message.SnapshotChunk, from: NodeID)
     case install(SnapshotMeta, from: NodeID)
@@ -60,7 +60,7 @@ final class SnapshotLoop: Sendable {
 
     private func handle(_ item: SnapshotItem) {
         switch item {
-        case .take(let request, let chain): self.take(request, chain: chain)
+        case .write(let request, let chain): self.write(request, chain: chain)
         case .readChunk(let peer, let meta, let offset, let maxBytes):
             let maySend: Bool = self.watch.maySend(meta, from: offset)
             let chunk = maySend ? try? self.store.readChunk(meta, offset: offset, maxBytes: maxBytes) : nil
@@ -82,7 +82,7 @@ final class SnapshotLoop: Sendable {
         }
     }
 
-    private func take(_ request: SnapshotRequest, chain: [UInt8]) {
+    private func write(_ request: SnapshotRequest, chain: [UInt8]) {
         let started = SystemClock.now()
         if let meta = self.watch.sound(at: request.index) {
             self.lastWrite.withLock { $0 = (started, nil) }

@@ -53,7 +53,7 @@ public final class AgentViews: Sendable {
         self.saveNotice.finish()
     }
 
-    public func take(_ event: LinkEvent) { self.change { $0.take(event, at: $1) } }
+    public func handle(_ event: LinkEvent) { self.change { $0.handle(event, at: $1) } }
     public func save() -> SavedViews { self.change { $0.save(at: $1) }.value }
 
     /// The number of views, and the size of their rows in bytes.

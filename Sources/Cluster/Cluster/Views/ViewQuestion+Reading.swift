@@ -20,7 +20,7 @@ extension ViewQuestion {
         }
         if answer.difference.isEmpty { return self.request.view.digest.isEmpty ? .mismatch : .state(answer, nil) }
         var rows: PartialRegistry = self.rows
-        guard (try? rows.take(Array(answer.difference))) != nil, rows.digest == Array(answer.digest) else {
+        guard (try? rows.apply(Array(answer.difference))) != nil, rows.digest == Array(answer.digest) else {
             return .mismatch
         }
         return .state(answer, rows)

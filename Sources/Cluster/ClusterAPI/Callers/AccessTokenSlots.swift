@@ -101,7 +101,7 @@ public final class AccessTokenSlots: Sendable {
     public func isRecovery(_ token: TokenMark) -> Bool { self.state.withLock { $0.recovery == token } }
 
     /// Takes the slots that were set over the API, when the agent starts again in the same process.
-    public func take(from former: AccessTokenSlots) {
+    public func copy(from former: AccessTokenSlots) {
         let chosen = former.state.withLock { $0.chosen }
         self.state.withLock { $0 = State($0.configured, chosen) }
     }

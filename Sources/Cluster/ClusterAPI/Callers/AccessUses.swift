@@ -58,7 +58,7 @@ public final class AccessUses: Sendable {
     public func enter(at time: UInt64) {
         guard let store = self.store else { return }
         let found = self.table.withLock { $0.collect() }
-        store.take(found.uses, lost: found.lost, from: self.node, at: time)
+        store.merge(found.uses, lost: found.lost, from: self.node, at: time)
     }
 
     /// What was used since the last call.
@@ -116,7 +116,7 @@ public final class AccessUseStore: Sendable {
     /// - Parameters:
     ///   - node: who reports. Nil for another server, which tells only about tokens.
     ///   - time: now, in seconds since 1970.
-    public func take(_ report: AccessUseReport, from node: String?, at time: UInt64) {
+    public func merge(_ report: AccessUseReport, from node: String?, at time: UInt64) {
         self.state.withLock { state in
             if let node { state.noteReport(of: node, at: time) }
             for row in report.uses {
@@ -128,7 +128,7 @@ public final class AccessUseStore: Sendable {
     }
 
     /// Takes what was used on this server. It needs no rows, which are made for the wire.
-    fileprivate func take(
+    fileprivate func merge(
         _ uses: [(use: AccessUse, count: UInt64)], lost: UInt64, from node: String, at time: UInt64
     ) {
         self.state.withLock { state in

@@ -6,13 +6,13 @@ import Units
 /// Who sends a write whose rights depend on stored rows. The server that accepts the write checks these rights against its own
 /// state. The leader checks them again, against the rows as they are after all writes that are still under way.
 public final class WriteAuthor: Sendable {
-    public let standing: WriterStanding
+    public let standing: WriterRole
     /// The secret by which another server finds the caller. "" while access control is off.
     public let token: String
     /// Nil if the token is unknown or has ended. Some writes of a node need none.
     private let caller: Caller?
 
-    public init(_ standing: WriterStanding, token: String, caller: Caller?) {
+    public init(_ standing: WriterRole, token: String, caller: Caller?) {
         self.standing = standing
         self.token = token
         self.caller = caller
@@ -41,7 +41,7 @@ extension CallerDirectory {
 
     /// The author of a write that a node has sent. An unknown token is no error yet.
     public func author(
-        _ standing: WriterStanding, token: String, in cluster: any ServerAccess
+        _ standing: WriterRole, token: String, in cluster: any ServerAPI
     ) async throws(ClusterError) -> WriteAuthor {
         let token = self.forwarded(token)
         if let caller = self.known(token) { return WriteAuthor(standing, token: token, caller: caller) }
@@ -51,7 +51,7 @@ extension CallerDirectory {
     }
 }
 
-extension WriterStanding {
+extension WriterRole {
     /// The standing of the author of a write that this server has forwarded to the leader. A server puts an agent's proven id
     /// into the envelope, and its own name only for its own registrations.
     public init(of envelope: LogEnvelope, forwardedBy name: String, id: NodeID) {

@@ -18,7 +18,7 @@ public struct DocumentStore: Sendable {
         case refused(LogFailure)
     }
 
-    private let cluster: any ServerAccess
+    private let cluster: any ServerAPI
     private let identity: String
     private var number: RequestNumber?
     private let readTimeout: Nanoseconds
@@ -37,7 +37,7 @@ public struct DocumentStore: Sendable {
     ///   - readTimeout: for each read of the state.
     ///   - writeTimeout: for each write.
     public init(
-        _ cluster: any ServerAccess, by identity: String? = nil, number: RequestNumber? = nil,
+        _ cluster: any ServerAPI, by identity: String? = nil, number: RequestNumber? = nil,
         readTimeout: Nanoseconds = .seconds(10), writeTimeout: Nanoseconds = .seconds(10),
         now: @escaping @Sendable () -> Instant = { SystemClock.now() }
     ) {

@@ -1,7 +1,7 @@
 /// Headers that are used only between a client agent and its server.
 public enum ForwardedHeader {
     /// How long the agent waits for the answer, in milliseconds.
-    public static let patience = "X-Serai-Patience"
+    public static let timeLimit = "X-Serai-Patience"
     /// The id of the node that forwarded the request as a UUID, from its certificate.
     public static let agentID = "X-Serai-Agent-Id"
     /// The address of the client that has sent the request's token to the agent. For a request without a token: the

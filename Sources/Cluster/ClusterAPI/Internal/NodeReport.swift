@@ -28,7 +28,7 @@ extension RequestForwarder {
     }
 }
 
-extension ServerAccess {
+extension ServerAPI {
     /// Sends a report to each other server, once.
     public func share(_ report: NodeReport) async {
         _ = await self.askOthers(report.request, timeout: NodeReport.timeout)

@@ -55,7 +55,7 @@ public final class OutputStore: Sendable {
     /// Stores the outputs that a node reports for its own checks, whatever node name they contain. Returns the
     /// positions of the checks whose row has another status here. Either this server has not applied the node's write
     /// yet, or another write came after it.
-    public func take(_ outputs: [PeerCheckOutput], ofNode node: String, in registry: Registry) -> [UInt32] {
+    public func store(_ outputs: [PeerCheckOutput], ofNode node: String, in registry: Registry) -> [UInt32] {
         var behind: [UInt32] = []
         var found: [(OutputKey, OutputTable.Output)] = []
         for (position, output) in outputs.enumerated() where output.output.utf8.count <= Self.longest {
@@ -74,7 +74,7 @@ public final class OutputStore: Sendable {
     }
 
     /// Stores outputs that another server has forwarded.
-    public func take(passedOn outputs: [PeerCheckOutput], in registry: Registry) {
+    public func store(passedOn outputs: [PeerCheckOutput], in registry: Registry) {
         var found: [(OutputKey, OutputTable.Output)] = []
         for output in outputs where output.output.utf8.count <= Self.longest {
             // If this server has a newer row, the output belongs to an old one. If its row is older or missing, the new

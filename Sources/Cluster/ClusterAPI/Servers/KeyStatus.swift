@@ -56,7 +56,7 @@ public struct KeyStatus: Sendable, Equatable, Codable {
 }
 
 /// What a server offers for the replacement of the cluster's key.
-public protocol KeyAccess: Sendable {
+public protocol KeyAPI: Sendable {
     /// Passes the order to the leader, which begins or continues the replacement. The same order may be given again.
     /// An empty one changes nothing.
     func keyStatus(after order: PeerKeyOrder) async throws(ClusterError) -> KeyStatus

@@ -1,7 +1,7 @@
 import AccessPolicy
 import HTTPAPI
-
 import Logging
+
 import enum WebClient.Redaction
 
 extension AuthMethodSettings {

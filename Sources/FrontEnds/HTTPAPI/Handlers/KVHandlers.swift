@@ -159,7 +159,7 @@ enum KVHandlers {
         return put
     }
 
-    private static func put(_ server: any ServerAccess, _ request: APIRequest, _ key: ByteKey, _ result: LogResult)
+    private static func put(_ server: any ServerAPI, _ request: APIRequest, _ key: ByteKey, _ result: LogResult)
         -> APIResponse
     {
         guard case .ok(true)? = result.kind else { return .bool(request, false) }
@@ -193,7 +193,7 @@ enum KVHandlers {
 
     /// The index that this write gave to the key. Nil if it changed nothing, or if another write followed.
     private static func modifyIndex(
-        _ server: any ServerAccess, _ key: ByteKey, _ result: LogResult
+        _ server: any ServerAPI, _ key: ByteKey, _ result: LogResult
     ) -> UInt64? {
         server.currentView?.reading { $0.modifyIndex(ofKey: key) } == result.index ? result.index : nil
     }

@@ -60,7 +60,7 @@ public final class AuditNote: Sendable {
 
     func begin(_ command: LogCommand? = nil) { self.state.withLock { ($0.wasTried, $0.command) = (true, command) } }
 
-    func take(_ result: LogResult, of command: LogCommand? = nil) {
+    func record(_ result: LogResult, of command: LogCommand? = nil) {
         let isUnchanged =
             switch result.kind {
             case .ok(false)?: true

@@ -175,7 +175,7 @@ extension HTTPAPI {
     /// Finds a state that satisfies the options, for reads with and without a task. If the server's own state is older
     /// than the request allows, this asks the leader for a newer one. `completion` is called once on any thread.
     func view(
-        _ options: ReadOptions, of server: any ServerAccess,
+        _ options: ReadOptions, of server: any ServerAPI,
         _ completion: @escaping @Sendable (Result<ReadView, ClusterError>) -> Void
     ) {
         let timeout = self.settings.readTimeout
@@ -213,9 +213,9 @@ extension HTTPAPI {
     /// already spent waiting at another, lost server is subtracted.
     private func time(of options: ReadOptions, _ request: APIRequest) -> Nanoseconds {
         let wait = self.jittered(options.wait)
-        guard let patience = request.patience else { return wait }
+        guard let timeLimit = request.timeLimit else { return wait }
         let margin = self.forwardMargin
-        return patience > margin ? min(wait, Nanoseconds(patience.rawValue - margin.rawValue)) : .zero
+        return timeLimit > margin ? min(wait, Nanoseconds(timeLimit.rawValue - margin.rawValue)) : .zero
     }
 
     /// Adds up to one sixteenth, so that clients that started together don't return together.

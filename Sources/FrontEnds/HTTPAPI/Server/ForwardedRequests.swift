@@ -66,7 +66,7 @@ extension HTTPAPI {
             agent.isAudited = peer.last(ForwardedHeader.audit) != nil
             agent.hasNewHistory = !target.query.isEmpty && peer.last(ForwardedHeader.newHistory) != nil
         }
-        agent.patience = peer.last(ForwardedHeader.patience).flatMap { UInt32($0) }.map { .milliseconds(UInt64($0)) }
+        agent.timeLimit = peer.last(ForwardedHeader.timeLimit).flatMap { UInt32($0) }.map { .milliseconds(UInt64($0)) }
         let token = headers.token(unlessIn: target.query)
         let received = ReceivedRequest(
             APIMethod(peer.method), peer.target, target, headers, routes: self.routes,

@@ -22,7 +22,7 @@ final class HTTP2Session: ChannelInboundHandler {
 
     private var limits: ConnectionLimits { self.pipeline.api.settings.connectionLimits }
     /// A refused client gets the time for its first request.
-    private var patience: TimeAmount { self.isParting || self.refusal != nil ? self.limits.parting : self.limits.idle }
+    private var timeLimit: TimeAmount { self.isParting || self.refusal != nil ? self.limits.parting : self.limits.idle }
 
     init(_ pipeline: HTTPPipeline, _ client: ClientInfo, _ refusal: ClientConnections.Refusal?, on loop: any EventLoop)
     {
@@ -60,11 +60,11 @@ final class HTTP2Session: ChannelInboundHandler {
     private func look() {
         self.timer?.cancel()
         guard let context else { return }
-        if self.open == 0 || self.refusal != nil, .now() - self.idleSince >= self.patience {
+        if self.open == 0 || self.refusal != nil, .now() - self.idleSince >= self.timeLimit {
             self.part()
             return context.close(promise: nil)
         }
-        let pause: TimeAmount = min(self.limits.idleCheckInterval, .nanoseconds(self.patience.nanoseconds / 8))
+        let pause: TimeAmount = min(self.limits.idleCheckInterval, .nanoseconds(self.timeLimit.nanoseconds / 8))
         self.timer = self.loop.assumeIsolated().scheduleTask(in: pause) { self.look() }
     }
 

@@ -148,7 +148,7 @@ extension HTTPConnection {
         self.endInput()
         self.isDraining = true
         // Valid requests before the invalid one are answered first.
-        if !hasAnswer, !self.isClosing { self.take(.unreadable, context: context) }
+        if !hasAnswer, !self.isClosing { self.accept(.unreadable, context: context) }
     }
 
     // MARK: idleness

@@ -128,7 +128,7 @@ final class HTTPConnection: ChannelInboundHandler, ChannelOutboundHandler {
         if case .idle = self.state, request.head.hostComplaint == nil,
             case .collect(let limit) = self.api.bodyRule(for: request.head), request.body.readableBytes <= limit
         {
-            return self.take(.request(request.head, request.body), context: context)
+            return self.accept(.request(request.head, request.body), context: context)
         }
         self.receive(head: request.head, context: context)
         if request.body.readableBytes > 0 { self.receive(piece: request.body, context: context) }
@@ -139,17 +139,17 @@ final class HTTPConnection: ChannelInboundHandler, ChannelOutboundHandler {
         if case .discarding = self.state { return }
         if let complaint = head.hostComplaint {
             self.state = .discarding
-            return self.take(.malformed(head, complaint), context: context)
+            return self.accept(.malformed(head, complaint), context: context)
         }
         switch self.api.bodyRule(for: head) {
         case .stream:
             self.state = .streaming
             self.continueIfAsked(head, context: context)
-            self.take(.streamed(head), context: context)
+            self.accept(.streamed(head), context: context)
         case .collect(let limit):
             if let announced = head.contentLength, announced > limit {
                 self.state = .discarding
-                self.take(.tooLarge(head, size: announced), context: context)
+                self.accept(.tooLarge(head, size: announced), context: context)
             } else {
                 self.state = .collecting(head, ByteBuffer(), limit: limit)
                 self.continueIfAsked(head, context: context)
@@ -163,7 +163,7 @@ final class HTTPConnection: ChannelInboundHandler, ChannelOutboundHandler {
             let size = body.readableBytes + piece.readableBytes
             if size > limit {
                 self.state = .discarding
-                self.take(.tooLarge(head, size: size), context: context)
+                self.accept(.tooLarge(head, size: size), context: context)
                 return
             }
             // With a second reference to the buffer, the append would copy it.
@@ -184,7 +184,7 @@ final class HTTPConnection: ChannelInboundHandler, ChannelOutboundHandler {
         switch self.state {
         case .collecting(let head, let body, limit: _):
             self.state = .idle
-            self.take(.request(head, body), context: context)
+            self.accept(.request(head, body), context: context)
         case .streaming:
             self.state = .idle
             self.pass(.end, context: context)
@@ -192,7 +192,7 @@ final class HTTPConnection: ChannelInboundHandler, ChannelOutboundHandler {
         }
     }
 
-    func take(_ incoming: Incoming, context: ChannelHandlerContext) {
+    func accept(_ incoming: Incoming, context: ChannelHandlerContext) {
         self.unanswered += 1
         self.pass(incoming, context: context)
     }

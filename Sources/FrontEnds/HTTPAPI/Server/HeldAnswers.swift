@@ -28,7 +28,7 @@ final class HeldAnswers: Sendable {
     /// The first answer is held whatever its size is.
     private static let mostBytes: Int = 512 << 20
     /// An agent gives its client a minute to read. An agent of an older version never asks.
-    private static let (firstPatience, patience): (Duration, Duration) = (.seconds(10), .seconds(80))
+    private static let (firstTimeLimit, timeLimit): (Duration, Duration) = (.seconds(10), .seconds(80))
 
     private let held: Mutex<[String: Held]> = Mutex([:])
 
@@ -48,7 +48,7 @@ final class HeldAnswers: Sendable {
 
     private func expire(_ id: String, heldAt: ContinuousClock.Instant) async {
         while let askedAt = self.held.withLock({ $0[id]?.askedAt }),
-            askedAt.duration(to: .now) < (askedAt == heldAt ? Self.firstPatience : Self.patience)
+            askedAt.duration(to: .now) < (askedAt == heldAt ? Self.firstTimeLimit : Self.timeLimit)
         {
             try? await Task.sleep(for: .seconds(1))
         }

@@ -32,7 +32,7 @@ final class ParkedRead: Sendable {
     }
 
     private let api: HTTPAPI
-    private let server: any ServerAccess
+    private let server: any ServerAPI
     private let waiting: APIRequest
     private let token: CallerWatch?
     private let pause: BlockingWait

@@ -32,15 +32,15 @@ public struct PlainRequest {
     private static func read(_ scanner: inout Scanner) -> (head: HTTPRequestHead, headBytes: Int, bodyBytes: Int)? {
         let method: HTTPMethod? =
             scanner.skip("GET ") ? .GET : scanner.skip("PUT ") ? .PUT : scanner.skip("DELETE ") ? .DELETE : nil
-        let target = scanner.take { $0 > 0x20 && $0 < 0x7F && $0 != UInt8(ascii: "#") }
+        let target = scanner.read { $0 > 0x20 && $0 < 0x7F && $0 != UInt8(ascii: "#") }
         guard let method, target.first == UInt8(ascii: "/"), scanner.skip(" HTTP/1.1\r\n") else { return nil }
         var headers: [(String, String)] = []
         headers.reserveCapacity(6)
         var (length, hasConnection): (Int?, Bool) = (nil, false)
         while !scanner.skip("\r\n") {
-            let name = scanner.take(while: Self.mayStandInName)
+            let name = scanner.read(while: Self.mayStandInName)
             guard !name.isEmpty, headers.count < Self.headersMax, scanner.skip(": ") else { return nil }
-            let value = scanner.take { $0 >= 0x20 && $0 < 0x7F }
+            let value = scanner.read { $0 >= 0x20 && $0 < 0x7F }
             guard !value.isEmpty, value.first != 0x20, value.last != 0x20, scanner.skip("\r\n") else { return nil }
             if name.spells("content-length") {
                 guard length == nil, let number = Self.number(value) else { return nil }
@@ -90,7 +90,7 @@ private struct Scanner {
     }
 
     @inline(__always)
-    mutating func take(while fits: (UInt8) -> Bool) -> UnsafeRawBufferPointer {
+    mutating func read(while fits: (UInt8) -> Bool) -> UnsafeRawBufferPointer {
         var end = self.position
         while end < self.bytes.count, fits(self.bytes[end]) { end += 1 }
         defer { self.position = end }

@@ -55,7 +55,7 @@ extension MeshCertificateManager {
         }
         self.entries[name]?.isUnregistered = !isRegistered
         do throws(ClusterError) {
-            self.take(try await self.request(name, token: token), for: name)
+            self.store(try await self.request(name, token: token), for: name)
         } catch {
             self.fail(name, error)
         }
@@ -63,7 +63,7 @@ extension MeshCertificateManager {
         self.wakeAll()
     }
 
-    private func take(_ cached: CachedLeaf, for name: String) {
+    private func store(_ cached: CachedLeaf, for name: String) {
         let time: UnixSeconds = self.clock()
         if !cached.isValid(at: time), self.entries[name]?.cached?.isValid(at: time, leaving: 0.05) == true {
             let text: String = "the new one is not valid now: check the clocks of this machine and of the servers"
@@ -92,7 +92,7 @@ extension MeshCertificateManager {
         let hasLeaf = self.valid(name) != nil
         // If a proxy waits for its first leaf, xDS gets the error and writes the warning.
         let isLoggedByXds = !hasLeaf && entry.client == nil && self.waiting[name] != nil
-        guard entry.failures + 1 >= Self.patience, !isLoggedByXds, self.warnings[name] != "\(error)" else {
+        guard entry.failures + 1 >= Self.timeLimit, !isLoggedByXds, self.warnings[name] != "\(error)" else {
             return self.logger.debug("no certificate for a service", metadata: metadata)
         }
         if self.warnings.count >= self.mostLeaves {
@@ -156,13 +156,13 @@ extension MeshCertificateManager {
             do throws(ClusterError) {
                 let roots: MeshRoots = try await self.servers.roots(after: index)
                 if Task.isCancelled { return }
-                self.take(roots)
+                self.store(roots)
                 (index, failures) = (roots.index, 0)
             } catch {
                 if Task.isCancelled { return }
                 self.rootsError = error
                 self.logger.log(
-                    level: failures + 1 == Self.patience ? .warning : .debug,
+                    level: failures + 1 == Self.timeLimit ? .warning : .debug,
                     self.cached == nil
                         ? "the mesh's root certificates can't be read: proxies of this agent wait for them"
                         : "the mesh's root certificates can't be read: proxies of this agent keep those that they have",
@@ -173,7 +173,7 @@ extension MeshCertificateManager {
         }
     }
 
-    private func take(_ roots: MeshRoots) {
+    private func store(_ roots: MeshRoots) {
         // Leaves are looked at even if the roots are known: servers that waited for their backup had another CA.
         self.hurryLeaves(notUnder: roots)
         if self.cached == roots { return }

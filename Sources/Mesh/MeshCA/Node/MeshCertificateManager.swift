@@ -61,7 +61,7 @@ public actor MeshCertificateManager: MeshCredentials {
     /// How many of them may belong to services that are not registered here. These never displace the others.
     var mostUnregistered: Int { max(1, self.mostLeaves / 4) }
     /// After so many failures in a row, which take 3 to 6 s, a failure is more than the delay of a new registration.
-    static let patience = 6
+    static let timeLimit = 6
     /// The maximum number of simultaneous requests for leaves.
     static let mostAsked = 8
 
@@ -273,7 +273,7 @@ public actor MeshCertificateManager: MeshCredentials {
     /// would be in the catalog by then.
     private func isHopeless(_ name: String) -> Bool {
         guard let entry = self.entries[name], case .refused(let status, _)? = entry.error else { return false }
-        return status < 500 && entry.failures >= Self.patience
+        return status < 500 && entry.failures >= Self.timeLimit
     }
 
     // MARK: - Waiting

@@ -9,7 +9,7 @@ public struct LocalMeshQuestions: MeshQuestions {
     private let certificates: NodeCertificates
 
     public init(
-        server: any ServerAccess, authority: MeshAuthorityService, callers: any CallerDirectory, domain: String,
+        server: any ServerAPI, authority: MeshAuthorityService, callers: any CallerDirectory, domain: String,
         readTimeout: Nanoseconds
     ) {
         self.authority = authority

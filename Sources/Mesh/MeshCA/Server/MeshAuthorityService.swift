@@ -18,7 +18,7 @@ public final class MeshAuthorityService: Sendable {
         var settings = MeshAuthoritySettings()
     }
 
-    public let cluster: any ServerAccess
+    public let cluster: any ServerAPI
     public let clusterID: String
     public let sealer: Sealer
     /// The settings for the first CA.
@@ -38,7 +38,7 @@ public final class MeshAuthorityService: Sendable {
     ///   - clusterID: the first part of a new CA's trust domain.
     ///   - leads: returns whether this server is the leader now.
     public init(
-        cluster: any ServerAccess, clusterID: String, sealer: Sealer,
+        cluster: any ServerAPI, clusterID: String, sealer: Sealer,
         settings: MeshAuthoritySettings = MeshAuthoritySettings(),
         material: MeshAuthorityMaterial = MeshAuthorityMaterial(), awaitsVault: Bool = false,
         leads: @escaping @Sendable () -> Bool,
@@ -132,7 +132,7 @@ public final class MeshAuthorityService: Sendable {
         let open = try self.opened(document)
         guard let issuer = open.issuer else { throw .noLeader }
         let now = self.surroundings.now()
-        guard self.allowance.withLock({ $0.take(open.settings.requestsPerSecond, at: now) }) else {
+        guard self.allowance.withLock({ $0.spend(open.settings.requestsPerSecond, at: now) }) else {
             throw .overloaded(leaderOnly: false)
         }
         let uri = uri(issuer.trustDomain)
@@ -384,7 +384,7 @@ public struct SigningAllowance: Sendable {
     public init() {}
 
     /// - Parameter rate: the limit per second. 0 for no limit.
-    public mutating func take(_ rate: Double, at now: Instant) -> Bool {
+    public mutating func spend(_ rate: Double, at now: Instant) -> Bool {
         if rate <= 0 { return true }
         let most = max(1, rate)
         if let last {

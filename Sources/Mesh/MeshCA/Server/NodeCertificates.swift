@@ -10,14 +10,14 @@ import Units
 public struct NodeCertificates: Sendable {
     let node: String
     private let id: String
-    let server: any ServerAccess
+    let server: any ServerAPI
     private let callers: any CallerDirectory
     private let domain: String
     private let readTimeout: Nanoseconds
 
     /// - Parameter domain: the DNS domain, for the host names of ingress gateways.
     public init(
-        node: String, id: String, server: any ServerAccess, callers: any CallerDirectory, domain: String,
+        node: String, id: String, server: any ServerAPI, callers: any CallerDirectory, domain: String,
         readTimeout: Nanoseconds
     ) {
         self.node = node

@@ -60,8 +60,8 @@ extension IngressGateway {
 extension IngressGateway.Service {
     fileprivate init(_ fields: EntryFields, _ defaults: EntryFields) {
         var limits = ConnectionLimits()
-        limits.take(defaults)
-        limits.take(fields)
+        limits.apply(defaults)
+        limits.apply(fields)
         let check = [fields, defaults].first { $0.has("PassiveHealthCheck") }?.object("PassiveHealthCheck")
         self.init(
             name: fields.text("Name"), hosts: fields.texts("Hosts"),

@@ -21,7 +21,7 @@ public struct TracingTexts: Sendable, Equatable {
 
     /// Replaces what this block sets. An empty text removes the setting.
     /// - Parameter config: the values of a `ProxyConfig`.
-    public mutating func take(_ config: [String: JSONValue]) {
+    public mutating func apply(_ config: [String: JSONValue]) {
         if config[Self.bootstrapKey] == .string("") {
             (self.hasBootstrapProvider, self.uncheckedProvider) = (false, [])
         }

@@ -22,7 +22,7 @@ public struct CachedViews: Codable, Sendable {
         /// Nil if the rows can't be read.
         var registry: Registry? {
             var partial = PartialRegistry()
-            return (try? partial.take([UInt8](self.rows))) == nil ? nil : partial.registry
+            return (try? partial.apply([UInt8](self.rows))) == nil ? nil : partial.registry
         }
 
         func isOf(_ topic: ViewTopic) -> Bool { self.kind == topic.kind && self.key.elementsEqual(topic.key) }

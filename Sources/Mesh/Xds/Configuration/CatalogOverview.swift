@@ -45,14 +45,14 @@ extension ProxyConfigurations {
             let began = ContinuousClock.now
             let overview = registry.map { CatalogOverview($0) }
             let took = ContinuousClock.now - began
-            await self.take(overview: overview)
+            await self.update(overview: overview)
             // Collect services that appear together. In a large catalog, reading takes at most a twentieth of the time.
             try? await Task.sleep(for: max(.milliseconds(100), took * 20))
         }
     }
 
     /// - Parameter overview: nil as long as no server sends the catalog.
-    private func take(overview: CatalogOverview?) {
+    private func update(overview: CatalogOverview?) {
         let overview = overview ?? self.cachedViews.overview ?? CatalogOverview()
         if Task.isCancelled || self.followers[.overview] == nil || overview == self.overview { return }
         let hasOtherServices = overview.outside != self.overview?.outside

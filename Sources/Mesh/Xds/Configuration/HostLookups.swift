@@ -14,7 +14,7 @@ struct HostLookups: Sendable {
     }
 
     /// A lookup may take this long without a warning.
-    private static let patience: Duration = .seconds(4)
+    private static let timeLimit: Duration = .seconds(4)
     /// A changed cluster may wait a minute for a silent name server, and the old one serves until then.
     private static let oldReports: Int = 15
 
@@ -23,8 +23,8 @@ struct HostLookups: Sendable {
 
     /// Returns the new problems.
     /// - Parameter sent: the gateway's clusters, by name.
-    mutating func take(
-        _ report: MetricsMessage, _ services: [OutsideService], sent: [String: EncodedResource],
+    mutating func update(
+        _ report: MetricsMessage, _ services: [ExternalService], sent: [String: EncodedResource],
         at now: ContinuousClock.Instant
     ) -> Set<ProxySnapshot.Problem> {
         let old: HostLookups = self
@@ -43,14 +43,14 @@ struct HostLookups: Sendable {
                 cluster.failsSince = cluster.isCounted && found.count >= hosts ? nil : cluster.failsSince ?? now
             }
             self.clusters[name] = cluster
-            if let since = cluster.failsSince, now - since >= Self.patience, let problem = Self.problem(service) {
+            if let since = cluster.failsSince, now - since >= Self.timeLimit, let problem = Self.problem(service) {
                 self.problems.insert(problem)
             }
         }
         return self.problems.subtracting(old.problems)
     }
 
-    private static func problem(_ service: OutsideService) -> ProxySnapshot.Problem? {
+    private static func problem(_ service: ExternalService) -> ProxySnapshot.Problem? {
         let names: [String] = Set(service.hosts.filter(\.hasName).map(\.address)).sorted()
         if names.isEmpty { return nil }
         let which: String = (names.count > 1 ? "one or more of " : "") + names.prefix(10).joined(separator: ", ")

@@ -32,14 +32,14 @@ struct MeshDirectory: Sendable, Equatable {
 extension ProxyConfigurations {
     func followDirectory() async {
         await self.follow(.meshNames) { registry in
-            await self.take(directoryFrom: registry)
+            await self.update(directoryFrom: registry)
             // Collect services that appear together.
             try? await Task.sleep(for: .milliseconds(20))
         }
     }
 
     /// - Parameter registry: nil as long as no server can be reached.
-    func take(directoryFrom registry: Registry?) {
+    func update(directoryFrom registry: Registry?) {
         let known = registry.map { [$0] } ?? []
         // The catalog may lack services that are registered here, but the saved state contains them.
         let directory = MeshDirectory(registry == nil || self.isSettling ? known + self.cachedViews.registries : known)

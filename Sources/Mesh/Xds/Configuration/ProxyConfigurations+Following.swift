@@ -127,7 +127,7 @@ extension ProxyConfigurations {
     private func followRegistrations() async {
         while !Task.isCancelled {
             let state = await self.agent.state()
-            self.take(state)
+            self.update(state)
             await self.agent.waitForChange(after: state.generation, timeout: .seconds(60))
             // Collect changes that come together. Also, an agent that is stopping returns at once, so this prevents a
             // busy loop.
@@ -136,10 +136,10 @@ extension ProxyConfigurations {
     }
 
     private func followPolicy() async {
-        await self.follow(.meshPolicy) { await self.take(policy: $0) }
+        await self.follow(.meshPolicy) { await self.update(policy: $0) }
     }
 
-    private func take(policy registry: Registry?) {
+    private func update(policy registry: Registry?) {
         guard let registry = registry ?? self.cachedViews[.meshPolicy] else {
             self.logger.info(
                 "no server has sent the configuration of the mesh: new proxies must wait for their configuration")
@@ -147,7 +147,7 @@ extension ProxyConfigurations {
         }
         let isFirst = self.policy.registry == nil
         do {
-            try self.policy.take(registry)
+            try self.policy.update(registry)
             self.clear(.policy)
         } catch {
             return self.raise(
@@ -174,7 +174,7 @@ extension ProxyConfigurations {
         while !Task.isCancelled {
             do throws(ClusterError) {
                 let roots = try await self.credentials.roots(after: index ?? 0, timeout: Self.waitingTime(after: index))
-                if roots.index != index { self.take(roots) }
+                if roots.index != index { self.update(roots) }
                 index = roots.index
             } catch {
                 self.rootsError = error
@@ -183,7 +183,7 @@ extension ProxyConfigurations {
         }
     }
 
-    private func take(_ roots: MeshRoots) {
+    private func update(_ roots: MeshRoots) {
         do {
             let resource = try EncodedResource.roots(roots)
             self.roots = resource
@@ -209,7 +209,7 @@ extension ProxyConfigurations {
             do throws(ClusterError) {
                 let leaf = try await self.credentials.leaf(
                     of: service, after: index ?? 0, timeout: Self.waitingTime(after: index))
-                if leaf.index != index { self.take(leaf, of: service) }
+                if leaf.index != index { self.update(leaf, of: service) }
                 index = leaf.index
             } catch {
                 if Task.isCancelled || error == .shuttingDown { return }
@@ -222,7 +222,7 @@ extension ProxyConfigurations {
         }
     }
 
-    private func take(_ leaf: MeshLeaf, of service: String) {
+    private func update(_ leaf: MeshLeaf, of service: String) {
         guard self.followers[.leaf(service)] != nil else { return }
         do {
             let secrets = LeafSecrets(
@@ -242,10 +242,10 @@ extension ProxyConfigurations {
     }
 
     private func followCatalog(_ name: String) async {
-        await self.follow(.service(named: name)) { await self.take($0, instancesOf: name) }
+        await self.follow(.service(named: name)) { await self.update($0, instancesOf: name) }
     }
 
-    func take(_ registry: Registry?, instancesOf name: String) {
+    func update(_ registry: Registry?, instancesOf name: String) {
         guard !Task.isCancelled, self.catalog[name] != nil else { return }
         // If the instances are unknown, send nothing. The proxies then continue with the instances that they have.
         guard let registry = registry ?? self.cachedViews[.service(named: name)] else { return }

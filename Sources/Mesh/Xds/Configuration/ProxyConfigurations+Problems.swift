@@ -110,7 +110,7 @@ extension ProxyConfigurations {
         guard case .terminating(let services)? = self.proxies[id]?.snapshot?.role else { return }
         // After a restart of the agent, Envoy may report before its clusters are made again.
         guard let sent: [String: EncodedResource] = self.proxies[id]?.resources?[.cluster] else { return }
-        for problem in self.proxies[id]?.lookups.take(report, services, sent: sent, at: .now) ?? [] {
+        for problem in self.proxies[id]?.lookups.update(report, services, sent: sent, at: .now) ?? [] {
             self.log(problem, ["proxy": "\(id)"])
         }
     }

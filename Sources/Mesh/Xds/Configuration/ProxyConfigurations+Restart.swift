@@ -29,10 +29,10 @@ extension ProxyConfigurations {
         self.isSettling = false
         for name in self.catalog.keys {
             if let registry = try? await self.follower(.service(named: name)).state() {
-                self.take(registry, instancesOf: name)
+                self.update(registry, instancesOf: name)
             }
         }
-        if let registry = try? await self.follower(.meshNames).state() { self.take(directoryFrom: registry) }
+        if let registry = try? await self.follower(.meshNames).state() { self.update(directoryFrom: registry) }
     }
 
     /// Returns whether an instance is healthy here, but not yet in the known part of the catalog.

@@ -13,7 +13,7 @@ extension ProxyConfigurations {
         var pause = shortest
         while !Task.isCancelled {
             do {
-                self.take(try await self.loadKeys(source), from: source)
+                self.update(try await self.loadKeys(source), from: source)
                 if pause > shortest {
                     self.logger.info("the keys for tokens are known again", metadata: ["source": "\(source.place)"])
                 }
@@ -32,14 +32,14 @@ extension ProxyConfigurations {
                         .tokenKeys(source), Problem(summary: summary, reason: "\(error)"),
                         ["source": "\(source.place)"])
                 }
-                if self.tokenKeys[source] == nil { self.take("", from: source) }
+                if self.tokenKeys[source] == nil { self.update("", from: source) }
                 try? await Task.sleep(for: pause)
                 pause = min(pause * 2, .seconds(60))
             }
         }
     }
 
-    private func take(_ keys: String, from source: TokenProvider.Keys) {
+    private func update(_ keys: String, from source: TokenProvider.Keys) {
         guard !Task.isCancelled, self.followers[.tokenKeys(source)] != nil, self.tokenKeys[source] != keys else {
             return
         }

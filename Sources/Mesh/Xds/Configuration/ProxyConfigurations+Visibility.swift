@@ -64,12 +64,12 @@ extension ProxyConfigurations {
     func authorizeAgain(_ stream: AdsStream, of service: String, at id: String) async throws(XdsError) {
         let caller = try await self.authorizer(stream.token, service, "")
         // The stream may have ended meanwhile.
-        if self.proxies[id]?.streams[stream.id] != nil, self.take(caller, of: stream.id, at: id) { self.rebuild(id) }
+        if self.proxies[id]?.streams[stream.id] != nil, self.update(caller, of: stream.id, at: id) { self.rebuild(id) }
     }
 
     /// - Parameter caller: nil for a stream that has ended.
     /// - Returns: true if the proxy must be built again.
-    func take(_ caller: Caller?, of stream: UInt64, at id: String) -> Bool {
+    func update(_ caller: Caller?, of stream: UInt64, at id: String) -> Bool {
         // A terminating gateway has only the services that it may represent. It gets their keys, and so their instances, too.
         guard let proxy = self.proxies[id], proxy.registration.kind != .terminatingGateway else { return false }
         let (before, limited) = (proxy.visibility.callers[stream], caller.flatMap { $0.seesCatalog ? nil : $0 })

@@ -12,8 +12,8 @@ import Units
 /// Keeps the configuration of each proxy that has a stream to this agent, and passes every change to its streams. It
 /// follows only what proxies need. What several proxies need is read and encoded only once.
 actor ProxyConfigurations {
-    let cluster: any ClusterAccess
-    let agent: any LocalAgentAccess
+    let cluster: any NodeAPI
+    let agent: any LocalAgentAPI
     let credentials: any MeshCredentials
     let store: any ProxyStore
     /// The domain of the mesh's DNS names.
@@ -176,12 +176,12 @@ actor ProxyConfigurations {
         /// Failing ones, too.
         var all: [ServiceHealth] = []
         /// The addresses for callers whose connections are redirected to their proxies.
-        var places = RedirectedConnections.Places()
+        var places = TransparentConnections.Places()
         var users: Set<String> = []
     }
 
     init(
-        cluster: any ClusterAccess, agent: any LocalAgentAccess, credentials: any MeshCredentials,
+        cluster: any NodeAPI, agent: any LocalAgentAPI, credentials: any MeshCredentials,
         store: any ProxyStore, domain: String, fallback: Intention.Action, authorizer: @escaping ProxyAuthorizer,
         writable: @escaping WritableServices, loadKeys: @escaping TokenKeyLoader,
         isSettled: @escaping @Sendable () async -> Bool, hasIPv6: Bool, logger: Logger
@@ -206,7 +206,7 @@ actor ProxyConfigurations {
     func open(_ stream: AdsStream, for id: String) async throws(XdsError) {
         if self.isStopping { throw .shuttingDown }
         // The proxy may have been registered just now.
-        if self.registered?[id] == nil { self.take(await self.agent.state()) }
+        if self.registered?[id] == nil { self.update(await self.agent.state()) }
         let before = try self.registration(of: id)
         let caller = try await self.authorizer(stream.token, before.service, stream.call.client)
         // All streams of a proxy get the same keys. So the rights of a new one must be known before it is added.
@@ -220,8 +220,8 @@ actor ProxyConfigurations {
             self.retain(.leaf(registration.service))
             self.retain(.directory)
         }
-        if let grant { self.take(grant, of: stream.id, at: id) }
-        if self.take(caller, of: stream.id, at: id) || isNew || grant != nil { self.rebuild(id) }
+        if let grant { self.update(grant, of: stream.id, at: id) }
+        if self.update(caller, of: stream.id, at: id) || isNew || grant != nil { self.rebuild(id) }
         self.proxies[id]?.streams[stream.id] = stream
         if let resources = self.proxies[id]?.resources { stream.mailbox.put(resources) }
         // The gateway's entry may have changed meanwhile.
@@ -255,7 +255,7 @@ actor ProxyConfigurations {
         guard self.proxies[id]?.streams.removeValue(forKey: stream.id) != nil else { return }
         if self.proxies[id]?.streams.isEmpty == true { return self.forget(id) }
         let hadGrant = self.proxies[id]?.grants.removeValue(forKey: stream.id) != nil
-        if self.take(nil, of: stream.id, at: id) || hadGrant { self.rebuild(id) }
+        if self.update(nil, of: stream.id, at: id) || hadGrant { self.rebuild(id) }
     }
 
     private func end(_ id: String, _ reason: XdsError) {
@@ -278,7 +278,7 @@ actor ProxyConfigurations {
 
     // MARK: - Registrations
 
-    func take(_ state: LocalState) {
+    func update(_ state: LocalState) {
         // A stream and the follower both ask for the state, and their answers may overtake each other.
         if state.generation < self.local.generation { return }
         if self.registered == nil { self.registered = [:] }
@@ -292,11 +292,11 @@ actor ProxyConfigurations {
         self.deregistered += changes.filter { $0.row == nil }.map(\.id)
         self.deregistered.removeFirst(max(0, self.deregistered.count - Self.mostDeregistered))
         for (id, row) in changes where self.proxies[id] != nil {
-            if let row { self.take(row, for: id) } else { self.end(id, .deregistered(id)) }
+            if let row { self.update(row, for: id) } else { self.end(id, .deregistered(id)) }
         }
     }
 
-    private func take(_ row: LogService, for id: String) {
+    private func update(_ row: LogService, for id: String) {
         guard let known = self.proxies[id]?.registration else { return }
         do throws(XdsError) {
             let registration = try ProxyRegistration(row)

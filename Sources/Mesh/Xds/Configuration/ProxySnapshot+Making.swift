@@ -27,7 +27,7 @@ public struct MeshFacts: Sendable, Equatable {
     /// The services that a proxy with redirected connections may call, in lower case.
     public var callable: [String] = []
     /// Where they are registered, by service.
-    public var places: [String: RedirectedConnections.Places] = [:]
+    public var places: [String: TransparentConnections.Places] = [:]
     /// The addresses at which several services are registered, also services that the proxy may not call.
     public var sharedPlaces: Set<MeshInstance.Place> = []
 
@@ -75,7 +75,7 @@ extension ProxySnapshot {
                 upstreams: upstreams)
         case .terminatingGateway:
             let services = registry.terminatingGateway(registration.service).value.map {
-                OutsideService.all(behind: $0, among: facts.services, registry, facts)
+                ExternalService.all(behind: $0, among: facts.services, registry, facts)
             }
             self.init(
                 identity: identity, registration: registration, settings: settings,
@@ -166,16 +166,16 @@ extension ProxySnapshot.Upstream {
     ) {
         let target = facts.hides(upstream.service) ? ServiceSettings() : reader.settings(of: upstream.service)
         var settings = own.upstream(upstream.service)
-        settings.take(upstream.config)
+        settings.apply(upstream.config)
         self.init(
             service: upstream.service, identity: facts.identity(upstream.service, in: upstream.datacenter),
             protocol: settings.protocol ?? target.protocol, settings: settings,
             requestTimeout: target.localRequestTimeout, idleTimeout: target.localIdleTimeout, bind: upstream.bind)
-        if !upstream.port.isEmpty { self.take(port: upstream.port) }
+        if !upstream.port.isEmpty { self.select(port: upstream.port) }
     }
 
     /// - Parameter port: its name in lower case.
-    mutating func take(port: String) {
+    mutating func select(port: String) {
         self.port = port
         // The settings say what the default port speaks.
         self.protocol = .tcp
@@ -249,7 +249,7 @@ extension ProxySnapshot.Upstream {
 
 extension UpstreamSettings {
     /// The `Config` block of one upstream in a registration. It takes precedence over all config entries.
-    fileprivate mutating func take(_ config: [String: JSONValue]) {
+    fileprivate mutating func apply(_ config: [String: JSONValue]) {
         if let name = config["protocol"]?.text, let known = ServiceProtocol(rawValue: name.asciiLowercased) {
             self.protocol = known
         }

@@ -12,11 +12,11 @@ struct TopicCopy: Sendable {
     var registry: Registry? { self.part == nil ? nil : self.rows.registry }
 
     /// Copies the changes from `state`, which must contain at least the topic's rows.
-    mutating func take(_ state: Registry) throws {
+    mutating func update(_ state: Registry) throws {
         let part = state.part(self.topic)
         var rows = self.rows
         // There is always a difference, because its size has no limit.
-        try rows.take(part.difference(from: self.part, bytesMax: .max) ?? [])
+        try rows.apply(part.difference(from: self.part, bytesMax: .max) ?? [])
         (self.part, self.rows) = (part, rows)
     }
 }

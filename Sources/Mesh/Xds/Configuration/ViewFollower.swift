@@ -4,7 +4,7 @@ import Units
 
 /// Passes on each new state of a topic.
 struct ViewFollower: Sendable {
-    let cluster: any ClusterAccess
+    let cluster: any NodeAPI
     let topic: ViewTopic
 
     /// Runs until its task is cancelled.

@@ -38,7 +38,7 @@ extension UpstreamRouting.Route {
         var both = try EnvoyRoute.all(
             to: self.legs.first?.cluster ?? "", timeout: self.requestTimeout, idle: self.idleTimeout)
         for position in both.indices {
-            both[position].match.take(rewrite.match)
+            both[position].match.add(rewrite.match)
             both[position].divide(among: self.legs)
             both[position].route.prefixRewrite = rewrite.replacement
             both[position].route.hashPolicy = self.hashPolicies.map(EnvoyRouteAction.HashPolicy.init)
@@ -77,7 +77,7 @@ extension EnvoyRoute {
 
 extension EnvoyRouteMatch {
     /// Adds these tests to those that are there.
-    mutating func take(_ match: RouteMatch) {
+    mutating func add(_ match: RouteMatch) {
         switch match.path {
         case nil: break
         case .exact(let path): self.path = path

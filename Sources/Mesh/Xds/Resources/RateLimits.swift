@@ -28,7 +28,7 @@ extension EnvoyRouteConfiguration {
                     let settings = try limited.limit.settings
                     return all.map { route in
                         var route = route
-                        route.match.take(match)
+                        route.match.add(match)
                         route.typedPerFilterConfig = settings
                         return route
                     }

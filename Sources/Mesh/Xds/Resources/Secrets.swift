@@ -7,7 +7,8 @@ extension EncodedResource {
     /// Envoy refuses the following good ones, too.
     /// - Parameter name: of the secret. Nil for the usual one.
     public static func leaf(_ leaf: MeshLeaf, as name: String? = nil) throws -> EncodedResource {
-        try self.certificate(name ?? MeshName.leaf, leaf.certificateChain, leaf.privateKey, "the certificate of \(leaf.service)")
+        try self.certificate(
+            name ?? MeshName.leaf, leaf.certificateChain, leaf.privateKey, "the certificate of \(leaf.service)")
     }
 
     /// - Parameter what: the certificate's name in errors.

@@ -54,7 +54,7 @@ extension EnvoyUpstreamTlsContext {
 
 extension EnvoyUpstreamTlsContext {
     /// For a service outside of the mesh. Envoy reads the files itself, so only Envoy's user needs access to them.
-    init(to service: OutsideService, _ settings: TLSParameters) {
+    init(to service: ExternalService, _ settings: TLSParameters) {
         self.init()
         self.sni = service.serverName
         self.commonTlsContext.tlsParams = EnvoyTlsParameters(settings)

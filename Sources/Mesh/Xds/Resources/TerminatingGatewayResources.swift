@@ -8,7 +8,7 @@ import Units
 // filter chain of its own, with its own certificate and rules.
 
 extension ProxySnapshot {
-    func addTerminatingGateway(to services: [OutsideService], at place: MeshInstance.Place, _ set: inout ResourceSet)
+    func addTerminatingGateway(to services: [ExternalService], at place: MeshInstance.Place, _ set: inout ResourceSet)
         throws
     {
         var listener = EnvoyListener()
@@ -28,7 +28,7 @@ extension ProxySnapshot {
         set.insert(.listener, try EncodedResource(listener.name, listener, clusters: services.map(\.cluster.name)))
     }
 
-    private func chain(to service: OutsideService, _ set: inout ResourceSet) throws -> EnvoyFilterChain {
+    private func chain(to service: ExternalService, _ set: inout ResourceSet) throws -> EnvoyFilterChain {
         let (name, cluster) = (service.cluster.serverName, service.cluster.name)
         let spoken = service.cluster.protocol
         var chain = EnvoyFilterChain()
@@ -65,7 +65,7 @@ extension ProxySnapshot {
         return chain
     }
 
-    private func cluster(_ service: OutsideService) throws -> EncodedResource {
+    private func cluster(_ service: ExternalService) throws -> EncodedResource {
         var cluster = try self.plainMessage(service.cluster)
         // Callers have limits of their own, and here all of them come together.
         cluster.circuitBreakers = .unlimited

@@ -108,13 +108,13 @@ final class AdsService: Sendable {
             do {
                 switch await stream.mailbox.next() {
                 case .end(let error): return error
-                case .resources(let resources): try await self.take(.resources(resources), stream)
-                case .retry: try await self.take(.retry, stream)
+                case .resources(let resources): try await self.handle(.resources(resources), stream)
+                case .retry: try await self.handle(.retry, stream)
                 case .message(let bytes):
                     let message = try stream.variant.request(bytes)
                     client = client ?? message.proxy
                     if let error = await self.identify(message.proxy, stream) { return error }
-                    if let request = message.request { try await self.take(.request(request), stream) }
+                    if let request = message.request { try await self.handle(.request(request), stream) }
                 }
             } catch let error as XdsError {
                 return error
@@ -143,7 +143,7 @@ final class AdsService: Sendable {
         return nil
     }
 
-    private func take(_ input: AdsSession.Input, _ stream: AdsStream) async throws {
+    private func handle(_ input: AdsSession.Input, _ stream: AdsStream) async throws {
         for directive in try stream.step(input) {
             switch directive {
             case .send(let response): try await stream.call.send(stream.variant.bytes(response))

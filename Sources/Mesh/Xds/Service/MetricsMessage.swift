@@ -43,7 +43,7 @@ public struct MetricsMessage: Sendable {
                     return nil
                 }
                 self.proxy = String(decoding: id, as: UTF8.self)
-            case (2, .bytes(let family)): self.take(family)
+            case (2, .bytes(let family)): self.add(family)
             default: break
             }
         }
@@ -86,7 +86,7 @@ public struct MetricsMessage: Sendable {
             decoding: name.dropFirst(Self.prefix.utf8CodeUnitCount).dropLast(suffix.utf8CodeUnitCount), as: UTF8.self)
     }
 
-    private mutating func take(_ family: Bytes) {
+    private mutating func add(_ family: Bytes) {
         guard let name = WireFields.bytes(1, in: family), Self.has(Self.prefix, at: 0, in: name) else { return }
         if let counter = Counter.allCases.first(where: { Self.has(suffix: $0.suffix, name) }) {
             guard let value = Self.value(of: family, .counter), value > 0 else { return }
@@ -178,14 +178,14 @@ private struct WireFields {
         switch type {
         case 0: return self.number().map { .number($0) }
         case 1:
-            return self.take(8).map { .eight($0.reversed().reduce(0) { $0 << 8 | UInt64($1) }) }
-        case 2: return self.number().flatMap { self.take($0) }.map { .bytes($0) }
-        case 5: return self.take(4).map { _ in .four }
+            return self.read(8).map { .eight($0.reversed().reduce(0) { $0 << 8 | UInt64($1) }) }
+        case 2: return self.number().flatMap { self.read($0) }.map { .bytes($0) }
+        case 5: return self.read(4).map { _ in .four }
         default: return nil
         }
     }
 
-    private mutating func take(_ count: UInt64) -> UnsafeRawBufferPointer? {
+    private mutating func read(_ count: UInt64) -> UnsafeRawBufferPointer? {
         guard count <= UInt64(self.bytes.count - self.place) else { return nil }
         defer { self.place += Int(count) }
         return UnsafeRawBufferPointer(rebasing: self.bytes[self.place..<self.place + Int(count)])

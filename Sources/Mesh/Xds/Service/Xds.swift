@@ -53,7 +53,7 @@ public final class Xds: Sendable {
     ///   - loadKeys: for the issuers of tokens.
     ///   - isSettled: returns after a start whether the catalog has everything that is registered here.
     public init(
-        cluster: any ClusterAccess, agent: any LocalAgentAccess, credentials: any MeshCredentials,
+        cluster: any NodeAPI, agent: any LocalAgentAPI, credentials: any MeshCredentials,
         store: any ProxyStore, domain: String = "consul", fallback: Intention.Action = .deny, streamsMax: Int = 16_384,
         hasIPv6: Bool = false,
         authorizer: @escaping ProxyAuthorizer = { _, _, _ throws(XdsError) in .everybody },

@@ -57,7 +57,7 @@ public struct LinkFacts: Sendable, Equatable, Codable {
     public var knowsLeader: Bool = false
     /// True if its version does not know the doctor.
     public var isOld: Bool = false
-    public var standing: ServerStanding?
+    public var standing: ServerStatus?
     /// How far its clock is ahead, at least.
     public var clock: Int64?
 
@@ -66,7 +66,7 @@ public struct LinkFacts: Sendable, Equatable, Codable {
 
 /// A server's answer to the node that the user has asked.
 public struct ServerAnswer: Sendable, Equatable, Codable {
-    public var standing: ServerStanding
+    public var standing: ServerStatus
     /// Nil unless the server has found that the token has the right.
     public var examination: Examination?
     /// True if the token may read all services.
@@ -74,7 +74,7 @@ public struct ServerAnswer: Sendable, Equatable, Codable {
     /// Why the server refuses the token. Nil if it can't tell.
     public var refusal: String?
 
-    public init(_ standing: ServerStanding, _ examination: Examination? = nil) {
+    public init(_ standing: ServerStatus, _ examination: Examination? = nil) {
         self.standing = standing
         self.examination = examination
     }

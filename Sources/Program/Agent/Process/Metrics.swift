@@ -23,7 +23,7 @@ struct Metrics {
     }
 
     /// - Parameter names: the durations of DNS queries.
-    static func collect(_ role: Facilities.Role, _ http: HTTPAPI, names: TimeSamples.Summary) async -> [Metric] {
+    static func collect(_ role: ProcessControl.Role, _ http: HTTPAPI, names: TimeSamples.Summary) async -> [Metric] {
         var metrics = Metrics()
         metrics.found.append(Metric(name: "consul.dns.domain_query", names))
         metrics.found += await ProcessMetrics.collect()

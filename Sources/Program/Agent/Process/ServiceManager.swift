@@ -52,7 +52,7 @@ public final class ServiceManager: Sendable {
 
     private let socket: String?
     private let watchdog: Duration?
-    private let patience: Duration
+    private let timeLimit: Duration
     private let state = Mutex(State())
     /// Sends messages in the order of the events, outside the threads that serve requests.
     private let queue = DispatchQueue(label: "serai.notify")
@@ -65,15 +65,15 @@ public final class ServiceManager: Sendable {
 
     /// - Parameters:
     ///   - variables: the environment variables that systemd sets.
-    ///   - patience: how long a node without a leader counts as starting. It must be limited: the first of three
+    ///   - timeLimit: how long a node without a leader counts as starting. It must be limited: the first of three
     ///     servers has to count as started before anybody starts the second.
-    public init(_ variables: [String: String], patience: Duration = .seconds(10)) {
+    public init(_ variables: [String: String], timeLimit: Duration = .seconds(10)) {
         let socket = variables["NOTIFY_SOCKET"].flatMap { ["/", "@"].contains($0.first) ? $0 : nil }
         let isForUs = variables["WATCHDOG_PID"].map { $0 == "\(getpid())" } ?? true
         let time = variables["WATCHDOG_USEC"].flatMap { Int64($0) } ?? 0
         self.socket = socket
         self.watchdog = isForUs && time > 0 ? .microseconds(time) : nil
-        self.patience = patience
+        self.timeLimit = timeLimit
     }
 
     /// Returns the variables that systemd has set for this process, and removes them from the environment so that child
@@ -128,7 +128,7 @@ public final class ServiceManager: Sendable {
             switch await questions.progress() {
             case .serves: break wait
             case .catchesUp: limit = Self.longestStart
-            case .waits: limit = self.patience
+            case .waits: limit = self.timeLimit
             }
             if ContinuousClock.now - began >= limit { break }
             try? await Task.sleep(for: .milliseconds(100))

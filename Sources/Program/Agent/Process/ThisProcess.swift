@@ -9,7 +9,7 @@ import NIOPosix
 import Units
 
 /// The API's information about the process and its machine.
-struct ThisProcess: ProcessAccess {
+struct ThisProcess: ProcessAPI {
     /// The API reports on the file system that contains this directory.
     var dataDirectory: String
 

@@ -26,7 +26,7 @@ public struct WatchProgress: Sendable {
     }
 
     /// Returns the JSON for the handler, or nil when nothing has changed.
-    public mutating func take(_ answer: AgentReply) throws(WatchFailure) -> (index: UInt64, json: [UInt8])? {
+    public mutating func handle(_ answer: AgentReply) throws(WatchFailure) -> (index: UInt64, json: [UInt8])? {
         let isMissing = answer.status == 404 && (self.kind == .key || self.kind == .keyprefix)
         do throws(APIClientError) {
             if !isMissing { try answer.demandSuccess(mostBytes: 512) }
@@ -152,7 +152,7 @@ public struct WatchLoop: Sendable {
         while !Task.isCancelled {
             do {
                 let answer = try await self.ask(progress.position.map { target + separator + $0 } ?? target)
-                guard let news = try progress.take(answer) else {
+                guard let news = try progress.handle(answer) else {
                     if progress.position == nil { try await Task.sleep(nanoseconds: 1_000_000_000) }
                     continue
                 }

@@ -6,7 +6,7 @@ import Units
 extension AgentCore {
     /// Marks the rows of all successful commands as synchronized.
     /// - Returns: the commands that the catalog has refused.
-    mutating func take(_ result: LogResult, of batch: [CatalogCommand]) -> [Refusal] {
+    mutating func handle(_ result: LogResult, of batch: [CatalogCommand]) -> [Refusal] {
         if case .failure(let failure) = result.kind {
             return batch.map { Refusal(command: $0, reason: failure.text) }
         }
@@ -68,7 +68,7 @@ extension AgentCore {
 
     /// While another node has this node's name, everything stays due. Otherwise a refused write waits for the next full sync,
     /// because the catalog would refuse it again.
-    mutating func take(_ refusals: [Refusal], of write: Write, nameIsTaken: Bool, at now: Instant) {
+    mutating func handle(_ refusals: [Refusal], of write: Write, nameIsTaken: Bool, at now: Instant) {
         defer { self.sync.sawNameTaken = false }
         if !nameIsTaken, self.sync.nameTaken != nil || self.sync.sawNameTaken {
             // The other node may have lost the name between the refusal and the read.

@@ -87,7 +87,7 @@ extension AgentCore {
         self.outputs.report = nil
         switch answer {
         case .success(let noted):
-            self.take(noted, of: report)
+            self.handle(noted, of: report)
             if !report.rest.isEmpty, self.isRunning {
                 self.report(report.rest)
                 return self.settle(at: now)
@@ -102,7 +102,7 @@ extension AgentCore {
         return self.settle(at: now)
     }
 
-    private mutating func take(_ noted: PeerOutputsNoted, of report: OutputReport) {
+    private mutating func handle(_ noted: PeerOutputsNoted, of report: OutputReport) {
         let behind = Set(noted.behind)
         for (position, key) in report.checks.enumerated() {
             if behind.contains(UInt32(position)) {

@@ -164,7 +164,7 @@ extension AgentCore {
             self.write(Write(rest: self.rows.commands()[...], isFullSync: true), at: now)
         case .readingOwner(var write, var refusals):
             if !isAnother { write.again = Self.takeTokenless(from: &refusals, catalog: found) }
-            self.take(refusals, of: write, nameIsTaken: isAnother, at: now)
+            self.handle(refusals, of: write, nameIsTaken: isAnother, at: now)
         case .none, .writing: break
         }
         return self.settle(at: now)
@@ -224,7 +224,7 @@ extension AgentCore {
         switch answer {
         case .success(let result):
             self.confirmations.answered()
-            refusals = self.take(result, of: write.batch)
+            refusals = self.handle(result, of: write.batch)
         case .failure(.refused(let status, let text)):
             self.confirmations.answered()
             if status == 403 { self.sync.hasMetAccessControl = true }

@@ -84,7 +84,7 @@ public struct AgentCore: Sendable {
     // MARK: - Time
 
     /// Does what is due.
-    /// - Parameter isInCatalog: see `ClusterAccess.isInCatalog`.
+    /// - Parameter isInCatalog: see `NodeAPI.isInCatalog`.
     public mutating func tick(isInCatalog: Bool, at now: Instant) -> [AgentDirective] {
         guard self.isRunning else { return [] }
         if now >= self.nextLook {

@@ -57,8 +57,7 @@ public struct ConnectionChecks: Sendable {
 
     /// Runs until it is cancelled. Without such checks it wakes only when the agent's registrations change.
     /// - Parameter connected: the ids of the proxies that have a stream.
-    public static func run(_ agent: some LocalAgentAccess, logger: Logger, connected: @Sendable () -> Set<String>) async
-    {
+    public static func run(_ agent: some LocalAgentAPI, logger: Logger, connected: @Sendable () -> Set<String>) async {
         var all = ConnectionChecks()
         while !Task.isCancelled {
             let state = await agent.state()
@@ -72,7 +71,7 @@ public struct ConnectionChecks: Sendable {
         }
     }
 
-    private static func send(_ report: Report, to agent: some LocalAgentAccess, _ logger: Logger) async {
+    private static func send(_ report: Report, to agent: some LocalAgentAPI, _ logger: Logger) async {
         let output =
             report.isConnected
             ? "Envoy gets its configuration from this agent"

@@ -11,7 +11,7 @@ extension LogService {
 
 /// The mesh names of this agent's services. They are computed once per change of the registrations.
 public final class MeshNames: Sendable {
-    private let agent: any LocalAgentAccess
+    private let agent: any LocalAgentAPI
     private struct Known {
         var generation: UInt64?
         var names: Set<String> = []
@@ -20,7 +20,7 @@ public final class MeshNames: Sendable {
 
     private let known = Mutex(Known())
 
-    public init(_ agent: any LocalAgentAccess) { self.agent = agent }
+    public init(_ agent: any LocalAgentAPI) { self.agent = agent }
 
     /// Returns whether this agent may have a certificate with the service's name. Compares names without regard to ASCII case, as
     /// the catalog does. A terminating gateway represents other services. Only the servers know which ones, so it may ask for any.

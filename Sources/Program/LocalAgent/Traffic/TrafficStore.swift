@@ -10,7 +10,7 @@ public final class TrafficStore: Sendable {
         /// By the number of steps since 1970.
         var times: [UInt64: Traffic] = [:]
 
-        mutating func take(_ traffic: Traffic, at second: UInt64) {
+        mutating func record(_ traffic: Traffic, at second: UInt64) {
             let now = second / self.step
             if self.times[now] == nil { self.times = self.times.filter { $0.key + self.count > now } }
             // Changes the sums in place. There may be many, and each agent reports every few seconds.
@@ -45,11 +45,11 @@ public final class TrafficStore: Sendable {
     public var isEmpty: Bool { self.state.withLock { $0.hours.times.isEmpty } }
 
     /// - Parameter second: since 1970.
-    public func take(_ traffic: Traffic, at second: UInt64) {
+    public func record(_ traffic: Traffic, at second: UInt64) {
         if traffic.isEmpty { return }
         self.state.withLock { state in
-            state.minutes.take(traffic, at: second)
-            state.hours.take(traffic, at: second)
+            state.minutes.record(traffic, at: second)
+            state.hours.record(traffic, at: second)
         }
     }
 

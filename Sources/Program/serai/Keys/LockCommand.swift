@@ -57,7 +57,7 @@ struct LockCommand: AsyncParsableCommand {
         }
         guard self.limit > 0 else { throw CommandFailure("Lock holder limit must be positive") }
         guard self.retries >= 0 else { throw CommandFailure("Number for '-monitor-retry' must be >= 0") }
-        let patience = try self.patience()
+        let timeLimit = try self.timeLimit()
         let client = try self.api.client()
         let prefix = self.arguments[0].split(separator: "/").joined(separator: "/")
         self.tell(
@@ -77,7 +77,7 @@ struct LockCommand: AsyncParsableCommand {
             iterator: events.makeAsyncIterator())
         let renewal = Task { sender.yield(.lost(await session.keptAlive())) }
         do {
-            try await watched.run(patience)
+            try await watched.run(timeLimit)
         } catch {
             renewal.cancel()
             await session.destroy()
@@ -102,7 +102,7 @@ struct LockCommand: AsyncParsableCommand {
     private static func key(_ prefix: String, _ name: String) -> String { prefix.isEmpty ? name : prefix + "/" + name }
 
     /// How long to wait for the lock. Nil means forever.
-    private func patience() throws -> Duration? {
+    private func timeLimit() throws -> Duration? {
         let text = self.attempt ?? self.timeout
         guard let time = GoDuration.parse(text) else {
             throw CommandFailure(
@@ -158,9 +158,9 @@ final class LockedRun {
         self.iterator = iterator
     }
 
-    func run(_ patience: Duration?) async throws {
+    func run(_ timeLimit: Duration?) async throws {
         defer { self.tasks.forEach { $0.cancel() } }
-        let grant = try await self.acquire(patience)
+        let grant = try await self.acquire(timeLimit)
         let (events, retries) = (self.events, self.command.retries)
         for holder in self.holders { self.spawn { events.yield(.lost(await holder.loss(retries: retries))) } }
         var failed = true
@@ -181,7 +181,7 @@ final class LockedRun {
 
     private func next() async -> LockEvent? { await self.iterator.next() }
 
-    private func acquire(_ patience: Duration?) async throws -> LockGrant {
+    private func acquire(_ timeLimit: Duration?) async throws -> LockGrant {
         self.command.tell("Attempting lock acquisition")
         let (holders, events) = (self.holders, self.events)
         self.spawn {
@@ -193,9 +193,9 @@ final class LockedRun {
                 events.yield(.refused("\(error)"))
             }
         }
-        if let patience {
+        if let timeLimit {
             self.spawn {
-                try? await Task.sleep(for: patience)
+                try? await Task.sleep(for: timeLimit)
                 events.yield(.late)
             }
         }

@@ -148,7 +148,7 @@ struct KeyLock: LockHolder {
                 index = BlockingQuery.index(after: index, answered: seen.index)
                 continue
             }
-            if let grant = try await self.store.patiently({ try await self.take() }) { return grant }
+            if let grant = try await self.store.patiently({ try await self.tryAcquire() }) { return grant }
             index = 0
             // The key was free, but the write was refused. Either the lock delay of the last holder is still running,
             // or another client was faster. The next read shows which.
@@ -157,7 +157,7 @@ struct KeyLock: LockHolder {
     }
 
     /// Returns nil when the lock is not available now.
-    private func take() async throws -> LockGrant? {
+    private func tryAcquire() async throws -> LockGrant? {
         guard
             try await self.store.write(.PUT, self.key, [("flags", "\(Self.flags)"), ("acquire", self.store.session)])
         else { return nil }

@@ -37,10 +37,10 @@ struct LockSession: Sendable {
         while !Task.isCancelled {
             try? await Task.sleep(until: plan.next(after: .now), clock: .continuous)
             let begun = ContinuousClock.now
-            guard let patience = plan.patience(at: begun) else {
+            guard let timeLimit = plan.timeLimit(at: begun) else {
                 return "its session could not be renewed before its TTL ended"
             }
-            let answer = try? await self.client.send(.PUT, self.path("renew"), timeout: TimeAmount(patience))
+            let answer = try? await self.client.send(.PUT, self.path("renew"), timeout: TimeAmount(timeLimit))
             if answer?.status == 404 { return "its session was ended" }
             if answer?.status == 200 { plan.renewed(at: begun) } else { plan.failed() }
         }
@@ -73,7 +73,7 @@ public struct RenewalPlan: Sendable {
     }
 
     /// The time limit for a renewal that starts now. Nil when the session's TTL is over.
-    public func patience(at now: ContinuousClock.Instant) -> Duration? {
+    public func timeLimit(at now: ContinuousClock.Instant) -> Duration? {
         let left = now.duration(to: self.end)
         return left > .zero ? min(.seconds(4), left) : nil
     }

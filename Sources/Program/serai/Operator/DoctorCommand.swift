@@ -20,7 +20,7 @@ struct DoctorCommand: AsyncParsableCommand {
     @OptionGroup(title: "HTTP API") var api: APIOptions
 
     /// The agent needs at most 3.7 s.
-    private static let patience: Nanoseconds = .milliseconds(4_200)
+    private static let timeLimit: Nanoseconds = .milliseconds(4_200)
 
     func run() async throws {
         let report: Report = await self.report()
@@ -42,7 +42,7 @@ struct DoctorCommand: AsyncParsableCommand {
             return Self.failure(
                 nil, "\(error)", remedy: "Mend the flag or the variable.", command: "serai doctor -help")
         }
-        let reply: Result<AgentReply, any Error>? = await within(Self.patience) {
+        let reply: Result<AgentReply, any Error>? = await within(Self.timeLimit) {
             do { return .success(try await client.send(.GET, "/v1/operator/doctor")) } catch { return .failure(error) }
         }
         switch reply {

@@ -20,7 +20,7 @@ struct RetryWindows {
     private var turn: UInt64 = 0
 
     /// The silence in nanoseconds after which results are deleted.
-    static let patience: UInt64 = 3600 * SwarmOptions.second
+    static let timeLimit: UInt64 = 3600 * SwarmOptions.second
     /// How many entries lie between two checks, how many clients each check covers, and how many results it deletes per client.
     static let (entriesBetween, clientsAtOnce, resultsAtOnce) = (UInt64(16), 4, 64)
 
@@ -61,7 +61,7 @@ struct RetryWindows {
     private mutating func giveUp(now: UInt64) {
         let first = self.place(of: self.turn)
         let next = first + Self.clientsAtOnce
-        for place in first..<min(next, self.windows.count) where now > self.windows[place].heard + Self.patience {
+        for place in first..<min(next, self.windows.count) where now > self.windows[place].heard + Self.timeLimit {
             let going = self.windows[place].applied.prefix(Self.resultsAtOnce)
             self.windows[place].floor = going.last ?? self.windows[place].floor
             self.windows[place].applied.removeFirst(going.count)

@@ -146,7 +146,7 @@ final class Clients {
         let attempt = self.attempts.count - 1
         self.world.schedule(
             .request(attempt: attempt), at: self.world.now + 20_000 + self.random.exponential(mean: 200_000))
-        self.world.schedule(.clientTimeout(attempt: attempt), at: self.world.now + self.patience)
+        self.world.schedule(.clientTimeout(attempt: attempt), at: self.world.now + self.timeLimit)
     }
 
     /// From level 1 on, two clients represent two threads of one process. They share a requester number and a sequence.
@@ -179,7 +179,7 @@ final class Clients {
         self.world.checkForgotten(isWaitedFor: isWaitedFor, requester: request.client, request.sequence)
     }
 
-    private var patience: UInt64 { self.world.isHealed ? 2 * SwarmOptions.second : self.world.options.patience }
+    private var timeLimit: UInt64 { self.world.isHealed ? 2 * SwarmOptions.second : self.world.options.timeLimit }
 
     /// A request arrives at its server.
     func arrive(attempt: Int) {
@@ -245,7 +245,7 @@ final class Clients {
             // A retry would be another write.
             return self.finish(operation, nil, slot: nil)
         }
-        if age > 4 * self.patience || self.clients[client].attempts >= 40 || self.isStopped && age > self.patience {
+        if age > 4 * self.timeLimit || self.clients[client].attempts >= 40 || self.isStopped && age > self.timeLimit {
             self.finish(operation, nil, slot: nil)
         } else {
             let pause = 2 * SwarmOptions.millisecond + self.random.exponential(mean: 40 * SwarmOptions.millisecond)

@@ -128,11 +128,11 @@ final class CoreNode: SimulatedNode {
         let now = self.localNow
         guard now >= self.nextTick || now >= self.raft?.nextDeadline ?? now else { return }
         self.nextTick = now + Self.longestTick
-        self.take(.tick)
+        self.handle(.tick)
     }
 
-    func receive(_ message: Message, frame: [UInt8], from slot: Int) { self.take(.message(message)) }
-    func peerEnded(_ peer: NodeID) { self.take(.peerEnded(peer)) }
+    func receive(_ message: Message, frame: [UInt8], from slot: Int) { self.handle(.message(message)) }
+    func peerEnded(_ peer: NodeID) { self.handle(.peerEnded(peer)) }
 
     func submit(_ request: ClientRequest, attempt: Int) {
         switch request.kind {
@@ -140,9 +140,9 @@ final class CoreNode: SimulatedNode {
         case .get:
             self.invariants.readAsked(attempt: attempt)
             self.readRequests[attempt] = request
-            self.take(.readIndex(token: UInt64(attempt)))
+            self.handle(.readIndex(token: UInt64(attempt)))
         case .put, .delete, .cas, .deleteCAS:
-            self.take(.propose(token: UInt64(attempt), payloads: [ToyMachine.encode(request)]))
+            self.handle(.propose(token: UInt64(attempt), payloads: [ToyMachine.encode(request)]))
         }
     }
 
@@ -155,19 +155,19 @@ final class CoreNode: SimulatedNode {
 
     func administer(_ request: AdminRequest, token: UInt64) {
         switch request {
-        case .change(let change): self.take(.changeMembership(token: token, change))
-        case .transfer(let to): self.take(.transferLeadership(token: token, to: to))
+        case .change(let change): self.handle(.changeMembership(token: token, change))
+        case .transfer(let to): self.handle(.transferLeadership(token: token, to: to))
         }
     }
 
-    func diskFull(_ full: Bool) { if self.isUp { self.take(.diskFull(full)) } }
+    func diskFull(_ full: Bool) { if self.isUp { self.handle(.diskFull(full)) } }
 
     func wake() {
         self.wakeIsDue = false
         self.process()
     }
 
-    private func take(_ input: Input) {
+    private func handle(_ input: Input) {
         self.inbox.append(input)
         if self.world.gather == 0 {
             self.process()
@@ -305,7 +305,7 @@ final class CoreNode: SimulatedNode {
         }
         self.world.record(.applied, slot: self.slot, self.machine.appliedIndex, self.machine.hash)
         self.releaseReads()
-        self.take(.applied(LogIndex(self.machine.appliedIndex)))
+        self.handle(.applied(LogIndex(self.machine.appliedIndex)))
         let threshold = self.world.options.snapshotThreshold
         let since = self.machine.appliedIndex - (self.disk.snapshot?.meta.index.rawValue ?? 0)
         if threshold > 0, since >= UInt64(threshold) { self.snapshotNow() }

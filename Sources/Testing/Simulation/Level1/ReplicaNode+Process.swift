@@ -40,7 +40,7 @@ extension ReplicaNode {
             return
         }
         if message != sent { self.invariants.fail("I19", "a message changed on the wire: \(sent)") }
-        if message.to == self.id { self.take(.message(message)) } else { self.checkIgnored(message) }
+        if message.to == self.id { self.handle(.message(message)) } else { self.checkIgnored(message) }
     }
 
     /// A message for the server that had this address before. The product's transport already drops it. The replica must

@@ -212,7 +212,7 @@ final class ReplicaNode: SimulatedNode {
         let now = self.localNow
         if let replica = self.replica, now < self.nextTick, now < replica.nextDeadline { return }
         self.nextTick = now + (self.replica?.longestTick ?? .zero)
-        self.take(.tick)
+        self.handle(.tick)
     }
 
     func submit(_ request: ClientRequest, attempt: Int) {
@@ -227,10 +227,10 @@ final class ReplicaNode: SimulatedNode {
         case .get:
             self.invariants.readAsked(attempt: attempt)
             self.readRequests[attempt] = request
-            self.take(.read(token: UInt64(attempt)))
+            self.handle(.read(token: UInt64(attempt)))
         case .put, .delete, .cas, .deleteCAS:
             let lowest = self.world.clients.lowestOutstanding(beside: request)
-            self.take(.propose(token: UInt64(attempt), envelope: Oracle.envelope(request, lowest: lowest)))
+            self.handle(.propose(token: UInt64(attempt), envelope: Oracle.envelope(request, lowest: lowest)))
         }
     }
 
@@ -246,12 +246,12 @@ final class ReplicaNode: SimulatedNode {
 
     func administer(_ request: AdminRequest, token: UInt64) {
         switch request {
-        case .change(let change): self.take(.changeMembership(token: token, change))
-        case .transfer(let to): self.take(.transferLeadership(token: token, to: to))
+        case .change(let change): self.handle(.changeMembership(token: token, change))
+        case .transfer(let to): self.handle(.transferLeadership(token: token, to: to))
         }
     }
 
-    func snapshotNow() { if self.isUp { self.take(.rewriteSnapshot) } }
+    func snapshotNow() { if self.isUp { self.handle(.rewriteSnapshot) } }
     func later(_ work: Int) { self.time?.run(work) }
 
     func wake() {
@@ -259,7 +259,7 @@ final class ReplicaNode: SimulatedNode {
         self.process()
     }
 
-    func take(_ input: ReplicaInput) {
+    func handle(_ input: ReplicaInput) {
         self.inbox.append(input)
         if self.world.gather == 0 {
             self.process()
@@ -270,7 +270,7 @@ final class ReplicaNode: SimulatedNode {
         }
     }
 
-    func peerEnded(_ peer: NodeID) { self.take(.peerEnded(peer)) }
+    func peerEnded(_ peer: NodeID) { self.handle(.peerEnded(peer)) }
 
     /// Inputs that arrive together are processed together.
     func gather(_ inputs: [ReplicaInput]) {

@@ -62,7 +62,7 @@ final class SimulatedPeers: PeerSearchPorts, @unchecked Sendable {
         if other.isUp, other.epoch == remote.epoch { return remote }
         // The connection was lost when the process at its other end ended.
         self.connect(to: address)
-        self.node.take(.peerUnreachable(remote.id))
+        self.node.handle(.peerUnreachable(remote.id))
         return nil
     }
 
@@ -99,8 +99,8 @@ final class SimulatedPeers: PeerSearchPorts, @unchecked Sendable {
     var surroundings: ClusterSurroundings { self.time.surroundings }
     var isRunning: Bool { !self.time.isOver }
 
-    var standing: PeerStanding {
-        PeerStanding(
+    var standing: PeerHealth {
+        PeerHealth(
             configuration: self.node.configuration, isLeader: self.node.replica?.isLeader ?? false,
             knowsLeader: self.node.replica?.raft.leader != nil)
     }
@@ -136,7 +136,7 @@ final class SimulatedPeers: PeerSearchPorts, @unchecked Sendable {
         await withCheckedContinuation { waiter in
             self.change = (token, waiter)
             self.time.later(.seconds(5)) { self.answered(token) }
-            self.node.take(.changeMembership(token: token, MembershipChange(readdress: moved)))
+            self.node.handle(.changeMembership(token: token, MembershipChange(readdress: moved)))
         }
     }
 

@@ -95,8 +95,8 @@ final class BlockingQueries {
         self.clients[number].query = query
         self.world.schedule(.queryArrives(query), at: self.world.now + 20_000 + self.random.exponential(mean: 200_000))
         let goesAway = self.random.chance(0.15)
-        let patience = goesAway ? self.random.within(0...wait) : self.longest(query) + SwarmOptions.second
-        self.world.schedule(.queryTimeout(query), at: self.world.now + patience + SwarmOptions.millisecond)
+        let timeLimit = goesAway ? self.random.within(0...wait) : self.longest(query) + SwarmOptions.second
+        self.world.schedule(.queryTimeout(query), at: self.world.now + timeLimit + SwarmOptions.millisecond)
     }
 
     /// The longest time from a query's arrival to its answer: the wait plus a sixteenth, by a clock that may be slow.

@@ -181,10 +181,10 @@ final class Holders {
         self.attempts[number].sentAt = self.world.now
         self.world.schedule(
             .holderRequest(attempt: number), at: self.world.now + 20_000 + self.random.exponential(mean: 200_000))
-        self.world.schedule(.holderTimeout(attempt: number), at: self.world.now + self.patience)
+        self.world.schedule(.holderTimeout(attempt: number), at: self.world.now + self.timeLimit)
     }
 
-    private var patience: UInt64 { self.world.isHealed ? 2 * SwarmOptions.second : self.world.options.patience }
+    private var timeLimit: UInt64 { self.world.isHealed ? 2 * SwarmOptions.second : self.world.options.timeLimit }
 
     /// A request arrives at its server.
     func arrive(attempt number: Int) {
@@ -196,7 +196,7 @@ final class Holders {
         if let server = node.server { return self.ask(server, number) }
         let token = Self.firstToken + UInt64(number)
         if attempt.sequence == nil {
-            node.take(.renewSession(token: token, id: attempt.renews))
+            node.handle(.renewSession(token: token, id: attempt.renews))
         } else if let operation = self.holders[attempt.holder].operation, operation.sequence == attempt.sequence {
             var envelope = LogEnvelope()
             envelope.client = SessionModel.requester(attempt.holder)
@@ -204,7 +204,7 @@ final class Holders {
             envelope.lowestOutstanding = operation.sequence
             envelope.command = operation.command
             self.world.record(.request, slot: attempt.slot, token, operation.sequence)
-            node.take(.propose(token: token, envelope: envelope))
+            node.handle(.propose(token: token, envelope: envelope))
         }
     }
 
@@ -276,7 +276,7 @@ final class Holders {
         guard let operation = self.holders[holder].operation, operation.sequence == attempt.sequence else { return }
         if case .result(let result) = answer {
             self.finish(holder, operation, result)
-        } else if self.world.now - operation.began > 4 * self.patience || operation.attempts >= 40 {
+        } else if self.world.now - operation.began > 4 * self.timeLimit || operation.attempts >= 40 {
             self.finish(holder, operation, nil)
         } else {
             let pause = 2 * SwarmOptions.millisecond + self.random.exponential(mean: 40 * SwarmOptions.millisecond)

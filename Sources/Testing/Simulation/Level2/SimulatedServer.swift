@@ -104,7 +104,7 @@ final class SimulatedServer: @unchecked Sendable {
             case .renewSession(let token, let id): self.renewals[token] = (id, self.world.now)
             default: break
             }
-            self.node.take(input)
+            self.node.handle(input)
             if self.isOver { return }
         }
     }
@@ -194,7 +194,7 @@ extension SimulatedServer {
 
 // MARK: - The interface for the product's code
 
-extension SimulatedServer: RouterPorts, ServerAccess {
+extension SimulatedServer: RouterPorts, ServerAPI {
     var router: RequestRouter<SimulatedServer> { RequestRouter(self) }
     var nodeID: NodeID { self.node.id }
     var surroundings: ClusterSurroundings { self.time.surroundings }

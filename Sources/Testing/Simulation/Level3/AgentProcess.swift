@@ -119,8 +119,8 @@ final class AgentProcess: @unchecked Sendable {
         case .close(let address): self.connections.removeValue(forKey: address)?.close()
         case .announce(let event):
             self.fleet.record(event, of: self.number)
-            self.tellViews { $0.take(event, at: $1) }
-            self.callers.take(event)
+            self.tellViews { $0.handle(event, at: $1) }
+            self.callers.handle(event)
             self.noteRights()
         case .maintain(let server, _): if !self.link.isInCatalog { self.register(at: server) }
         case .trace: break

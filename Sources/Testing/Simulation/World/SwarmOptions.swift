@@ -56,7 +56,7 @@ public struct SwarmOptions: Sendable, Equatable {
     public var staleShare = 0.1
     public var casShare = 0.2
     public var deleteShare = 0.1
-    public var patience: UInt64 = 3 * second
+    public var timeLimit: UInt64 = 3 * second
 
     /// The number of writes that are occasionally sent at once. 0 means none.
     public var bulk = 0
@@ -147,7 +147,7 @@ extension SwarmOptions {
         self.staleShare = random.chance(0.5) ? 0.15 : 0
         self.casShare = Double(random.within(0...4)) / 10
         self.deleteShare = random.chance(0.5) ? 0.1 : 0
-        self.patience = random.within(500...4_000) * Self.millisecond
+        self.timeLimit = random.within(500...4_000) * Self.millisecond
     }
 
     private mutating func drawNetwork(_ random: inout SimulationRandom) {
@@ -243,7 +243,7 @@ extension SwarmOptions {
         self.unnumberedShare = [0, 0.3, 0.6][random.below(3)]
         self.hop = [0, 20_000, 1_000_000, 20_000_000][random.below(4)]
         // A server may try for longer than its client waits, or for a shorter time.
-        self.patience = random.within(1_000...18_000) * Self.millisecond
+        self.timeLimit = random.within(1_000...18_000) * Self.millisecond
         if random.chance(0.5) { self.writeTimeout = random.within(1...15) * Self.second }
         if random.chance(0.5) { self.readTimeout = random.within(1...10) * Self.second }
     }
@@ -265,7 +265,7 @@ extension SwarmOptions: CustomStringConvertible {
             cluster servers=\(self.servers) spares=\(self.spares) safety=\(milliseconds(self.safetyPhase)) \
             clocks=\(self.clockRates) gather=\(milliseconds(self.gather)) applyDelay=\(milliseconds(self.applyDelay))
             clients \(self.clients) keys=\(self.keys) think=\(milliseconds(self.thinkTime)) reads=\(self.readShare) \
-            stale=\(self.staleShare) cas=\(self.casShare) delete=\(self.deleteShare) patience=\(milliseconds(self.patience)) \
+            stale=\(self.staleShare) cas=\(self.casShare) delete=\(self.deleteShare) timeLimit=\(milliseconds(self.timeLimit)) \
             bulk=\(self.bulk) holders=\(self.holders) locks=\(self.lockKeys) wallSkew=\(milliseconds(self.wallSkew)) \
             waiters=\(self.waiters) unnumbered=\(self.unnumberedShare) hop=\(milliseconds(self.hop)) \
             timeouts=\(milliseconds(self.writeTimeout))/\(milliseconds(self.readTimeout))

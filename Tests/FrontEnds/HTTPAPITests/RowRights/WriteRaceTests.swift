@@ -108,10 +108,10 @@ import Units
     func standing() {
         var envelope = LogEnvelope()
         for (identity, origin, standing) in [("accessor", 1, .client), ("s1", 1, .server), ("s1", 2, .agent)]
-            as [(String, UInt64, WriterStanding)]
+            as [(String, UInt64, WriterRole)]
         {
             (envelope.identity, envelope.originNode) = (identity, origin)
-            #expect(WriterStanding(of: envelope, forwardedBy: "s1", id: NodeID(1)) == standing)
+            #expect(WriterRole(of: envelope, forwardedBy: "s1", id: NodeID(1)) == standing)
         }
     }
 }

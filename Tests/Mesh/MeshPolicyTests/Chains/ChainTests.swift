@@ -280,7 +280,7 @@ struct ChainTests {
         try shelf.write("splitter", "b", #""Splits":[{"Weight":50},{"Weight":50,"Service":"c"}]"#)
         try shelf.write("resolver", "c", #""Failover":{"*":{"Service":"d"}}"#)
         var view = PartialRegistry()
-        try view.take(#require(shelf.registry.part(.meshPolicy).difference(from: nil, bytesMax: 1 << 20)))
+        try view.apply(#require(shelf.registry.part(.meshPolicy).difference(from: nil, bytesMax: 1 << 20)))
         let (own, whole) = (
             view.registry.discoveryChain(of: "a", Shelf.view), shelf.registry.discoveryChain(of: "a", Shelf.view)
         )

@@ -8,13 +8,13 @@ import Units
 
 extension ProxySnapshot {
     /// The kernel redirects a connection to the local address of its family.
-    func addOutbound(_ redirected: RedirectedConnections, to set: inout ResourceSet) throws {
+    func addOutbound(_ redirected: TransparentConnections, to set: inout ResourceSet) throws {
         for localhost in ["127.0.0.1"] + (self.isOnIPv6 ? ["::1"] : []) {
             try self.addOutbound(redirected, at: localhost, to: &set)
         }
     }
 
-    private func addOutbound(_ redirected: RedirectedConnections, at localhost: String, to set: inout ResourceSet)
+    private func addOutbound(_ redirected: TransparentConnections, at localhost: String, to set: inout ResourceSet)
         throws
     {
         var listener = EnvoyListener()
@@ -56,7 +56,7 @@ extension ProxySnapshot {
         }
         let others = redirected.closesOthers ? MeshName.closed : MeshName.originalDestination
         let known = Set(listener.filterChains.map(\.name))
-        let name: (RedirectedConnections.Destination) -> String = { destination in
+        let name: (TransparentConnections.Destination) -> String = { destination in
             let name = self.chainName(destination)
             return known.contains(name) ? name : MeshName.closed
         }
@@ -66,7 +66,7 @@ extension ProxySnapshot {
         set.insert(.listener, try EncodedResource(listener.name, listener, clusters: clusters))
     }
 
-    func chainName(_ destination: RedirectedConnections.Destination) -> String {
+    func chainName(_ destination: TransparentConnections.Destination) -> String {
         switch destination {
         case .service(let service): service
         case .port(let port, let service): MeshName.cluster(self.neighbor(service), port: port)
@@ -105,7 +105,7 @@ extension ProxySnapshot.Upstream {
     var chainName: String { self.port.isEmpty && self.address.isEmpty ? self.identity.service : self.cluster }
 }
 
-extension RedirectedConnections {
+extension TransparentConnections {
     fileprivate var dialedDirectly: Set<String> {
         Set(self.places.values.compactMap { if case .instance(let service) = $0 { service } else { nil } })
     }

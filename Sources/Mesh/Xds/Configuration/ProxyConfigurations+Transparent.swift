@@ -41,12 +41,12 @@ extension ProxyConfigurations {
         return true
     }
 
-    private func places(of service: String, _ visibility: CatalogVisibility) -> RedirectedConnections.Places {
-        var places = RedirectedConnections.Places()
+    private func places(of service: String, _ visibility: CatalogVisibility) -> TransparentConnections.Places {
+        var places = TransparentConnections.Places()
         for name in MeshDirectory.names(of: service, in: self.directory) {
             guard let found = self.catalog[name] else { continue }
             let known =
-                visibility.isLimited ? RedirectedConnections.Places(found.all.filter(visibility.shows)) : found.places
+                visibility.isLimited ? TransparentConnections.Places(found.all.filter(visibility.shows)) : found.places
             // Under the other names, the service has only its sidecars.
             if name == service {
                 (places.instances, places.hosts, places.ports) = (known.instances, known.hosts, known.ports)
@@ -57,7 +57,7 @@ extension ProxyConfigurations {
     }
 
     func takePlaces(of name: String, _ all: [ServiceHealth], before: [ServiceHealth]) {
-        let places = RedirectedConnections.Places(all)
+        let places = TransparentConnections.Places(all)
         let isSame = self.catalog[name]?.places == places
         // An address may have moved to a node that a proxy does not see. A change of checks moves nothing.
         let hasSameRows = { all.elementsEqual(before) { $0.node == $1.node && $0.service == $1.service } }
@@ -70,7 +70,7 @@ extension ProxyConfigurations {
     }
 }
 
-extension RedirectedConnections.Places {
+extension TransparentConnections.Places {
     private static let directly = Array(#""\#(ProxyBlock.TransparentProxy.name(of: \.dialedDirectly))":true"#.utf8)
 
     /// - Parameter instances: all under one name of the catalog, failing ones too.

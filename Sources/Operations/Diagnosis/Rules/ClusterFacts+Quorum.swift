@@ -1,7 +1,7 @@
 import Units
 
 // Which servers are there, and whether one of them leads.
-extension Picture {
+extension ClusterFacts {
     var quorumFindings: [Finding] {
         if let finding = self.cutOff(subjects: [self.seen.node]) {
             return [finding]
@@ -140,7 +140,7 @@ extension Picture {
         return Finding(
             "leader-unstable", .warning, subjects: leaders,
             summary:
-                "The leader has changed \(leaders.count) times in \(Words.time(milliseconds: ServerStanding.memory)) "
+                "The leader has changed \(leaders.count) times in \(Words.time(milliseconds: ServerStatus.memory)) "
                 + "(\(leaders.joined(separator: ", "))). Writes wait each time.",
             remedy: "The log of a former leader says why it stepped down.",
             command: self.command(Words.showLog, on: [leaders[leaders.count - 2]]))

@@ -12,7 +12,7 @@ import Units
 
 /// Runs `Bootstrap` with a real network and disk. A server with an empty log asks other servers until it knows whether to
 /// create a cluster, wait for another server that creates it, or join an existing one. Meanwhile it answers the same questions.
-final class Founding: Sendable {
+final class Bootstrapper: Sendable {
     private let me: Member
     /// Of this server's join token. Nil if it has none.
     private let terms: JoinTerms?

@@ -4,7 +4,7 @@ import NIOCore
 import Units
 
 /// Access to the process and the machine on which this API runs.
-public protocol ProcessAccess: Sendable {
+public protocol ProcessAPI: Sendable {
     /// Returns a follower for new log lines of `level` and above, as text or as one JSON object per line. Nil when the
     /// maximum number of followers is reached.
     func followLog(_ level: Logger.Level, asJSON: Bool) -> (any LogFollower)?
@@ -20,7 +20,7 @@ public protocol LogFollower: AnyObject, Sendable {
 }
 
 /// For processes without access to this information.
-public struct NoProcessAccess: ProcessAccess {
+public struct NoProcessAPI: ProcessAPI {
     public init() {}
     public func followLog(_ level: Logger.Level, asJSON: Bool) -> (any LogFollower)? { nil }
     public func host() async -> JSONValue { .object([]) }

@@ -1,13 +1,13 @@
 import Units
 
 // Client agents, versions, and what nodes say about themselves.
-extension Picture {
+extension ClusterFacts {
     /// The leader ends a lease after 15 s. If all servers have told their leases, 5 s of silence are enough.
     private var silentAgents: [String] {
         let leases: Set<String> = Set(self.servers.flatMap { $0.examination?.leases ?? [] })
         // Agents need some seconds to find a server that has just started.
         let isComplete: Bool = self.servers.allSatisfy {
-            $0.examination != nil && $0.standing?.uptime ?? 0 >= ServerStanding.memory
+            $0.examination != nil && $0.standing?.uptime ?? 0 >= ServerStatus.memory
         }
         return self.agents.filter { !leases.contains($0.name) && ($0.isFailed || isComplete) }.map(\.name)
     }

@@ -1,9 +1,9 @@
 /// The observations of all nodes, joined into one view of the cluster. The rules in `Rules/` are its extensions.
-struct Picture {
+struct ClusterFacts {
     struct Server {
-        let member: ServerStanding.Member
+        let member: ServerStatus.Member
         /// From the server itself, or through another one.
-        var standing: ServerStanding?
+        var standing: ServerStatus?
         var examination: Examination?
         /// True if some node has heard from it.
         var isAlive: Bool = false
@@ -34,11 +34,11 @@ struct Picture {
     init(_ seen: Observations) {
         let answers: [ServerAnswer] = seen.answers
         let links: [LinkFacts] = answers.flatMap { $0.examination?.links ?? [] }
-        let standings: [ServerStanding] = answers.map(\.standing) + links.compactMap(\.standing)
-        func rank(_ it: ServerStanding) -> (Int, UInt64, UInt64, Int) {
+        let standings: [ServerStatus] = answers.map(\.standing) + links.compactMap(\.standing)
+        func rank(_ it: ServerStatus) -> (Int, UInt64, UInt64, Int) {
             (it.leader == nil ? 0 : 1, it.term, it.applied, it.members.count)
         }
-        let newest: ServerStanding? = standings.max { rank($0) < rank($1) }
+        let newest: ServerStatus? = standings.max { rank($0) < rank($1) }
         self.seen = seen
         self.servers = (newest?.members ?? []).sorted { $0.name < $1.name }.map { member in
             var server: Server = Server(member: member)
@@ -96,7 +96,7 @@ struct Picture {
 extension Report {
     /// Applies all rules.
     public init(_ seen: Observations) {
-        let picture: Picture = Picture(seen)
+        let picture: ClusterFacts = ClusterFacts(seen)
         // A cause comes before its effects.
         let causes: [Finding] = picture.quorumFindings + picture.machineFindings + picture.linkFindings
         let others: [[Finding]] = [
@@ -115,7 +115,7 @@ extension Report {
     /// For a token that nobody can check. It has only what `/v1/status` and the errors of requests tell everybody.
     /// Nil if there is a leader, because then a server will be able to check the token.
     public init?(forStranger seen: Observations) {
-        let picture: Picture = Picture(seen)
+        let picture: ClusterFacts = ClusterFacts(seen)
         guard let finding = picture.publicFinding else { return nil }
         self.init([finding])
         self.servers = picture.servers.isEmpty ? seen.outcomes.count : picture.servers.count

@@ -2,7 +2,7 @@
 // All times are in milliseconds.
 
 /// A server's place in the cluster. It costs nothing to find out, and each node of the cluster may know it.
-public struct ServerStanding: Sendable, Equatable, Codable {
+public struct ServerStatus: Sendable, Equatable, Codable {
     public struct Member: Sendable, Equatable, Codable {
         public var id: String
         public var name: String

@@ -1,7 +1,7 @@
 import Units
 
 // The network between nodes that run.
-extension Picture {
+extension ClusterFacts {
     private struct Link {
         let from: Server
         let to: Server

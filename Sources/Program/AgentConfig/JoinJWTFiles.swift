@@ -7,7 +7,7 @@ import TextFiles
 import Units
 
 /// Where a client agent with `auto_config` finds its JWT, and the CA by which it recognizes the servers.
-public struct IntroductionFiles: Sendable, Equatable {
+public struct JoinJWTFiles: Sendable, Equatable {
     /// It wins over the file.
     public var token: Secret?
     public var tokenFile: String?
@@ -29,13 +29,13 @@ public struct IntroductionFiles: Sendable, Equatable {
 
     /// Reads the files. This call blocks.
     public func proof(datacenter: String) throws(Failure) -> JoinProof {
-        try self.proof(Introduction(datacenter: datacenter, jwt: try self.jwt()))
+        try self.proof(JoinJWT(datacenter: datacenter, jwt: try self.jwt()))
     }
 
     /// The cluster whose CA the files contain. Nil if they can't be read. This call blocks.
-    public var clusterID: String? { (try? self.proof(Introduction(datacenter: "", jwt: "")))?.verifier.clusterID }
+    public var clusterID: String? { (try? self.proof(JoinJWT(datacenter: "", jwt: "")))?.verifier.clusterID }
 
-    private func proof(_ introduction: Introduction) throws(Failure) -> JoinProof {
+    private func proof(_ introduction: JoinJWT) throws(Failure) -> JoinProof {
         let folder = self.authority == nil ? self.authorityFolder : nil
         do {
             let found = try ServerTLS.authorities(file: self.authority, folder: folder)
@@ -68,8 +68,8 @@ public struct IntroductionFiles: Sendable, Equatable {
         guard let jwt = words.first, words.count == 1, jwt.count(where: { $0 == "." }) == 2 else {
             throw Failure(description: "\(source) does not contain a JWT: three parts with dots between them")
         }
-        guard jwt.utf8.count <= Introduction.bytesMax else {
-            throw Failure(description: "\(source): the JWT is longer than \(Introduction.bytesMax) bytes")
+        guard jwt.utf8.count <= JoinJWT.bytesMax else {
+            throw Failure(description: "\(source): the JWT is longer than \(JoinJWT.bytesMax) bytes")
         }
         return Secret(String(jwt))
     }

@@ -14,12 +14,12 @@ import Transport
 import Units
 
 /// Implements the HTTP API's requests that concern the whole process.
-final class Facilities: AgentFacilities {
+final class ProcessControl: AgentFacilities {
     enum Role: Sendable {
         case server(Server)
         case agent(AgentLink)
 
-        var cluster: any ClusterAccess {
+        var cluster: any NodeAPI {
             switch self {
             case .server(let server): server
             case .agent(let link): link
@@ -59,7 +59,7 @@ final class Facilities: AgentFacilities {
         self.nodeMeta = Mutex(configuration.nodeMeta)
     }
 
-    func take(nodeMeta: [String: String]) { self.nodeMeta.withLock { $0 = nodeMeta } }
+    func set(nodeMeta: [String: String]) { self.nodeMeta.withLock { $0 = nodeMeta } }
 
     func set(_ hooks: Hooks) { self.hooks.withLock { $0 = hooks } }
 

@@ -11,7 +11,8 @@ extension ProxySnapshot {
     /// - Parameter others: the filter chain for connections without a known name.
     /// - Returns: by port, what selects the filter chain of a connection to an unknown address.
     func addHostNames(
-        _ redirected: RedirectedConnections, others: String, to listener: inout EnvoyListener, _ set: inout ResourceSet,
+        _ redirected: TransparentConnections, others: String, to listener: inout EnvoyListener,
+        _ set: inout ResourceSet,
         _ clusters: inout [String]
     ) throws -> [Int: EnvoyMatcher] {
         var matchers: [Int: EnvoyMatcher] = [:]

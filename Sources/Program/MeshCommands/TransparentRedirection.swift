@@ -6,7 +6,7 @@ import Terminal
 import Units
 
 /// The ports that a proxy was registered with.
-struct RedirectedProxy: Sendable {
+struct TransparentRedirection: Sendable {
     private struct Registration: Decodable {
         var Port: Int?
         var Proxy: ProxyBlock?

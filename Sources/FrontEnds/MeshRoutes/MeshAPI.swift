@@ -6,7 +6,7 @@ import Synchronization
 import VaultCA
 
 /// The certificates of the mesh, and who signs them.
-public struct MeshAccess: Sendable {
+public struct MeshAPI: Sendable {
     /// Both are only set on servers.
     public var authority: MeshAuthorityService?
     public var vault: VaultAuthority?
@@ -27,7 +27,7 @@ public struct MeshAccess: Sendable {
 /// What the mesh's routes need of the rest of the agent. The agent sets these parts before it opens its listeners.
 public final class MeshParts: Sendable {
     private struct State {
-        var access = MeshAccess()
+        var access = MeshAPI()
         var traffic: TrafficStore?
         var proxies: @Sendable () async -> [ProxyStream] = { [] }
     }
@@ -36,17 +36,17 @@ public final class MeshParts: Sendable {
 
     public init() {}
 
-    public func take(_ access: MeshAccess) { self.state.withLock { $0.access = access } }
+    public func set(_ access: MeshAPI) { self.state.withLock { $0.access = access } }
 
     /// - Parameter traffic: nil on a client agent.
-    public func take(traffic: TrafficStore?) { self.state.withLock { $0.traffic = traffic } }
+    public func set(traffic: TrafficStore?) { self.state.withLock { $0.traffic = traffic } }
 
     /// - Parameter proxies: returns the streams of this agent's proxies.
-    public func take(proxies: @escaping @Sendable () async -> [ProxyStream]) {
+    public func set(proxies: @escaping @Sendable () async -> [ProxyStream]) {
         self.state.withLock { $0.proxies = proxies }
     }
 
-    public var access: MeshAccess { self.state.withLock { $0.access } }
+    public var access: MeshAPI { self.state.withLock { $0.access } }
     var traffic: TrafficStore? { self.state.withLock { $0.traffic } }
     public var proxies: @Sendable () async -> [ProxyStream] { self.state.withLock { $0.proxies } }
 

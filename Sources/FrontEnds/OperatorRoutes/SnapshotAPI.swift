@@ -30,7 +30,7 @@ public struct ReadBackup: Sendable {
 }
 
 /// Creates and restores backups of the complete state. On a client agent, all functions throw `ClusterError.notAServer`.
-public protocol SnapshotAccess: Sendable {
+public protocol SnapshotAPI: Sendable {
     var scheduled: BackupStatus { get }
     /// `stale` means this server's own state, without asking the leader.
     func save(stale: Bool) async throws(ClusterError) -> SavedSnapshot
@@ -41,7 +41,7 @@ public protocol SnapshotAccess: Sendable {
     func read(_ archive: BodyStream) async throws(ClusterError) -> ReadBackup
 }
 
-public struct NoSnapshots: SnapshotAccess {
+public struct NoSnapshots: SnapshotAPI {
     public init() {}
 
     public var scheduled: BackupStatus { BackupStatus() }

@@ -4,7 +4,7 @@ import Units
 
 /// The connections that a machine redirects to a proxy, whatever address they are for (Consul: transparent proxy). The
 /// original address decides where the proxy sends them.
-public struct RedirectedConnections: Sendable, Equatable {
+public struct TransparentConnections: Sendable, Equatable {
     /// Where a service is registered. Its callers may connect to these addresses instead of its virtual address.
     public struct Places: Sendable, Equatable {
         /// Their addresses are written as Envoy writes them.
@@ -49,7 +49,7 @@ public struct RedirectedConnections: Sendable, Equatable {
 extension ProxySnapshot {
     /// Adds all services that the proxy's service may call.
     mutating func redirect(_ redirection: Redirection, _ reader: PolicyReader, _ facts: MeshFacts) {
-        var redirected = RedirectedConnections(
+        var redirected = TransparentConnections(
             port: redirection.outboundPort, closesOthers: self.settings.mesh.closesOtherDestinations)
         let addresses = reader.registry.virtualAddresses(of: facts.callable)
         var claims = AddressClaims()
@@ -58,7 +58,7 @@ extension ProxySnapshot {
             self.upstreams.append(upstream)
             if let address = addresses[service] { redirected.virtual[address.text] = .service(service) }
             let settings = reader.settings(of: service)
-            let known = facts.places[service] ?? RedirectedConnections.Places()
+            let known = facts.places[service] ?? TransparentConnections.Places()
             let isDirect = known.isDialedDirectly || settings.redirection.isDialedDirectly
             for place in known.instances {
                 claims.add(place, isDirect ? .instance(of: service) : .service(service), by: service)
@@ -87,12 +87,12 @@ extension ProxySnapshot {
 
     private mutating func addPorts(
         _ ports: [MeshInstance.Place: String], of upstream: Upstream, at address: String?,
-        to redirected: inout RedirectedConnections, _ claims: inout AddressClaims
+        to redirected: inout TransparentConnections, _ claims: inout AddressClaims
     ) {
         let service = upstream.identity.service
         for name in Set(ports.values).sorted() {
             var upstream = upstream
-            upstream.take(port: name)
+            upstream.select(port: name)
             self.upstreams.append(upstream)
         }
         for (place, name) in ports.sorted(by: { ($0.value, $0.key.port) < ($1.value, $1.key.port) }) {
@@ -104,7 +104,8 @@ extension ProxySnapshot {
     }
 
     /// A service outside of the catalog has its addresses in its settings. Connections over IPv6 are not redirected.
-    private mutating func add(_ destination: OutsideDestination, of upstream: Upstream, _ claims: inout AddressClaims) {
+    private mutating func add(_ destination: ExternalDestination, of upstream: Upstream, _ claims: inout AddressClaims)
+    {
         let service = upstream.identity.service
         for address in destination.addresses.map(\.asciiLowercased) where !address.contains(":") {
             let place = MeshInstance.Place(address: address, port: destination.port)
@@ -132,11 +133,12 @@ extension ProxySnapshot {
 /// The services that each address belongs to.
 private struct AddressClaims {
     /// By address, then by service.
-    private(set) var all: [MeshInstance.Place: [String: RedirectedConnections.Destination]] = [:]
+    private(set) var all: [MeshInstance.Place: [String: TransparentConnections.Destination]] = [:]
 
     /// The first claim of a service counts.
-    mutating func add(_ place: MeshInstance.Place, _ destination: RedirectedConnections.Destination, by service: String)
-    {
+    mutating func add(
+        _ place: MeshInstance.Place, _ destination: TransparentConnections.Destination, by service: String
+    ) {
         if self.all[place]?[service] == nil { self.all[place, default: [:]][service] = destination }
     }
 }

@@ -86,11 +86,11 @@ extension ProxyConfigurations {
         }
         guard let current = self.proxies[id], current.grantChecks == proxy.grantChecks else { return }
         let changed = grants.filter { current.streams[$0.key] != nil && current.grants[$0.key] != $0.value }
-        for (stream, grant) in changed { self.take(grant, of: stream, at: id) }
+        for (stream, grant) in changed { self.update(grant, of: stream, at: id) }
         if !changed.isEmpty { self.rebuild(id) }
     }
 
-    func take(_ grant: Grant, of stream: UInt64, at id: String) {
+    func update(_ grant: Grant, of stream: UInt64, at id: String) {
         guard let proxy = self.proxies[id] else { return }
         for problem in grant.problems.subtracting(proxy.grants.values.flatMap(\.problems)) {
             self.log(problem, ["gateway": "\(proxy.registration.service)"])

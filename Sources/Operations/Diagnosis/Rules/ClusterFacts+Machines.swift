@@ -1,7 +1,7 @@
 import Units
 
 // The disks, processors and clocks.
-extension Picture {
+extension ClusterFacts {
     var machineFindings: [Finding] {
         [
             self.fullDisks, self.failingDisks, self.quarantines, self.damagedSnapshots, self.repairedDisks,
@@ -68,7 +68,7 @@ extension Picture {
             "disk-damaged", .warning, "A server has just found damaged files, and has repaired them",
             remedy: "Nothing is lost. Find out whether the disk fails, or somebody has changed the files.",
             command: { _ in "sudo journalctl -k -n 50" }
-        ) { $0.standing.flatMap { !$0.isQuarantined && $0.uptime < ServerStanding.memory ? $0.damage : nil } }
+        ) { $0.standing.flatMap { !$0.isQuarantined && $0.uptime < ServerStatus.memory ? $0.damage : nil } }
     }
 
     private var rolledBackDisks: Finding? {

@@ -1,7 +1,7 @@
 import Cryptography
 
 /// The CA in Vault that signs the mesh's intermediates: a root, or itself an intermediate of a company's CA.
-public struct OutsideIssuer: Sendable, Equatable {
+public struct ExternalIssuer: Sendable, Equatable {
     /// This CA, then each one above it. The last one is self-signed, and becomes the root of the mesh.
     let chain: [MeshCertificate]
 
@@ -64,8 +64,8 @@ public struct IntermediateRequest: Sendable {
 
     /// Checks Vault's answer. The intermediate is due after half of the life that it really has.
     public func signed(
-        _ pem: String, by issuer: OutsideIssuer, now: UnixSeconds
-    ) throws(CertificatesError) -> OutsideIntermediate {
+        _ pem: String, by issuer: ExternalIssuer, now: UnixSeconds
+    ) throws(CertificatesError) -> ExternalIntermediate {
         let certificate = try MeshCertificate(pem: pem)
         guard certificate.isIssued(by: issuer.chain[0]), certificate.depth != nil,
             let pair = try? MeshSigningPair(certificate, self.key)
@@ -76,12 +76,12 @@ public struct IntermediateRequest: Sendable {
             kind: .intermediate(pair, between: issuer.chain.dropLast(), root: issuer.chain[issuer.chain.count - 1]),
             mark: MeshAuthorityState.Given())
         given.renewAt = now.adding(seconds: life / 2)
-        return OutsideIntermediate(given: given, life: life)
+        return ExternalIntermediate(given: given, life: life)
     }
 }
 
 /// An intermediate that Vault has signed, with its key.
-public struct OutsideIntermediate: Sendable {
+public struct ExternalIntermediate: Sendable {
     let given: GivenAuthority
     /// In seconds from its issue on. Vault may have cut it short.
     public let life: Int64

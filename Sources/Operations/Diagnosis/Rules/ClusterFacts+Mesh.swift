@@ -1,7 +1,7 @@
 import Units
 
 // The mesh's CA and its routes.
-extension Picture {
+extension ClusterFacts {
     private static let day: Int64 = 86_400
 
     var meshFindings: [Finding] { [self.expiringAuthority, self.failingVault, self.deadRoutes].compactMap { $0 } }

@@ -4,7 +4,7 @@ import Units
 
 /// A service outside of the mesh, or a subset of its instances, behind a terminating gateway. The gateway shows the service's
 /// own certificate, so that callers need not know about the gateway.
-public struct OutsideService: Sendable, Equatable {
+public struct ExternalService: Sendable, Equatable {
     /// The gateway connects to these instances. The server name is the one that callers ask for.
     public var cluster: MeshCluster
     /// Who may talk to the service.
@@ -30,12 +30,12 @@ public struct OutsideService: Sendable, Equatable {
     }
 }
 
-extension OutsideService {
+extension ExternalService {
     /// The services behind a gateway, each with its subsets and its single addresses.
     /// - Parameter others: the services that `*` means.
     static func all(
         behind gateway: TerminatingGateway, among others: [String], _ registry: Registry, _ facts: MeshFacts
-    ) -> [OutsideService] {
+    ) -> [ExternalService] {
         var seen: Set<String> = []
         let named = gateway.links.filter { !$0.isWildcard }.map { ($0.service.asciiLowercased, $0) }
         let rest = gateway.links.first(where: \.isWildcard).map { link in others.map { ($0, link) } } ?? []
@@ -46,11 +46,11 @@ extension OutsideService {
 
     private static func all(
         of service: String, _ link: TerminatingGateway.Link, _ registry: Registry, _ facts: MeshFacts
-    ) -> [OutsideService] {
+    ) -> [ExternalService] {
         let settings = registry.serviceSettings(service).value
         let identity = facts.identity(service)
         let rules = registry.rules(toward: service, fallback: facts.fallback).value
-        func way(_ name: String, _ group: InstanceGroup, _ addresses: [String]?) -> OutsideService {
+        func way(_ name: String, _ group: InstanceGroup, _ addresses: [String]?) -> ExternalService {
             var target = MeshCluster.Target(identity, filter: group.filter, takesOnlyPassing: group.takesOnlyPassing)
             target.isOutside = true
             var cluster = MeshCluster(
@@ -58,7 +58,7 @@ extension OutsideService {
                 settings: UpstreamSettings(), targets: [target])
             cluster.settings.connectTimeout = settings.localConnectTimeout
             let written = addresses?.map { MeshInstance(address: $0, port: settings.destination?.port ?? 0, weight: 1) }
-            return OutsideService(
+            return ExternalService(
                 cluster: cluster, rules: rules, tls: link.tls, requestTimeout: settings.localRequestTimeout,
                 idleTimeout: settings.localIdleTimeout, hosts: written ?? facts.hosts[cluster.name] ?? [],
                 rewritesHost: link.rewritesHost)

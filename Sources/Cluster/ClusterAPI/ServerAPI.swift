@@ -4,7 +4,7 @@ import Units
 
 /// What a server offers to the other parts of its process, in addition to the interface of every node: its whole state
 /// with guaranteed consistency, changes by key, sessions, and the administration of Raft.
-public protocol ServerAccess: ClusterAccess, AnyObject {
+public protocol ServerAPI: NodeAPI, AnyObject {
     /// `propose` for a write that has a number from another process. It is applied once, however often and to whichever
     /// server it is sent. A number must be used for only one command.
     func propose(
@@ -73,7 +73,7 @@ public protocol ServerAccess: ClusterAccess, AnyObject {
 }
 
 // A server has the whole state, so it has every topic.
-extension ServerAccess {
+extension ServerAPI {
     public var answerer: ClusterAnswerer { .here(self) }
 
     public func view(of topic: ViewTopic, timeout: Nanoseconds) async throws(ClusterError) -> TopicView {
@@ -87,7 +87,7 @@ extension ServerAccess {
     }
 }
 
-extension ServerAccess {
+extension ServerAPI {
     /// `propose` for a write whose rights the leader must check again.
     public func propose(
         _ command: LogCommand, identity: String, timeout: Nanoseconds, number: RequestNumber?, by author: WriteAuthor

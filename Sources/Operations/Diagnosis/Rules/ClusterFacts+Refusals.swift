@@ -1,7 +1,7 @@
 import Units
 
 // The servers run, and refuse the node that was asked.
-extension Picture {
+extension ClusterFacts {
     func refusal(subjects: [String]) -> Finding? {
         let refusals: [CallFailure.Refusal] = self.failedCalls.compactMap(\.failure.refusal)
         // If there is a leader, the server that refuses is probably the faulty one.

@@ -120,7 +120,7 @@ public struct Metric: Sendable, Equatable {
 
 /// What the HTTP API's `/v1/agent/*` routes need from this machine's agent. No call is forwarded, and all of them work without
 /// a leader. Writes return once they are durable in the agent's local state. The agent then updates the catalog.
-public protocol LocalAgentAccess: Sendable {
+public protocol LocalAgentAPI: Sendable {
     func state() async -> LocalState
     /// Returns once the generation differs from `generation`, or when the time is over. Returns at once if it already
     /// differs. Cancelling the task ends the wait.

@@ -1,5 +1,5 @@
 // What the features of the servers add, and what nobody could see.
-extension Picture {
+extension ClusterFacts {
     /// The leader's first.
     private var remarks: [Remarks] {
         let others: [Server] = self.servers.filter { $0.member.id != self.leader?.member.id }

@@ -32,9 +32,9 @@ public struct RequestNumber: Sendable, Equatable {
 /// its replica, and a client agent uses its connection to a server. Cancelling the calling task immediately frees
 /// everything that the call uses.
 ///
-/// To read the cluster's state, request a view of a topic and wait for changes of that topic. `ServerAccess` contains
+/// To read the cluster's state, request a view of a topic and wait for changes of that topic. `ServerAPI` contains
 /// what only servers can do.
-public protocol ClusterAccess: Sendable {
+public protocol NodeAPI: Sendable {
     var identity: LocalIdentity { get }
 
     /// Answers requests that concern the whole cluster. HTTP and DNS each use this in only one place.
@@ -81,14 +81,14 @@ public protocol ClusterAccess: Sendable {
     func report(outputs: [PeerCheckOutput]) async throws(ClusterError) -> PeerOutputsNoted
 }
 
-extension ClusterAccess {
+extension NodeAPI {
     public func readyView(of topic: ViewTopic) -> TopicView? { nil }
 }
 
 /// The process that answers requests which concern the whole cluster.
 public enum ClusterAnswerer: Sendable {
     /// The server in this process.
-    case here(any ServerAccess)
+    case here(any ServerAPI)
     /// Another process. A client agent forwards the requests unchanged.
     case elsewhere(any RequestForwarder)
 }
