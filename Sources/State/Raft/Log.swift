@@ -81,6 +81,7 @@ public struct Log: Sendable {
         }
         while let run = self.runs.last, run.first >= index { self.runs.removeLast() }
         self.lastIndex = index.previous
+        self.checkCache()
     }
 
     /// The entries up to `index` have been deleted from disk.
@@ -100,6 +101,18 @@ public struct Log: Sendable {
             self.cachedBytes -= first.payload.byteCount
             self.cache.removeFirst()
         }
+        invariant(self.term(at: index) == term, "compaction through \(index) has lost its term \(term)")
+        self.checkCache()
+    }
+
+    /// The cache ends where the log ends, and its counter of bytes follows its entries.
+    private func checkCache() {
+        invariant(
+            self.cache.isEmpty ? self.cachedBytes == 0 : self.cachedBytes >= 0,
+            "\(self.cachedBytes) bytes in \(self.cache.count) cached entries")
+        invariant(
+            self.cache.last?.index ?? self.lastIndex == self.lastIndex,
+            "cache ends at \(self.cache.last?.index ?? .zero), log at \(self.lastIndex)")
     }
 
     /// A snapshot replaces the whole log.
@@ -151,6 +164,7 @@ public struct Log: Sendable {
             found.append(entry)
             position += 1
         }
+        invariant(found.isEmpty || found[0].index == index, "entry \(found[0].index) cached in the place of \(index)")
         return found
     }
 }

@@ -101,6 +101,7 @@ public struct Progress: Sendable, Equatable {
     }
 
     mutating func becomeReplicate() {
+        invariant(self.state == .probe, "pipeline from \(self.nextIndex) without a probe")
         self.state = .replicate
         self.isPaused = false
         self.nextIndex = max(self.nextIndex, self.matchIndex.next)
@@ -108,7 +109,29 @@ public struct Progress: Sendable, Equatable {
         self.inflightBytes = 0
     }
 
+    /// `matchIndex` can reach `nextIndex`: a late acceptance raises only the former. `readPosition` and `appliedIndex` are
+    /// the peer's word. So nothing here speaks of them.
+    func check(lastIndex: LogIndex, commit: LogIndex, readPosition: UInt64, window: Int) {
+        invariant(self.matchIndex <= lastIndex, "match \(self.matchIndex) beyond the log's end \(lastIndex)")
+        invariant(
+            self.nextIndex > .zero && self.nextIndex.previous <= lastIndex,
+            "next \(self.nextIndex), log ends at \(lastIndex)")
+        invariant(self.inflight.count <= window, "\(self.inflight.count) appends in a window of \(window)")
+        invariant(
+            self.inflight.isEmpty ? self.inflightBytes == 0 : self.inflightBytes >= 0,
+            "\(self.inflightBytes) bytes in \(self.inflight.count) appends")
+        invariant(
+            max(self.acceptedSequence, self.ignoredThrough) <= self.sequence,
+            "accepted \(self.acceptedSequence), ignored \(self.ignoredThrough), sent \(self.sequence)")
+        invariant(
+            max(self.commitSent, self.commitAwaited) <= commit,
+            "commit \(commit), sent \(self.commitSent), awaited \(self.commitAwaited)")
+        invariant(self.readPositionSent <= readPosition, "read position \(readPosition), sent \(self.readPositionSent)")
+    }
+
     mutating func sent(through last: LogIndex, bytes: Int) {
+        invariant(
+            last > self.inflight.last?.last ?? .zero, "sent through \(last) after \(self.inflight.last?.last ?? .zero)")
         self.inflight.append(Inflight(last: last, bytes: bytes))
         self.inflightBytes += bytes
     }

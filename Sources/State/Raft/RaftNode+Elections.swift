@@ -21,6 +21,8 @@ extension RaftNode {
         self.leaveRole(at: now)
         let kept: FollowerState
         if case .follower(let follower) = self.state { kept = follower } else { kept = FollowerState() }
+        invariant(term == self.term, "follower of term \(term) in term \(self.term)")
+        invariant(leader != self.id, "follower of itself in term \(term)")
         let wasFollower = self.role == .follower
         self.state = .follower(kept)
         if !wasFollower { self.trace(.becameFollower(term: term, leader: leader)) }
@@ -55,6 +57,7 @@ extension RaftNode {
             return
         }
         invariant(!self.isQuarantined, "quarantined server won term \(self.term)")
+        invariant(self.hardState.vote == self.id, "won term \(self.term) without its own vote")
         let first = self.log.lastIndex.next
         var leader = LeaderState(firstOwnIndex: first, nextHeartbeat: now)
         for member in self.configuration.allMembers where member.id != self.id {
@@ -74,6 +77,7 @@ extension RaftNode {
     /// The election timeout has passed. First ask whether an election could be won, so that a hopeless candidate
     /// disturbs nobody (§9.6).
     mutating func campaign(at now: Instant) {
+        invariant(self.role != .leader, "the leader of term \(self.term) campaigns")
         self.electionDeadline = now + self.randomElectionTimeout()
         // A server that may not campaign, such as a learner, has lost its leader, too.
         self.note(leader: nil)
@@ -84,6 +88,7 @@ extension RaftNode {
             return
         }
         guard self.mayCampaign(at: now) else { return }
+        invariant(!self.hasFollowerReads, "reads wait at the pre-vote in term \(self.term)")
         var candidate = CandidateState()
         candidate.votes = [(self.id, true)]
         self.state = .preCandidate(candidate)
@@ -105,6 +110,10 @@ extension RaftNode {
 
     /// Starts a real election. The new term and the server's own vote are durable before it asks others.
     private mutating func runForLeader(transfer: Bool, at now: Instant) {
+        invariant(
+            self.role == (transfer ? .follower : .preCandidate), "election after term \(self.term) from the wrong role")
+        invariant(self.configuration.isVoter(self.id), "no voter in the configuration at \(self.configurationIndex)")
+        invariant(!self.hasFollowerReads, "reads wait at the election after term \(self.term)")
         self.set(term: self.term.next, vote: self.id)
         self.note(leader: nil)
         self.state = .candidate(CandidateState(votes: [], isTransfer: transfer, ownVoteBatch: self.nextBatch))
@@ -127,6 +136,8 @@ extension RaftNode {
         guard case .candidate(var candidate) = self.state, let own = candidate.ownVoteBatch, own <= batch else {
             return
         }
+        invariant(!self.isWritingHardState, "own vote in term \(self.term) counts before it is durable")
+        invariant(!candidate.votes.contains { $0.voter == self.id }, "own vote in term \(self.term) counts twice")
         candidate.ownVoteBatch = nil
         candidate.votes.append((self.id, true))
         self.state = .candidate(candidate)

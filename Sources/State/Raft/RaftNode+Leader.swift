@@ -107,6 +107,7 @@ extension RaftNode {
     }
 
     private mutating func heartbeat(at now: Instant) {
+        invariant(self.role == .leader, "heartbeat without leading term \(self.term)")
         let interval = self.settings.heartbeatInterval
         self.formReadBatch(force: true, at: now)
         // A configuration change may have made the required quorum smaller.
@@ -191,6 +192,7 @@ extension RaftNode {
         guard case .leader(let leader) = self.state, let transfer = leader.transfer, !transfer.isSent,
             let progress = self.progress(of: transfer.target), progress.matchIndex == self.log.lastIndex
         else { return }
+        invariant(transfer.target != self.id, "transfer to itself in term \(self.term)")
         self.withLeader { $0.transfer?.isSent = true }
         self.send(.timeoutNow, to: transfer.target, after: .nothing)
     }

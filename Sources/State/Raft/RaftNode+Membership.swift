@@ -27,6 +27,7 @@ extension RaftNode {
             self.out.append(.membershipChanged(token: token))
             return
         }
+        invariant(!target.isEmpty, "no voter after the configuration at \(self.configurationIndex)")
         var next = target
         let votersChange = target.voters.map(\.id) != self.configuration.voters.map(\.id)
         if votersChange { next.outgoing = self.configuration.voters }
@@ -78,6 +79,11 @@ extension RaftNode {
     /// The newest configuration is committed. If it is a joint one, leave it; otherwise report the change as done.
     mutating func continueChange() {
         guard case .leader(let leader) = self.state else { return }
+        invariant(
+            self.hasCommittedInTerm, "change goes on at commit \(self.commitIndex), below \(leader.firstOwnIndex)")
+        invariant(
+            self.configurationIndex <= self.commitIndex,
+            "change goes on from \(self.configurationIndex), commit \(self.commitIndex)")
         if self.configuration.isJoint {
             var final = self.configuration
             final.outgoing = nil

@@ -36,6 +36,8 @@ extension RaftNode {
 
     mutating func send(_ body: Message.Body, to peer: NodeID, term: Term? = nil, after dependency: Dependency) {
         let message = Message(from: self.id, to: peer, term: term ?? self.term, body: body)
+        invariant(message.term >= self.term, "message of term \(message.term) in term \(self.term)")
+        self.checkBeforeSending(body, to: peer)
         guard let batch = self.batch(for: dependency) else {
             self.out.append(.send(message))
             return
@@ -89,6 +91,8 @@ extension RaftNode {
 
     /// Appends the entry to the log in memory and to the next batch.
     mutating func append(_ entry: Entry) {
+        invariant(entry.term <= self.term, "entry \(entry.index) of term \(entry.term) in term \(self.term)")
+        invariant(self.installing == nil, "append \(entry.index) while a snapshot is loaded")
         self.log.append(entry)
         self.pending.entries.append(entry)
         if case .configuration(let configuration) = entry.payload {
@@ -99,6 +103,7 @@ extension RaftNode {
     }
 
     mutating func truncate(from index: LogIndex) {
+        invariant(self.role == .follower, "truncation from \(index) without following in term \(self.term)")
         invariant(index > self.commitIndex, "truncation from \(index), committed up to \(self.commitIndex)")
         invariant(index > self.handedIndex, "truncation from \(index), applied up to \(self.handedIndex)")
         self.log.truncate(from: index)
@@ -113,6 +118,7 @@ extension RaftNode {
 
     mutating func emitBatch(at now: Instant) {
         guard !self.pending.isEmpty else { return }
+        self.checkPendingBatch()
         let batch = PersistBatch(
             id: self.nextBatch, truncateFrom: self.pending.truncateFrom, entries: self.pending.entries,
             hardState: self.pending.hasHardState ? self.hardState : nil, commitHint: self.commitIndex)
@@ -151,6 +157,8 @@ extension RaftNode {
         guard !self.held.isEmpty else { return }
         var waiting: [HeldMessage] = []
         for message in self.held {
+            invariant(
+                message.message.term >= self.term, "held message of term \(message.message.term) in term \(self.term)")
             if message.batch <= id { self.out.append(.send(message.message)) } else { waiting.append(message) }
         }
         self.held = waiting
@@ -182,6 +190,7 @@ extension RaftNode {
             self.commitIndex >= healing.commit, self.log.term(at: self.commitIndex) == self.term,
             self.durableIndex >= self.commitIndex
         else { return }
+        invariant(self.role == .follower, "quarantine ends without following in term \(self.term)")
         self.quarantinedUntil = nil
         self.trace(.quarantineLifted(at: self.commitIndex))
     }

@@ -130,6 +130,7 @@ extension RaftNode {
             id == self.id ? leader.reads.position : leader.countedReadPosition(of: id)
         }
         guard let confirmed else { return }
+        let firstOwnIndex: LogIndex = leader.firstOwnIndex
         var ready: [LeaderReads.Batch] = []
         self.withLeader { leader in
             while let batch = leader.reads.batches.first, batch.position <= confirmed {
@@ -138,12 +139,16 @@ extension RaftNode {
             }
         }
         for batch in ready {
+            invariant(
+                batch.index >= firstOwnIndex && batch.index <= self.commitIndex,
+                "read at \(batch.index), term from \(firstOwnIndex), commit \(self.commitIndex)")
             if !batch.tokens.isEmpty { self.out.append(.readReady(tokens: batch.tokens, index: batch.index)) }
             for remote in batch.remotes { self.answer(remote, index: batch.index) }
         }
     }
 
     private mutating func answer(_ remote: LeaderReads.Remote, index: LogIndex) {
+        invariant(self.hasCommittedInTerm, "read at \(index) before a commit in term \(self.term)")
         self.withProgress(of: remote.peer) { $0.commitAwaited = max($0.commitAwaited, index) }
         self.send(
             .readIndexResponse(context: remote.context, index: index, refused: false), to: remote.peer, after: .nothing)
@@ -184,6 +189,7 @@ extension RaftNode {
         guard case .follower(var follower) = self.state, let leader = self.leader, !follower.waitingReads.isEmpty else {
             return
         }
+        invariant(follower.askedReads == nil, "request \(self.nextContext) is still under way")
         self.nextContext += 1
         follower.askedReads = AskedReads(
             context: self.nextContext, tokens: follower.waitingReads, sentAt: now,

@@ -87,6 +87,8 @@ extension RaftNode {
     }
 
     private mutating func send(_ entries: [Entry], to peer: NodeID, previous: LogIndex, previousTerm: Term) {
+        invariant(
+            !entries.isEmpty && entries[0].index == previous.next, "\(entries.count) entries do not follow \(previous)")
         let bytes = entries.reduce(0) { $0 + $1.payload.byteCount }
         let last = previous.advanced(by: entries.count)
         let append = self.append(entries, to: peer, previous: previous, previousTerm: previousTerm)
@@ -139,6 +141,9 @@ extension RaftNode {
     // MARK: - Entries from disk
 
     private mutating func fetch(from first: LogIndex, for peer: NodeID) {
+        invariant(
+            first >= self.log.firstIndex && first < self.log.cacheFirst,
+            "fetch \(first), log from \(self.log.firstIndex), cache from \(self.log.cacheFirst)")
         self.withProgress(of: peer) { $0.isFetching = true }
         self.out.append(
             .fetchEntries(
@@ -263,6 +268,9 @@ extension RaftNode {
     private mutating func refuse(_ append: Message.Append, from peer: NodeID) {
         let hint = self.log.lastIndex(
             notAbove: min(append.previousIndex, self.log.lastIndex), termAtMost: append.previousTerm)
+        invariant(
+            hint <= min(append.previousIndex, self.log.lastIndex),
+            "hint \(hint) for \(append.previousIndex), log ends at \(self.log.lastIndex)")
         let index = max(hint, self.commitIndex)
         self.send(
             .appendResponse(
@@ -365,6 +373,10 @@ extension RaftNode {
     mutating func commit(through index: LogIndex) {
         guard index > self.commitIndex else { return }
         invariant(index <= self.log.lastIndex, "commit \(index) beyond the log's end \(self.log.lastIndex)")
+        invariant(self.installing == nil, "commit \(index) while a snapshot is loaded")
+        invariant(
+            self.role == .follower || self.log.term(at: index) == self.term,
+            "commit \(index) by counting copies, but not of term \(self.term)")
         let before = self.commitIndex
         self.commitIndex = index
         if case .leader = self.state { self.released(from: before, through: index) }

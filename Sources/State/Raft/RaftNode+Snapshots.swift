@@ -20,6 +20,7 @@ extension RaftNode {
         invariant(
             meta.index.next >= self.log.firstIndex,
             "log from \(self.log.firstIndex), newest snapshot \(meta.index)")
+        invariant(meta.index <= self.commitIndex, "send snapshot \(meta.index), commit \(self.commitIndex)")
         if case .snapshot(let send) = progress.state, send.meta == meta { return }
         self.withProgress(of: peer) {
             $0.state = .snapshot(Progress.SnapshotSend(meta: meta, offset: 0, askedAt: now))
@@ -31,6 +32,7 @@ extension RaftNode {
     }
 
     private mutating func readChunk(for peer: NodeID, _ meta: SnapshotMeta, offset: UInt64) {
+        invariant(offset == 0 || offset < meta.totalBytes, "chunk at \(offset) of \(meta.totalBytes) bytes")
         self.out.append(
             .readSnapshotChunk(
                 peer: peer, meta: meta, offset: offset, maxBytes: self.settings.snapshotChunkBytes.rawValue))
@@ -132,6 +134,7 @@ extension RaftNode {
                 to: peer, after: .hardState)
             return
         }
+        invariant(self.role == .follower, "installed \(meta.index) without following in term \(self.term)")
         invariant(meta.index > self.commitIndex, "installed \(meta.index), committed \(self.commitIndex)")
         self.snapshot = meta
         if self.log.term(at: meta.index) == meta.term, meta.index <= self.log.lastIndex {

@@ -186,6 +186,7 @@ public struct RaftNode: Sendable {
     // MARK: - Inputs
 
     public mutating func step(_ input: Input, at now: Instant, into directives: inout [Directive]) {
+        let before: (term: Term, commit: LogIndex) = (self.term, self.commitIndex)
         switch input {
         case .tick: self.tick(at: now)
         case .message(let message): self.receive(message, at: now)
@@ -209,6 +210,8 @@ public struct RaftNode: Sendable {
         case .peerEnded(let peer): self.peerEnded(peer, at: now)
         case .diskFull(let full): self.diskFull(full, at: now)
         }
+        invariant(self.term >= before.term, "term \(self.term) after \(before.term)")
+        invariant(self.commitIndex >= before.commit, "commit \(self.commitIndex) after \(before.commit)")
         self.handOut(into: &directives)
     }
 
@@ -222,6 +225,7 @@ public struct RaftNode: Sendable {
         self.log.trimCache(
             limit: self.settings.cachedBytes.rawValue, count: self.settings.cachedEntriesMax,
             needed: min(self.handedIndex, self.durableIndex, self.commitIndex))
+        self.checkAfterFlush()
         self.handOut(into: &directives)
     }
 
@@ -252,6 +256,7 @@ public struct RaftNode: Sendable {
         guard self.installing == nil, self.handedIndex < self.commitIndex, !self.isFetchingToApply else { return }
         let from = self.handedIndex.next
         guard self.log.isCached(from) else {
+            invariant(from >= self.log.firstIndex, "apply \(from), log from \(self.log.firstIndex)")
             self.isFetchingToApply = true
             // Read from disk only below the cache. The cache has what a newer leader rewrote; the disk may still have
             // the old entries.
