@@ -14,7 +14,7 @@ import Units
     }()
 
     @Test func thereAreScenarios() {
-        #expect(Self.names.count >= 12)
+        #expect(Self.names.count >= 27)
     }
 
     @Test("A scenario goes as its transcript says", arguments: Self.names)
@@ -78,6 +78,10 @@ enum Scenario {
             let configuration = Configuration(
                 voters: ids.dropLast(learners.count).map(Stage.member), learners: learners.map(Stage.member))
             for id in ids { stage.start(id, Stage.Disk(configuration)) }
+        case "window": stage.settings.inflightMessagesMax = Int(try one())
+        case "entries-per-append": stage.settings.appendEntriesMax = Int(try one())
+        case "ended": stage.step(try one(), .peerEnded(NodeID(ids.last ?? 0)))
+        case "unreachable": stage.step(try one(), .peerUnreachable(NodeID(ids.last ?? 0)))
         case "log": try self.giveLog(rest, on: stage)
         case "empty": for id in ids { stage.start(id) }
         case "timeout", "beat": stage.timeout(try one())
