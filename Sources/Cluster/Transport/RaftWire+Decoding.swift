@@ -48,7 +48,7 @@ extension RaftWire {
         case .voteResponse(let wire): return .voteResponse(granted: wire.granted, pre: wire.pre)
         case .append(let wire): return .append(try Self.decode(wire, term: term))
         case .appendResponse(let wire): return .appendResponse(try Self.decode(wire))
-        case .snapshotChunk(let wire): return .snapshotChunk(try Self.decode(wire))
+        case .snapshotChunk(let wire): return .snapshotChunk(try Self.decode(wire, term: term))
         case .snapshotResponse(let wire):
             return .snapshotResponse(
                 Raft.Message.SnapshotResponse(
@@ -102,9 +102,12 @@ extension RaftWire {
             quarantined: wire.quarantined)
     }
 
-    private static func decode(_ wire: PeerSnapshotChunk) throws(RaftWireError) -> Raft.Message.SnapshotChunk {
+    private static func decode(_ wire: PeerSnapshotChunk, term: Term) throws(RaftWireError)
+        -> Raft.Message.SnapshotChunk
+    {
         guard wire.hasMeta else { throw .invalid(field: "meta", reason: "is missing") }
         let meta = try Self.decode(wire.meta)
+        guard meta.term <= term else { throw .invalid(field: "meta.term", reason: "is above the sender's term") }
         let offset = try Self.number(wire.offset, "offset")
         // Neither the subtraction nor the comparison can overflow, because both numbers are below 2^62.
         guard offset <= meta.totalBytes, UInt64(wire.data.count) <= meta.totalBytes - offset else {

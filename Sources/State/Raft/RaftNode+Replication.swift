@@ -191,6 +191,10 @@ extension RaftNode {
             let known = min(entries.count, self.commitIndex.distance(from: previous))
             entries = entries.dropFirst(known)
             previous = previous.advanced(by: known)
+            if let first = entries.first, let committed = self.log.term(at: previous), first.term < committed {
+                self.trace(.ignored("append from \(peer) that contradicts a committed entry"))
+                return
+            }
         } else if previous == .zero || self.log.term(at: previous) == append.previousTerm {
             // The logs agree up to `previous` (§3.5).
         } else {

@@ -182,6 +182,8 @@ import Units
         wire.snapshotChunk.offset = 11
         #expect(self.refusal(wire) == "data goes beyond the snapshot's 10 bytes")
         wire.snapshotChunk.offset = 0
+        wire.snapshotChunk.meta.term = wire.term + 1
+        #expect(self.refusal(wire) == "meta.term is above the sender's term")
         wire.snapshotChunk.meta.sha256 = Data([1])
         #expect(self.refusal(wire) == "sha256 must have 32 bytes")
         wire.snapshotChunk.clearMeta()

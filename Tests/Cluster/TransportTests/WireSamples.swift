@@ -53,7 +53,7 @@ enum WireSamples {
                     hintIndex: self.index(&generator), hintTerm: Term(self.number(&generator)),
                     readPosition: self.number(&generator), sequence: self.number(&generator),
                     applied: self.index(&generator), quarantined: .random(using: &generator)))
-        case 5: return .snapshotChunk(self.chunk(&generator))
+        case 5: return .snapshotChunk(self.chunk(term, &generator))
         case 6:
             return .snapshotResponse(
                 Raft.Message.SnapshotResponse(
@@ -92,12 +92,13 @@ enum WireSamples {
             knowsQuarantine: .random(using: &generator))
     }
 
-    private static func chunk(_ generator: inout SeededGenerator) -> Raft.Message.SnapshotChunk {
+    private static func chunk(_ term: UInt64, _ generator: inout SeededGenerator) -> Raft.Message.SnapshotChunk {
         let data = self.bytes(0...100, &generator)
         let offset = UInt64.random(in: 0..<1 << 40, using: &generator)
         let index = UInt64.random(in: 0..<1 << 50, using: &generator)
         let meta = Raft.SnapshotMeta(
-            index: LogIndex(index), term: Term(self.number(&generator)), configuration: self.configuration(&generator),
+            index: LogIndex(index), term: Term(.random(in: 0...term, using: &generator)),
+            configuration: self.configuration(&generator),
             configurationIndex: LogIndex(.random(in: 0...index, using: &generator)),
             totalBytes: offset + UInt64(data.count) + .random(in: 0..<1000, using: &generator),
             sha256: self.bytes(32...32, &generator), chain: self.bytes(0...32, &generator))

@@ -29,8 +29,8 @@ import Units
     }
 }
 
-/// Plays all peers of server 1, and its shell. It leaves out the lies that end a server: `docs/internals/raft-contract.md`
-/// lists them under "Assertions".
+/// Plays all peers of server 1, and its shell. It leaves out a second leader of its term, and what
+/// `RaftWire` refuses.
 private struct Liar {
     private let stage: Stage = Stage()
     private var dice: Dice
@@ -150,13 +150,11 @@ private struct Liar {
         let previous: LogIndex = self.index()
         let last: UInt64 = self.node.lastTerm.rawValue
         let previousTerm: UInt64 = self.chance(3) ? self.near(last) : last
-        // Behind skipped entries, the terms do not fall below those that are committed.
-        let lowest: UInt64 = previous < self.node.commitIndex ? last : 0
         var entries: [Entry] = []
         for position in 0..<Int(self.dice.below(4)) {
             entries.append(
                 Entry(
-                    term: Term(max(lowest, self.chance(4) ? self.near(previousTerm) : term)),
+                    term: Term(self.chance(4) ? self.near(previousTerm) : term),
                     index: previous.advanced(by: position + (self.chance(30) ? 2 : 1)),
                     payload: self.chance(4) ? .configuration(self.configuration()) : .command([1])))
         }
