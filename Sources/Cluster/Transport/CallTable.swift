@@ -24,6 +24,7 @@ struct CallTable: Sendable {
     private var lastNumber: UInt64 = 0
 
     var count: Int { self.calls.count }
+    var unsentCount: Int { self.unsent.count }
     var hasSomethingToWrite: Bool { !self.unsent.isEmpty || !self.cancels.isEmpty }
 
     /// Adds a call and returns its number. Throws `.overloaded` when there are too many.

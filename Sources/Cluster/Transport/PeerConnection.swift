@@ -146,6 +146,12 @@ public final class PeerConnection: Sendable {
         }
     }
 
+    /// Calls are usually written when the event loop has read all its clients. The peer idles meanwhile, and then this
+    /// node does. This writes them sooner if many wait. It suits reads: smaller batches make writes dearer.
+    public func writeIfManyWait() {
+        if self.eventLoop.inEventLoop, self.state.withLockedValue({ $0.calls.unsentCount }) >= 24 { self.drain() }
+    }
+
     private func encode(_ request: PeerRequest, timeout: TimeAmount) throws(TransportError) -> [UInt8] {
         var request = request
         if request.timeoutMs == 0 { request.timeoutMs = UInt32(clamping: timeout.nanoseconds / 1_000_000) }

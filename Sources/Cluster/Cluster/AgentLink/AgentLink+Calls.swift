@@ -117,6 +117,7 @@ extension AgentLink: NodeAPI, RequestForwarder {
             }
             goOn(result)
         }
+        if retry == .always { connection.writeIfManyWait() }
     }
 
     private func numbered(
