@@ -193,14 +193,22 @@ let modules: [Module] = [
         products: [logging], tested: false),
     Module(path: "Cluster/Leases", imports: ["Units", "Registry"]),
     Module(
-        path: "Cluster/Cluster",
+        path: "Cluster/NodeParts",
+        imports: ["Units", "Protocol", "Raft", "Registry", "Threads", "Storage", "Transport", "ClusterAPI"],
+        products: [nioCore, logging, deque], testProducts: [nioPosix]),
+    Module(
+        path: "Cluster/Server",
         imports: [
-            "Diagnosis", "KeyRotation", "Views", "Leases",
-            "Cryptography", "Units", "Protocol", "Raft", "Registry", "AccessPolicy", "Replica", "Threads", "Storage",
-            "Certificates", "Transport", "ClusterAPI", "Journal", "Authentication", "RaftRecovery",
-            "Audit", "Admission", "Files",
-        ],
-        products: [nioCore, nioPosix, logging, protobuf]),
+            "Units", "Protocol", "Raft", "Registry", "AccessPolicy", "Replica", "Diagnosis", "Files", "Threads",
+            "Cryptography", "Storage", "Certificates", "Transport", "ClusterAPI", "Audit", "Admission", "Journal",
+            "Authentication", "RaftRecovery", "KeyRotation", "Views", "Leases", "NodeParts",
+        ], products: [nioCore, nioPosix, logging, protobuf]),
+    Module(
+        path: "Cluster/AgentLink",
+        imports: [
+            "Units", "Protocol", "Raft", "Registry", "Diagnosis", "Storage", "Certificates", "Transport", "ClusterAPI",
+            "RaftRecovery", "Views", "NodeParts",
+        ], products: [nioCore, logging], testProducts: [nioPosix]),
     Module(
         path: "Program/LocalAgent",
         imports: [
@@ -370,7 +378,8 @@ let modules: [Module] = [
             "Units", "TextFiles", "JSON", "Pattern", "HCL", "Protocol", "DNSCodec", "Raft", "Registry", "MeshPolicy",
             "AccessPolicy",
             "Replica", "Processes", "Threads", "Storage", "Certificates", "Transport", "WebClient", "APIClient",
-            "HealthChecks", "IdentityProviders", "ClusterAPI", "Audit", "Authentication", "MeshCA", "Cluster",
+            "HealthChecks", "IdentityProviders", "ClusterAPI", "Audit", "Authentication", "MeshCA", "NodeParts",
+            "Server", "AgentLink",
             "ServerDiscovery", "Diagnosis", "Doctor", "Backups", "Admission",
             "LocalAgent", "Xds", "SnapshotArchive", "HTTPAPI", "AgentRoutes", "MeshRoutes", "OperatorRoutes",
             "AllRoutes", "DNSServer", "AgentConfig", "VaultCA", "AutoConfig", "ConsulGossip",
@@ -404,7 +413,7 @@ let modules: [Module] = [
             "Transport", "RaftRecovery",
             "AWS", "Backups", "RestorePreview", "Admission",
             "Processes", "Allocator", "Gzip", "Storage", "Certificates", "WebClient", "APIClient", "ClusterAPI",
-            "Audit", "Cluster", "SnapshotArchive", "AgentConfig", "Agent", "Terminal",
+            "Audit", "NodeParts", "Server", "SnapshotArchive", "AgentConfig", "Agent", "Terminal",
             "MeshCommands", "ConsulImport", "MigrationCommands", "Files", "HTTPAPI",
         ],
         products: [arguments, nioCore, nioPosix, nioHTTP1, nioSSL, protobuf, logging],
@@ -424,7 +433,8 @@ let modules: [Module] = [
         path: "Testing/Simulation",
         imports: [
             "Units", "APIModel", "Protocol", "Raft", "Registry", "AccessPolicy", "Replica", "Storage", "FaultDisk",
-            "Transport", "ClusterAPI", "Authentication", "Views", "Cluster", "LocalAgent", "HTTPAPI", "ACLRoutes",
+            "Transport", "ClusterAPI", "Authentication", "Views", "NodeParts", "Server", "AgentLink", "LocalAgent",
+            "HTTPAPI", "ACLRoutes",
             "Linearizability", "RaftInvariants", "Leases", "Certificates",
         ],
         products: [protobuf, nioCore, nioHTTP1, logging], testsCompute: true, skipsAccessChecks: true),
@@ -441,7 +451,7 @@ let modules: [Module] = [
         path: "Benchmarks/fleet",
         imports: [
             "Units", "JSON", "APIModel", "Protocol", "Registry", "AccessPolicy", "ClusterAPI", "Authentication",
-            "Cluster", "LocalAgent",
+            "NodeParts", "AgentLink", "LocalAgent",
         ],
         products: [nioPosix, logging, arguments, nioCore], tested: false, optimized: false, kind: .executable),
     Module(

@@ -1,5 +1,5 @@
+import AgentLink
 import ArgumentParser
-import Cluster
 import ClusterAPI
 import Glibc
 import JSON

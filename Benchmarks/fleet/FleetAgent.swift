@@ -1,7 +1,7 @@
 import APIModel
 import AccessPolicy
+import AgentLink
 import Authentication
-import Cluster
 import ClusterAPI
 import FoundationEssentials
 import Glibc

@@ -1,7 +1,7 @@
 import AgentConfig
+import AgentLink
 import Authentication
 import Certificates
-import Cluster
 import ClusterAPI
 import FoundationEssentials
 import Logging

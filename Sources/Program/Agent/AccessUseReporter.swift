@@ -1,13 +1,15 @@
 import AccessPolicy
 import AgentConfig
+import AgentLink
 import Certificates
-import Cluster
 import ClusterAPI
 import Files
 import FoundationEssentials
 import LocalAgent
 import Logging
+import NodeParts
 import Registry
+import Server
 import Synchronization
 import Units
 

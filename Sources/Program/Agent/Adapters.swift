@@ -1,12 +1,14 @@
-import Cluster
+import AgentLink
 import ClusterAPI
 import Diagnosis
 import HTTPAPI
 import LocalAgent
 import Logging
+import NodeParts
 import OperatorRoutes
 import Protocol
 import Registry
+import Server
 import Storage
 import Units
 

@@ -1,5 +1,4 @@
 import AgentConfig
-import Cluster
 import Files
 import FoundationEssentials
 import Glibc

@@ -1,11 +1,12 @@
 import AccessPolicy
 import AgentConfig
+import AgentLink
 import Authentication
-import Cluster
 import ClusterAPI
 import Diagnosis
 import LocalAgent
 import Logging
+import Server
 import Synchronization
 import Transport
 import Units

@@ -1,12 +1,13 @@
 import AgentConfig
+import AgentLink
 import Backups
-import Cluster
 import ClusterAPI
 import Diagnosis
 import Doctor
 import LocalAgent
 import MeshCA
 import MeshRoutes
+import Server
 import Synchronization
 
 extension Server: ExaminedServer {}

@@ -4,11 +4,11 @@ import AgentConfig
 import Audit
 import AutoConfig
 import Certificates
-import Cluster
 import Logging
 import NIOPosix
 import Protocol
 import Raft
+import Server
 import Transport
 import Units
 

@@ -1,6 +1,6 @@
 import AgentConfig
+import AgentLink
 import Certificates
-import Cluster
 import ClusterAPI
 import LocalAgent
 import Logging
@@ -8,6 +8,7 @@ import MeshCA
 import MeshRoutes
 import NIOPosix
 import Protocol
+import Server
 import Synchronization
 import Units
 import VaultCA

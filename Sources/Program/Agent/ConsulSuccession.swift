@@ -1,6 +1,6 @@
 import APIModel
 import AgentConfig
-import Cluster
+import AgentLink
 import ClusterAPI
 import ConsulGossip
 import ConsulTakeover
@@ -10,6 +10,7 @@ import Logging
 import Migration
 import NIOCore
 import NIOPosix
+import Server
 import Sockets
 import Synchronization
 import Units

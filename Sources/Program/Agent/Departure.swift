@@ -1,7 +1,8 @@
-import Cluster
+import AgentLink
 import ClusterAPI
 import LocalAgent
 import Logging
+import Server
 import Synchronization
 import Units
 

@@ -1,9 +1,9 @@
 import Backups
-import Cluster
 import ClusterAPI
 import NIOCore
 import NIOPosix
 import Registry
+import Server
 import SnapshotArchive
 import Storage
 import Units

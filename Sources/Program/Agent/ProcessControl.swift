@@ -1,6 +1,6 @@
 import AgentConfig
+import AgentLink
 import Certificates
-import Cluster
 import ClusterAPI
 import Glibc
 import HTTPAPI
@@ -8,6 +8,7 @@ import LocalAgent
 import Protocol
 import Registry
 import Replica
+import Server
 import ServerDiscovery
 import Synchronization
 import Transport

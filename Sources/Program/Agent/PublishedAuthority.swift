@@ -1,8 +1,9 @@
+import AgentLink
 import Certificates
-import Cluster
 import Glibc
 import Logging
 import NIOPosix
+import Server
 
 /// Copies the certificate of the cluster's CA to the folder that systemd creates for the service (`RuntimeDirectory=`). The
 /// data directory also contains it, but only the agent's user may look there. Commands of all users find it in this folder,

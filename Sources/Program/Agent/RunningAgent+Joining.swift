@@ -1,5 +1,5 @@
 import AgentConfig
-import Cluster
+import NodeParts
 import ServerDiscovery
 
 extension ServerFinder: JoinSearch {}

@@ -1,5 +1,4 @@
 import AgentConfig
-import Cluster
 import ClusterAPI
 import ConsulTakeover
 import DNSServer
@@ -9,6 +8,7 @@ import Logging
 import NIOCore
 import Protocol
 import Replica
+import Server
 import Sockets
 import Statsd
 import Synchronization

@@ -1,8 +1,8 @@
 import AccessPolicy
 import AgentConfig
+import AgentLink
 import Audit
 import Certificates
-import Cluster
 import ClusterAPI
 import DNSCodec
 import DNSServer
@@ -12,6 +12,7 @@ import HealthChecks
 import LocalAgent
 import Logging
 import Replica
+import Server
 import Sockets
 import Storage
 import Transport

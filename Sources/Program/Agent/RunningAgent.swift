@@ -1,9 +1,9 @@
 import AccessPolicy
 import AgentConfig
+import AgentLink
 import AllRoutes
 import Audit
 import Backups
-import Cluster
 import ClusterAPI
 import DNSServer
 import Glibc
@@ -18,6 +18,7 @@ import NIOPosix
 import OperatorRoutes
 import Protocol
 import Replica
+import Server
 import Sockets
 import Synchronization
 import Transport

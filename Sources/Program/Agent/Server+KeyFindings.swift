@@ -1,6 +1,6 @@
 import Certificates
-import Cluster
 import Diagnosis
+import Server
 
 extension Server {
     /// What `serai doctor` says while the cluster's key is being replaced. The old key works until the end of that.

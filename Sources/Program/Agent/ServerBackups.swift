@@ -1,12 +1,13 @@
 import AgentConfig
 import Backups
-import Cluster
 import ClusterAPI
 import LocalAgent
 import Logging
 import NIOCore
+import NodeParts
 import Raft
 import Registry
+import Server
 import SnapshotArchive
 import Units
 

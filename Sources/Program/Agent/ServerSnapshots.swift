@@ -1,5 +1,4 @@
 import Backups
-import Cluster
 import ClusterAPI
 import ConsulImport
 import HTTPAPI
@@ -9,6 +8,7 @@ import NIOPosix
 import OperatorRoutes
 import Registry
 import RestorePreview
+import Server
 import SnapshotArchive
 import Units
 

@@ -1,5 +1,4 @@
 import Agent
-import Cluster
 import Foundation
 import Testing
 

@@ -2,7 +2,6 @@ import APIModel
 import Agent
 import AgentConfig
 import Certificates
-import Cluster
 import Foundation
 import HCL
 import LocalAgent

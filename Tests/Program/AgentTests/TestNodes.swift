@@ -1,7 +1,6 @@
 import Agent
 import AgentConfig
 import Certificates
-import Cluster
 import Foundation
 import Glibc
 import Logging

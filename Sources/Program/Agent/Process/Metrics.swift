@@ -1,5 +1,5 @@
+import AgentLink
 import Audit
-import Cluster
 import ClusterAPI
 import Diagnosis
 import HTTPAPI
@@ -7,6 +7,7 @@ import LocalAgent
 import NIOPosix
 import Protocol
 import Registry
+import Server
 import Storage
 import Units
 

@@ -1,4 +1,4 @@
-import Cluster
+import AgentLink
 import ClusterAPI
 import Dispatch
 import Files
@@ -6,6 +6,7 @@ import Glibc
 import LocalAgent
 import Logging
 import NIOCore
+import Server
 import Synchronization
 import Units
 

@@ -1,9 +1,9 @@
 import APIClient
 import ArgumentParser
-import Cluster
 import FoundationEssentials
 import Raft
 import Registry
+import Server
 import Storage
 import Terminal
 import Units

@@ -1,8 +1,8 @@
 import Certificates
-import Cluster
 import ClusterAPI
 import Logging
 import NIOPosix
+import NodeParts
 import Raft
 import RaftRecovery
 import Storage
@@ -153,7 +153,7 @@ struct RemainingServer {
             }
             throw CommandFailure(
                 "Error! \(flaw). Nothing was changed. Put a copy of the newest cluster.key there. Or start the server, which says "
-                    + "how to mend its files, and run this command while it runs.")
+                    + "how to fix its files, and run this command while it runs.")
         }
     }
 
@@ -182,7 +182,7 @@ struct RemainingServer {
     {
         let pool: PeerPool = try PeerPool(
             security: try TransportSecurity(self.renewed(credentials)),
-            local: LocalPeer(featureLevel: Server.featureLevel, generations: gate),
+            local: LocalPeer(featureLevel: NodeProtocol.featureLevel, generations: gate),
             group: MultiThreadedEventLoopGroup.singleton,
             logger: Logger(label: "") { _ in SwiftLogNoOpLogHandler() })
         defer { pool.shutdown() }

@@ -1,7 +1,7 @@
-import Cluster
 import ClusterAPI
 import Raft
 import Replica
+import Server
 import Units
 
 /// The connections of a server to addresses, in runs that change them. The product's own code finds out which server is

@@ -1,7 +1,7 @@
-import Cluster
 import HTTPAPI
 import RaftInvariants
 import Registry
+import Server
 import Synchronization
 import Units
 

@@ -1,7 +1,7 @@
-import Cluster
 import Protocol
 import Raft
 import RaftInvariants
+import Server
 import Storage
 import SwiftProtobuf
 import Transport

@@ -1,4 +1,3 @@
-import Cluster
 import Protocol
 import Transport
 import Units

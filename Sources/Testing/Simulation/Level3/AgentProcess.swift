@@ -1,6 +1,6 @@
 import AccessPolicy
+import AgentLink
 import Authentication
-import Cluster
 import ClusterAPI
 import Protocol
 import Registry

@@ -1,4 +1,4 @@
-import Cluster
+import AgentLink
 import ClusterAPI
 import FoundationEssentials
 import Protocol

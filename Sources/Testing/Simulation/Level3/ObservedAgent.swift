@@ -1,5 +1,5 @@
 import AccessPolicy
-import Cluster
+import AgentLink
 import ClusterAPI
 import Units
 import Views

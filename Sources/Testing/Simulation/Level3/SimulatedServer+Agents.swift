@@ -1,7 +1,7 @@
-import Cluster
 import HTTPAPI
 import Leases
 import Protocol
+import Server
 import Units
 
 // Level 3: the product's `AgentService` keeps the leases of agents and answers their views.

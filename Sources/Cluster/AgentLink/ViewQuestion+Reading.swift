@@ -1,0 +1,42 @@
+import ClusterAPI
+import NodeParts
+import Protocol
+import Raft
+import Registry
+import Views
+
+extension ViewQuestion {
+    /// Applies the answer to the rows. That may take long, so the shell does it outside of its lock.
+    public func read(_ result: Result<PeerResponse, ClusterError>) -> Reply {
+        switch result {
+        case .failure: Reply(content: .failed(.noServers))
+        case .success(let response):
+            Reply(content: response.error.isEmpty ? self.state(in: response) : Self.failure(response))
+        }
+    }
+
+    private func state(in response: PeerResponse) -> Reply.Content {
+        guard case .view(let answer) = response.kind else {
+            return .refused(.refused(status: 500, text: "the server's answer can't be read"), isUnknownTopic: false)
+        }
+        if answer.difference.isEmpty { return self.request.view.digest.isEmpty ? .mismatch : .state(answer, nil) }
+        var rows: PartialRegistry = self.rows
+        guard (try? rows.apply(Array(answer.difference))) != nil, rows.digest == Array(answer.digest) else {
+            return .mismatch
+        }
+        return .state(answer, rows)
+    }
+
+    private static func failure(_ response: PeerResponse) -> Reply.Content {
+        if response.error == "this server's state is too old" { return .tooOld }
+        switch RefusalWire.reason(of: response) {
+        case .invalid(let text), .forbidden(let text):
+            let status: Int = max(400, Int(response.errorCode))
+            return .refused(.refused(status: status, text: text), isUnknownTopic: response.errorCode == 400)
+        // A server that has no leader, is behind or is about to stop may answer soon, or another server will.
+        case .overloaded: return .failed(.overloaded(leaderOnly: false))
+        case .notLeader: return .failed(.noLeader)
+        default: return .failed(.outcomeUnknown(response.error))
+        }
+    }
+}

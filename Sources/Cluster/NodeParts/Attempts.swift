@@ -1,0 +1,80 @@
+import ClusterAPI
+import Protocol
+import Raft
+import Units
+
+/// Counts the attempts of a request and limits their time.
+public struct Attempts: Sendable {
+    /// How long a request is held while there is no leader (Consul's rpc_hold_timeout).
+    public static let holdTime: Nanoseconds = .seconds(7)
+
+    public let deadline: Instant
+    private var holdUntil: Instant
+    private var mayApply = false
+    private var lastReason: RefusalReason = .notLeader(nil)
+    private var pauses: UInt64 = 0
+
+    public init(now: Instant, timeout: Nanoseconds) {
+        self.deadline = now + timeout
+        self.holdUntil = now + min(timeout, Self.holdTime)
+    }
+
+    /// Returns a result, or nil for another attempt.
+    public mutating func judge(_ outcome: ProposeOutcome) throws(ClusterError) -> LogResult? {
+        switch outcome {
+        case .applied(let result): return result
+        case .refused(let reason, let mayApply):
+            self.lastReason = reason
+            if mayApply { self.mayApply = true }
+            switch reason {
+            case .overloaded where !self.mayApply: throw .overloaded(leaderOnly: true)
+            case .invalid(let text): throw .refused(status: 400, text: text)
+            case .forbidden(let text): throw .refused(status: 403, text: text)
+            case .timedOut: throw .outcomeUnknown("the write was not confirmed in time")
+            default: return nil
+            }
+        }
+    }
+
+    /// Call this when the server that had the request until now was lost. The time limit for finding another one then
+    /// starts again. `mayApply` is true for a write.
+    public mutating func wasLost(at now: Instant, mayApply: Bool) {
+        if mayApply { self.mayApply = true }
+        self.holdUntil = max(self.holdUntil, min(self.deadline, now + Self.holdTime))
+    }
+
+    /// Returns false if the answer says only that the last attempt did nothing, while an earlier attempt of the same
+    /// write may have been applied. Another attempt then gets the earlier one's result.
+    public func isFinal(_ response: PeerResponse) -> Bool {
+        guard self.mayApply else { return true }
+        return response.error.isEmpty && !response.http.headers.contains { $0.name == ForwardedHeader.notPlaced }
+    }
+
+    /// There is no attempt after this time.
+    public var end: Instant { self.mayApply ? self.deadline : self.holdUntil }
+
+    /// Waits a little before the next attempt. Throws when the time is over.
+    public mutating func pause(
+        at now: Instant, in surroundings: ClusterSurroundings = .process
+    ) async throws(ClusterError) {
+        if now >= self.end {
+            if self.mayApply {
+                throw .outcomeUnknown("leadership changed and the write could not be confirmed in time")
+            }
+            if self.lastReason == .diskFull { throw .diskFull("no space left on the servers' disks") }
+            throw .noLeader
+        }
+        self.pauses += 1
+        do {
+            try await surroundings.pause(.milliseconds(min(50, 5 * self.pauses)))
+        } catch {
+            throw .shuttingDown
+        }
+    }
+}
+
+public enum ProposeOutcome: Sendable {
+    case applied(LogResult)
+    /// `mayApply`: the write may be in the log. A retry must carry the same sequence number.
+    case refused(RefusalReason, mayApply: Bool)
+}

@@ -1,0 +1,185 @@
+import AccessPolicy
+import Certificates
+import ClusterAPI
+import FoundationEssentials
+import Leases
+import NodeParts
+import Protocol
+import Registry
+import Synchronization
+import Transport
+import Units
+import Views
+
+// Answers the views of agents: the answer is sent when the topic differs from what the agent has.
+extension AgentService {
+    private static var longestWait: Nanoseconds { .seconds(600) }
+    private static var readTime: Nanoseconds { .seconds(5) }
+
+    /// A request that is not answered yet. It has a task only while it looks at the state, because a server holds tens of
+    /// thousands.
+    private final class Held: Sendable {
+        let request: PeerViewRequest
+        let topic: ViewTopic
+        let began: Instant
+        let deadline: Instant
+        let reply: @Sendable (PeerResponse) -> Void
+        /// `endWait` belongs to the look with the number `looks`.
+        let state: Mutex<(isCancelled: Bool, looks: Int, endWait: (@Sendable () -> Void)?)> = Mutex((false, 0, nil))
+
+        init(
+            _ request: PeerViewRequest, _ topic: ViewTopic, began: Instant, time: Nanoseconds,
+            reply: @escaping @Sendable (PeerResponse) -> Void
+        ) {
+            (self.request, self.topic, self.reply) = (request, topic, reply)
+            (self.began, self.deadline) = (began, began + time)
+        }
+
+        func cancel() {
+            self.state.withLock { state in
+                state.isCancelled = true
+                return state.endWait
+            }?()
+        }
+    }
+
+    /// Calls `reply` once, on any thread.
+    /// - Returns: a function to call when the agent no longer waits.
+    public func answer(_ request: PeerViewRequest, reply: @escaping @Sendable (PeerResponse) -> Void)
+        -> @Sendable () -> Void
+    {
+        func refuse(_ status: UInt32, _ text: String) -> @Sendable () -> Void {
+            reply(.failure(status, text))
+            return {}
+        }
+        guard let topic = ViewTopic(kind: request.kind, key: Array(request.key)) else {
+            return refuse(400, "this server does not know this kind of data: upgrade it to the agent's version")
+        }
+        // The keys are sealed, but only servers need them.
+        if case .documents(let kinds) = topic, kinds.contains(MeshAuthorityState.kind) {
+            return refuse(403, "agents may not read the keys of the mesh")
+        }
+        if self.ports.guardsViews, !topic.isOpenToAgents {
+            return refuse(403, "an agent may follow only the catalog and configuration entries")
+        }
+        var time: Nanoseconds = min(.milliseconds(UInt64(request.waitMs)), Self.longestWait)
+        let now: Instant = self.ports.surroundings.now()
+        // Agents that have come together must not ask again together. Waits end at full seconds, so one wake-up serves many.
+        if time > .seconds(60) {
+            let end: UInt64 = (now + time).rawValue - self.ports.surroundings.random(time.rawValue / 2)
+            time = Instant(nanoseconds: end - end % 1_000_000_000).since(now)
+        }
+        let held: Held = Held(request, topic, began: now, time: time, reply: reply)
+        self.goOn(held)
+        return { held.cancel() }
+    }
+
+    /// The same for a caller with a task.
+    public func answer(_ request: PeerViewRequest) async -> PeerResponse {
+        let answers = AsyncStream.makeStream(of: PeerResponse.self)
+        let cancel: @Sendable () -> Void = self.answer(request) { answers.continuation.yield($0) }
+        for await answer in answers.stream { return answer }
+        cancel()
+        return Self.stopping
+    }
+
+    private static var stopping: PeerResponse { .failure(503, "this server is stopping") }
+
+    private func goOn(_ held: Held) {
+        let (isCancelled, number): (Bool, Int) = held.state.withLock { state in
+            (state.looks, state.endWait) = (state.looks + 1, nil)
+            return (state.isCancelled, state.looks)
+        }
+        if isCancelled { return held.reply(Self.stopping) }
+        Task(executorPreference: self.ports.surroundings.executor) {
+            do throws(ClusterError) {
+                switch try await self.look(at: held.topic, held.request, since: held.began, until: held.deadline) {
+                case .answer(let response): held.reply(response)
+                case .wait(let watch, let seen): try self.park(held, afterLook: number, for: watch, after: seen)
+                }
+            } catch {
+                held.reply(RefusalWire.response(to: error))
+            }
+        }
+    }
+
+    private func park(_ held: Held, afterLook number: Int, for watch: [WatchKey], after index: LogIndex)
+        throws(ClusterError)
+    {
+        if self.ports.isStopping { throw .shuttingDown }
+        let left: Nanoseconds = held.deadline.since(self.ports.surroundings.now())
+        guard let end = self.ports.watches.watch(watch, after: index, timeout: left, wake: { self.goOn(held) }) else {
+            throw .overloaded(leaderOnly: false)
+        }
+        let isCancelled: Bool = held.state.withLock { state in
+            if state.looks == number { state.endWait = end }
+            return state.isCancelled
+        }
+        if isCancelled { end() }
+    }
+
+    private enum Finding {
+        case answer(PeerResponse)
+        /// It has no state, because that would keep old rows in memory.
+        case wait([WatchKey], after: LogIndex)
+    }
+
+    private func look(
+        at topic: ViewTopic, _ request: PeerViewRequest, since began: Instant, until deadline: Instant
+    ) async throws(ClusterError) -> Finding {
+        let (cache, digest): (ViewCache, [UInt8]) = (self.ports.viewCache, Array(request.digest))
+        let pause: Nanoseconds? =
+            request.waitMs > 0 ? await cache.pause(of: topic, at: self.ports.surroundings.now()) : nil
+        if let pause { try? await self.ports.surroundings.pause(pause) }
+        let now: Instant = self.ports.surroundings.now()
+        var view: ReadView = try await self.router.view(.stale, timeout: Self.readTime)
+        if pause != nil, case let shared = await cache.stateOfRound(offering: view, at: now),
+            shared.reading({ $0.appliedIndex.rawValue }) >= request.applied
+        {
+            view = shared
+        }
+        // Within one history, the agent must never show an older state than it already did.
+        if view.registry.appliedIndex.rawValue < request.applied {
+            view = try await self.router.view(.default, timeout: Self.readTime)
+        }
+        let isOtherHistory: Bool = view.registry.appliedIndex.rawValue < request.applied
+        let version: ViewCache.Version = await cache.version(of: topic, in: view.registry)
+        let isOver: Bool = deadline <= now
+        let hasNewIndex: Bool = version.part.index != request.index && (isOver || !topic.hasSharedIndex)
+        let hasChanged: Bool = isOtherHistory || version.digest != digest || hasNewIndex
+        if hasChanged || isOver {
+            return .answer(await self.answer(hasChanged ? version : nil, topic, digest, view, held: now.since(began)))
+        }
+        if self.ports.withLeases({ $0.isDismissing }) { return .answer(Self.stopping) }
+        // If nothing changed up to a later index, the version is still current at that index.
+        return .wait(version.part.watch, after: max(version.part.appliedIndex, view.registry.appliedIndex))
+    }
+
+    /// - Parameter version: nil if the agent is up to date.
+    private func answer(
+        _ version: ViewCache.Version?, _ topic: ViewTopic, _ digest: [UInt8], _ view: ReadView, held: Nanoseconds
+    ) async -> PeerResponse {
+        var response: PeerResponse = PeerResponse()
+        response.view = PeerViewAnswer()
+        response.view.applied = view.registry.appliedIndex.rawValue
+        response.view.lastContactNs = view.lastContact.rawValue
+        response.view.knownLeader = view.knownLeader
+        response.view.heldNs = held.rawValue
+        guard let version else { return response }
+        let now: Instant = self.ports.surroundings.now()
+        guard let difference = await self.ports.viewCache.difference(to: version, of: topic, from: digest, at: now)
+        else {
+            return .failure(413, "there are too many rows to send to an agent")
+        }
+        response.view.difference = .init(difference)
+        response.view.digest = .init(version.digest)
+        response.view.index = version.part.index
+        response.view.applied = max(response.view.applied, version.part.appliedIndex.rawValue)
+        return response
+    }
+}
+
+extension ViewTopic {
+    /// True if the index rises with each change of any service. That alone is no reason to send thousands of answers.
+    fileprivate var hasSharedIndex: Bool { if case .meshService = self { true } else { false } }
+}

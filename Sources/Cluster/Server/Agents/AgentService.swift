@@ -1,0 +1,168 @@
+import ClusterAPI
+import Leases
+import NodeParts
+import Protocol
+import Raft
+import Registry
+import Replica
+import Transport
+import Units
+import Views
+
+/// The server's parts that its agents need, in addition to those of the router.
+public protocol AgentPorts: RouterPorts {
+    var clusterID: String { get }
+    var viewCache: ViewCache { get }
+    /// True while access control is on.
+    var guardsViews: Bool { get }
+
+    func withLeases<Value: Sendable>(_ body: (inout AgentLeases) -> Value) -> Value
+}
+
+/// Keeps the leases of a server's client agents, and answers their views.
+public struct AgentService<Ports: AgentPorts>: Sendable {
+    let ports: Ports
+    var router: RequestRouter<Ports> { RequestRouter(self.ports) }
+
+    /// Agents leave a server whose state may be older than this.
+    private static var greatestAge: Nanoseconds { .seconds(3) }
+    /// Shorter than the time for which an agent waits for its lease.
+    private static var catchingUpTime: Nanoseconds { .milliseconds(1500) }
+
+    public init(_ ports: Ports) { self.ports = ports }
+
+    // MARK: - Leases
+
+    /// Before it accepts a new agent, a server catches up with the leader. So it never tells the agent anything older than
+    /// another server has told it, and the agent can tell a server that lags from one with another history.
+    public func answer(_ keep: PeerLeaseKeep, from agent: NodeID) async -> PeerResponse {
+        let answer: PeerResponse = self.renew(keep, from: agent)
+        guard keep.isFirst, answer.error.isEmpty else { return answer }
+        let isCaughtUp: Bool = (try? await self.router.view(.default, timeout: Self.catchingUpTime)) != nil
+        return self.renew(keep, from: agent, isCaughtUp: isCaughtUp)
+    }
+
+    func renew(_ keep: PeerLeaseKeep, from agent: NodeID, isCaughtUp: Bool = true) -> PeerResponse {
+        let now: Instant = self.ports.surroundings.now()
+        guard self.ports.isRunning, let view = self.ports.view(mustBeReady: false) else {
+            return .failure(503, "this server has no leader")
+        }
+        var response: PeerResponse = PeerResponse()
+        let owner: String = view.reading { registry in
+            response.ack.history = registry.history(ofCluster: self.ports.clusterID)?.rawValue ?? 0
+            response.ack.applied = registry.appliedIndex.rawValue
+            response.ack.spreadMs = UInt32(clamping: registry.spreadTime.rawValue / 1_000_000)
+            if !keep.hasCoordinate, let written = registry.coordinate(ofNode: keep.node).value {
+                response.ack.coordinate = written.message
+            }
+            return registry.node(named: keep.node).value?.id ?? ""
+        }
+        response.ack.lastContactNs = view.lastContact.rawValue
+        let isOwner: Bool = owner == agent.uuid
+        if !isOwner { response.errorCode = NodeProtocol.unknownNode }
+        let leader: NodeID? = self.ports.leader?.member.id
+        let refusal: String? = self.ports.withLeases { leases in
+            leases.note(keep.node, isOwner: owner.isEmpty || isOwner, Coordinate(keep.coordinate), at: now)
+            if leases.hasOlderServer { response.ack.spreadMs = 0 }
+            if leases.isDismissing { return "this server is stopping" }
+            if leases.reports.isCutOff(from: leader, at: now) { return "this server can't call the leader" }
+            if leases.moves.count > 0, !keep.isFirst {
+                (response.ack.moveTo, leases.moves.count) = (leases.moves.target, leases.moves.count - 1)
+            }
+            return nil
+        }
+        if let refusal { return .failure(503, refusal) }
+        if isCaughtUp, view.lastContact < Self.greatestAge { return response }
+        var failure: PeerResponse = .failure(
+            503, leader == nil ? "this server has no leader" : "this server lags behind the leader")
+        // If the agent finds no better server, this one can still answer stale reads.
+        if self.ports.view(mustBeReady: true) != nil { failure.ack = response.ack }
+        return failure
+    }
+
+    /// Tells the leader which agents are alive. Call this once a second.
+    /// - Parameter address: this server's. With "" it takes no part in the spreading of agents.
+    /// - Returns: the leader, once for each time that this server finds that it can't call it.
+    public func reportLeases(from address: String) -> Member? {
+        let now: Instant = self.ports.surroundings.now()
+        var request: PeerRequest = PeerRequest()
+        (request.leaseReport.names, request.leaseReport.number) = self.ports.withLeases {
+            ($0.alive(at: now), $0.reportCount)
+        }
+        request.leaseReport.address = address
+        let known: (member: Member, isSelf: Bool)? = self.ports.leader
+        if known?.isSelf != true { self.ports.withLeases { $0.census = AgentCensus() } }
+        guard let known else {
+            self.ports.withLeases { $0.reports.leaderLost() }
+            return nil
+        }
+        if known.isSelf {
+            let ack: PeerAck = self.answer(request.leaseReport).ack
+            let view: ReadView? = self.ports.view(mustBeReady: true)
+            let usual: Nanoseconds = self.ports.view(mustBeReady: false)?.reading { $0.leaseGrace } ?? .zero
+            let grace: Nanoseconds = AgentCensus.grace(atLeast: usual)
+            if let view, !self.ports.withLeases({ $0.census.hasBegun }) {
+                let agents: [String] = grace == .zero ? [] : view.registry.passingClientAgents
+                self.ports.withLeases { $0.census.begin(with: agents, at: now) }
+            }
+            let stranded: [String] = self.ports.withLeases { leases in
+                (leases.reports, leases.moves) = (LeaseReports(), (ack.moveTo, ack.moves))
+                return leases.census.stranded(at: now, grace: grace)
+            }
+            self.hold(leasesOf: stranded)
+            return nil
+        }
+        let leader: Member = known.member
+        let isNews: Bool = self.ports.withLeases { leases in
+            leases.reports.sent(to: leader.id, at: now)
+            return leases.reports.takeNews(of: leader.id, at: now)
+        }
+        // An empty report is sent, too. A server must know that it can't reach the leader before an agent relies on it.
+        Task(executorPreference: self.ports.surroundings.executor) { [request] in
+            guard let ack = await self.ports.call(request, of: leader, timeout: .seconds(5))?.ack else { return }
+            self.ports.withLeases { leases in
+                leases.reports.answered(by: leader.id)
+                (leases.moves, leases.hasOlderServer) = ((ack.moveTo, ack.moves), ack.spreadMs == 0)
+            }
+        }
+        return isNews ? leader : nil
+    }
+
+    /// At the leader: these agents are alive.
+    public func answer(_ report: PeerLeaseReport) -> PeerResponse {
+        self.hold(leasesOf: report.names)
+        var response: PeerResponse = PeerResponse()
+        response.ack.spreadMs = self.ports.withLeases { $0.hasOlderServer } ? 0 : 1
+        let now: Instant = self.ports.surroundings.now()
+        let surplus: (target: String, rate: Double)? = self.ports.withLeases { leases in
+            leases.census.note(report.names, at: report.address, number: report.number, now: now)
+            return leases.census.surplus(of: report.address, at: now)
+        }
+        guard let surplus else { return response }
+        response.ack.moveTo = surplus.target
+        response.ack.moves = UInt32(surplus.rate + Double(self.ports.surroundings.random(999)) / 1000)
+        return response
+    }
+
+    private func hold(leasesOf names: [String]) {
+        if !names.isEmpty { _ = self.ports.ask(.input(.leasesHeld(names: names))) }
+    }
+
+    // MARK: - The history
+
+    /// Gives the state's history an id, if it has none. After a failure, the leader's next call tries again.
+    /// - Returns: why the id was not written.
+    @discardableResult
+    public func nameHistory() async -> ClusterError? {
+        guard let id = HistoryID(self.ports.surroundings.random(.max)), let view = self.ports.view(mustBeReady: true),
+            let document = view.reading({ $0.naming(id, ofCluster: self.ports.clusterID) })
+        else { return nil }
+        let command: LogCommand = DocumentStore.replacing(document, by: document, newestKept: 1)
+        do throws(ClusterError) {
+            _ = try await self.router.propose(command, identity: "history", timeout: .seconds(5), number: nil)
+            return nil
+        } catch {
+            return error
+        }
+    }
+}

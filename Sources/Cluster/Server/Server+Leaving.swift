@@ -1,0 +1,78 @@
+import ClusterAPI
+import Logging
+import NodeParts
+import Protocol
+import Raft
+import RaftRecovery
+import Storage
+import Synchronization
+import Units
+
+// How a server leaves the cluster.
+extension Server {
+    /// Exists from before the request to leave until the log is moved aside, or the server is known to be a member still.
+    private var leavingFile: String { "\(ServerFiles.logDirectory(self.settings.dataDirectory))/leaving" }
+
+    private var isAlone: Bool {
+        self.loop.published.withLock { published in
+            published.configuration.isEmpty
+                || published.configuration.voters.map(\.id) == [self.nodeID] && !published.configuration.isJoint
+        }
+    }
+
+    /// False if no majority answers, which would have to agree.
+    public func canLeave() async -> Bool {
+        if self.isAlone { return true }
+        if (try? await self.view(.consistent, timeout: Attempts.holdTime)) != nil { return true }
+        return await self.isOutside() == true
+    }
+
+    /// Leaves the Raft configuration, so that the remaining servers don't have to wait for this one. The last voter
+    /// can't leave. After `stop`, the old log is moved aside, so the next start joins as a new server.
+    public func leave() async throws(ClusterError) {
+        if self.isAlone { return }
+        // A full disk must not keep a server from leaving.
+        try? await self.files.run { [path = self.leavingFile, directory = self.settings.dataDirectory] in
+            let files = PosixFileSystem()
+            try files.write(path, at: 0, [])
+            try files.sync(path)
+            try files.syncDirectory(ServerFiles.logDirectory(directory))
+        }
+        var request = PeerRaftAdmin()
+        request.kind = .remove
+        request.nodeID = self.nodeID.rawValue
+        do {
+            try await self.raftAdmin(request)
+        } catch {
+            // The answer may have been lost.
+            guard await self.isOutside() == true else { throw error }
+        }
+        self.life.withLock { $0.hasLeft = true }
+    }
+
+    /// For a server that has ended while it left: finds out whether it was removed, and then joins as a new one.
+    func finishLeaving() async {
+        let path = self.leavingFile
+        guard (try? await self.files.run { try PosixFileSystem().size(path) }) != nil else { return }
+        while (try? await Task.sleep(nanoseconds: 500_000_000)) != nil {
+            guard self.isRunning, let isOutside = await self.isOutside() else { continue }
+            if isOutside {
+                self.logger.notice("this server had left the cluster before this start")
+                self.rejoin()
+            } else {
+                try? await self.files.run { try PosixFileSystem().remove(path) }
+            }
+            return
+        }
+    }
+
+    /// Nil while nobody can tell.
+    private func isOutside() async -> Bool? {
+        let survey = await self.surveyOthers()
+        if survey.isRemoved { return true }
+        let own = Survivor(await self.statusHere(), id: self.nodeID, place: "", cluster: self.clusterID)
+        guard let leader = (survey.servers + [own]).first(where: { $0.leader == $0.id }), leader.quorums.count == 1
+        else { return nil }
+        return !leader.members.contains { $0.id == own.id }
+    }
+}

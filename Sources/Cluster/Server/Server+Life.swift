@@ -1,0 +1,428 @@
+import Admission
+import Certificates
+import ClusterAPI
+import Journal
+import KeyRotation
+import Leases
+import Logging
+import NIOCore
+import NodeParts
+import Protocol
+import Raft
+import RaftRecovery
+import Registry
+import Replica
+import Storage
+import Synchronization
+import Threads
+import Transport
+import Units
+
+// How a server starts and stops.
+extension Server {
+    /// Opens the data directory and the RPC listener, and starts the log. If the log is empty, this also returns immediately,
+    /// and the server searches for others in the background. Until it has found them, it answers `noLeader`.
+    public static func start(
+        _ settings: ServerSettings, group: any EventLoopGroup, logger: Logger
+    ) async throws(StartError) -> Server {
+        if let complaint = settings.replica.complaint { throw .setting(complaint) }
+        let opening = BlockingThread(name: "serai-opening")
+        defer { opening.close() }
+        let files: ServerFiles
+        do {
+            files = try await opening.run {
+                let files = try ServerFiles.open(settings, logger)
+                Self.removeLeftovers(in: settings.dataDirectory)
+                return files
+            }
+        } catch let error as StartError {
+            throw error
+        } catch {
+            throw .storage("\(error)")
+        }
+        let server = try Self.make(files, settings, group: group, logger: logger)
+        try await server.run(files, opening: opening, group: group)
+        return server
+    }
+
+    private static func make(
+        _ files: ServerFiles, _ settings: ServerSettings, group: any EventLoopGroup, logger: Logger
+    ) throws(StartError) -> Server {
+        let loop = ReplicaLoop(watches: WatchHub(eventLoop: group.next()), logger: logger)
+        if let registry = files.log.recovery.registry {
+            loop.published.withLock { $0.state = SharedRegistry(registry) }
+        }
+        do throws(TransportError) {
+            let security = try TransportSecurity(
+                files.credentials,
+                refusal: { [unapplied = files.unappliedShutOuts] identity in
+                    let ledger = loop.published.withLock { published -> Ledger? in
+                        if published.registry.isRevoked(identity.nodeID) { return Ledger(published.registry) }
+                        return published.isReady ? nil : unapplied
+                    }
+                    let code: RefusalCode = ledger?.shutOut(identity.nodeID) == nil ? .removed : .shutOut
+                    return ledger?.refusal(ofNode: identity.name, id: identity.nodeID).map { NodeRefusal(code, $0) }
+                },
+                keyRefusal: { [unapplied = files.unappliedShutOuts] identity, key in
+                    let (state, isReady): (SharedRegistry, Bool) = loop.published.withLock { ($0.state, $0.isReady) }
+                    // A ledger is a copy of the state, which would take a quarter of the time of a small request.
+                    if isReady, !state.registry.binds(identity.nodeID, toOtherKeyThan: key.bytes) { return nil }
+                    return Ledger(state.registry).refusal(of: key, for: identity)
+                        ?? (isReady ? nil : unapplied?.refusal(of: key, for: identity))
+                },
+                clusterLevel: { loop.published.withLock { $0.registry.featureLevel } })
+            let peers = PeerDirectory()
+            let cluster = files.credentials.identity.clusterID
+            let generations = GenerationGate(
+                own: files.log.isEmpty ? nil : files.generations.own, newest: files.generations.newest,
+                follows: files.log.isEmpty,
+                historyBegan: { loop.published.withLock { $0.registry.historyBegan(ofCluster: cluster) } })
+            let pool = try PeerPool(
+                security: security, local: Self.localPeer(settings, generations), group: group,
+                settings: settings.transport,
+                logger: logger,
+                events: { event in
+                    switch event {
+                    case .up(_, let peer): peers.introduce(peer)
+                    case .down(_, let peer?, _) where loop.isRunning:
+                        loop.report(.peerUnreachable(peer.identity.nodeID))
+                    case .ended(let peer) where loop.isRunning: loop.report(.peerEnded(peer.identity.nodeID))
+                    case .down, .ended: break
+                    }
+                })
+            return Server(
+                files, settings: settings, security: security, pool: pool, peers: peers, generations: generations,
+                loop: loop, logger: logger)
+        } catch {
+            throw .network("\(error)")
+        }
+    }
+
+    private static func localPeer(_ settings: ServerSettings, _ generations: GenerationGate) -> LocalPeer {
+        LocalPeer(
+            featureLevel: NodeProtocol.featureLevel, rpcAddress: settings.address, datacenter: settings.datacenter,
+            generations: generations)
+    }
+
+    private func run(
+        _ files: ServerFiles, opening: BlockingThread, group: any EventLoopGroup
+    ) async throws(StartError) {
+        let log = files.log
+        self.life.withLock { $0.log = log }
+        if log.isEmpty {
+            do throws(StorageError) {
+                let founding = try self.makeFounding(log)
+                self.life.withLock { $0.founding = founding }
+            } catch {
+                throw StartError(error, directory: self.settings.dataDirectory)
+            }
+        } else if self.generations.successor == nil {
+            if self.generations.own?.index == log.recovery.restored.lastIndex { self.noteRecovery() }
+            self.begin(log)
+        }
+        do throws(TransportError) {
+            let listener = try await PeerListener.start(
+                address: self.settings.bindAddress, port: self.settings.serverPort, security: self.security,
+                local: Self.localPeer(self.settings, self.generations), handler: ServerPeerHandler(server: self),
+                group: group,
+                settings: self.settings.transport, logger: self.logger)
+            self.life.withLock { $0.listener = listener }
+        } catch {
+            await self.stop()
+            throw .network("\(error)")
+        }
+        self.keep(Task { await self.reportLeases() })
+        self.keep(Task { await self.nameHistories() })
+        self.keep(Task { await self.renewCertificate() })
+        self.keep(Task { await self.keyRotation.run() })
+        self.keep(Task { await self.followNewerKeys() })
+        self.keep(Task { await self.removeOverdueServices() })
+        self.keep(Task { await self.removeExpiredTokens() })
+        self.keep(Task { await self.sealStoredSecrets() })
+        self.keep(Task { await self.runAutopilot() })
+        self.keep(Task { await self.recordOwnToken() })
+        self.keep(Task { await self.obeyAdmissionRecords() })
+        self.keep(Task { await self.bindConnectedAgents() })
+        self.keep(Task { await PeerSearch(self).run() })
+        self.keep(Task { [stored = files.generations.newest] in await self.followGenerations(stored: stored) })
+        self.keep(Task { await self.callFormerServers() })
+        self.keep(Task { await self.serveRecoveryRequests() })
+        self.keep(Task { await self.finishLeaving() })
+        self.keep(Task { await self.measureRoundTrips() })
+        self.keep(Task { await self.recordCoordinates() })
+        self.keep(Task { await self.passOutputs() })
+        if let founding = self.life.withLock({ $0.founding }) { self.keep(Task { await self.find(founding, log) }) }
+    }
+
+    private func keep(_ task: Task<Void, Never>) {
+        let isStopping = self.life.withLock { life in
+            if !life.isStopping { life.tasks.append(task) }
+            return life.isStopping
+        }
+        if isStopping { task.cancel() }
+    }
+
+    private func makeFounding(_ log: OpenedLog) throws(StorageError) -> Bootstrapper {
+        let me = Member(id: self.nodeID, name: self.settings.nodeName, address: self.settings.address)
+        return try Bootstrapper(
+            me: me, terms: self.joinTerms, settings: self.settings, log: log, pool: self.pool,
+            generations: self.generations,
+            thread: self.files, logger: self.logger)
+    }
+
+    /// How long a started log may stay empty before this server searches again. This is enough time for an election.
+    private static let blankTime = Nanoseconds.seconds(5)
+
+    /// Searches for a cluster until this server's log has an entry.
+    private func find(_ founding: Bootstrapper, _ log: OpenedLog) async {
+        var founding = founding
+        do {
+            while true {
+                try await founding.run()
+                guard try await self.settleGeneration(of: log) else { return }
+                self.begin(log)
+                if try await self.isFilled(within: Self.blankTime) {
+                    await self.raiseFeatureLevelOfNewCluster()
+                    if self.isLeader { await self.agentService.nameHistory() }
+                    return
+                }
+                // The server that sent messages to this one has lost its disk since. While the log is empty, this
+                // server can take part in the creation of another cluster.
+                guard try await self.end(blank: log) else { return }
+                // An empty log is from before nothing.
+                if self.generations.successor != nil {
+                    self.restart {}
+                    return
+                }
+                self.generations.follow()
+                founding = try self.makeFounding(log)
+                let next = founding
+                self.life.withLock { life in
+                    if !life.isStopping { life.founding = next }
+                }
+                self.logger.notice("this server has received nothing from a leader: looking for a cluster again")
+            }
+        } catch is CancellationError {
+            return
+        } catch ClusterError.shuttingDown {
+            return
+        } catch {
+            self.settings.fatal("the creation of the cluster failed: \(error)")
+        }
+    }
+
+    private func isFilled(within time: Nanoseconds) async throws -> Bool {
+        let end = SystemClock.now() + time
+        while SystemClock.now() < end {
+            if self.loop.published.withLock({ !$0.configuration.isEmpty || $0.registry.appliedIndex > .zero }) {
+                return true
+            }
+            try await Task.sleep(nanoseconds: 50_000_000)
+        }
+        return false
+    }
+
+    /// Stops the threads of an empty log and opens it again. Returns false if the log is not empty after all. Then the
+    /// threads are started again.
+    private func end(blank log: OpenedLog) async throws -> Bool {
+        let threads = self.life.withLock { life -> Threads? in
+            if life.isStopping { return nil }
+            life.log = log
+            defer { life.threads = nil }
+            return life.threads
+        }
+        guard let threads else { return false }
+        try await self.files.run {
+            self.endThreads(threads)
+            try log.reopen()
+            self.loop.reset()
+        }
+        if log.isEmpty { return true }
+        self.begin(log)
+        return false
+    }
+
+    /// Starts the threads. From now on, this server takes part in the cluster.
+    private func begin(_ log: OpenedLog) {
+        let recovery = log.recovery
+        if let index = recovery.restored.quarantinedUntil {
+            self.logger.error(
+                "log entries that this server had confirmed are missing on its disk: it does not vote until the leader has restored them",
+                metadata: ["until": "\(index)"])
+        }
+        let replica = Replica(
+            id: self.nodeID, settings: self.settings.replica, restored: recovery.restored,
+            registry: recovery.registry ?? Registry(), seed: .random(in: .min ... .max), now: SystemClock.now())
+        self.life.withLock { life in
+            guard !life.isStopping else { return }
+            life.founding = nil
+            life.log = nil
+            let snapshot = recovery.restored.snapshot.map { log.snapshots.path(of: $0) }
+            // The replica's thread passes changes to it at once.
+            let journal = self.journal.start(from: snapshot)
+            life.threads = Threads(
+                storage: self.storageLoop.start(log),
+                snapshots: self.snapshotLoop.start(from: recovery.restored.snapshot),
+                replica: self.loop.start(replica, receivers: self.receivers), journal: journal)
+        }
+    }
+
+    private var receivers: ReplicaLoop.Receivers {
+        let storage = self.storageLoop.inbox
+        let fatal = self.settings.fatal
+        return ReplicaLoop.Receivers(
+            persist: { storage.post(.persist($0), always: true) },
+            send: { [self] in self.send($0) },
+            storage: { [self] in self.pass($0) },
+            journal: { [journal] in journal.add($0) },
+            leadershipChanged: { [self] in self.forwarded.giveUp(exceptTo: self.leader?.member.id) },
+            quarantineLifted: { storage.post(.liftQuarantine, always: true) },
+            halt: { fatal("this server stops: \($0)") })
+    }
+
+    private func pass(_ directive: ReplicaDirective) {
+        let storage = self.storageLoop.inbox
+        let snapshots = self.snapshotLoop.inbox
+        switch directive {
+        case .fetchEntries(let peer, let from, let to, let maxBytes):
+            storage.post(.fetch(peer: peer, from: from, to: to, maxBytes: maxBytes), always: true)
+        case .readSnapshotChunk(let peer, let meta, let offset, let maxBytes):
+            snapshots.post(.readChunk(peer: peer, meta: meta, offset: offset, maxBytes: maxBytes), always: true)
+        case .storeSnapshotChunk(let chunk, let from):
+            // The chunk is dropped when too many are waiting. The sender repeats it.
+            snapshots.post(.storeChunk(chunk, from: from))
+        case .installSnapshot(let meta, let from):
+            snapshots.post(.install(meta, from: from), always: true)
+        case .takeSnapshot(let request):
+            let loop = self.loop
+            let asked = StorageItem.chain(at: request.index) { chain in
+                if let chain {
+                    snapshots.post(.write(request, chain: chain), always: true)
+                } else {
+                    loop.report(.snapshotWritten(nil))
+                }
+            }
+            storage.post(asked, always: true)
+        case .compact(let through):
+            storage.post(.compact(through: through), always: true)
+        case .persist, .send, .answer, .refuse, .readable, .readRefused, .sessionRenewed, .administered, .journal,
+            .publish, .leadership, .trace, .halt:
+            break
+        }
+    }
+
+    /// Creates one batch for each peer, with its messages in order.
+    private func send(_ messages: [Message]) {
+        var batches: [(to: NodeID, messages: [Message])] = []
+        for message in messages {
+            if let position = batches.firstIndex(where: { $0.to == message.to }) {
+                batches[position].messages.append(message)
+            } else {
+                batches.append((message.to, [message]))
+            }
+        }
+        for batch in batches {
+            guard let address = self.address(of: batch.to), let connection = try? self.pool.connection(to: address)
+            else {
+                continue
+            }
+            connection.send(raft: batch.messages)
+        }
+    }
+
+    /// Runs until cancelled.
+    private func renewCertificate() async {
+        var times = RenewalTimes()
+        // A clock that is set right can make the certificate useless at any moment.
+        while (try? await EverySecond.shared.next()) != nil { await self.renewCertificateIfDue(&times, now: .now()) }
+    }
+
+    /// Issues a new certificate when `RenewalTimes` says so. Connections use it from their next handshake on.
+    public func renewCertificateIfDue(_ times: inout RenewalTimes, now: UnixSeconds) async {
+        let current = self.security.credentials
+        if times.attemptIsDue(current, now: now) {
+            do {
+                try await self.files.run { try self.certify(with: self.authority, now: now) }
+                self.logger.info("certificate renewed", metadata: ["until": "\(self.credentials.expiry)"])
+            } catch {
+                self.logger.error("the certificate could not be renewed", metadata: ["error": "\(error)"])
+            }
+        }
+        if let warning = times.warning(self.security.credentials, now: now) { self.logger.warning("\(warning)") }
+    }
+
+    // MARK: - Shutdown
+
+    public var isStopping: Bool { self.life.withLock { $0.isStopping } }
+
+    /// Transfers the leadership to another voter, if this server is the leader and there is one. Requests are still served.
+    public func handOver() async {
+        let published = self.loop.published.withLock { ($0.isLeader, $0.configuration) }
+        guard published.0, published.1.voters.count > 1 else { return }
+        let reason = await self.administerHere(.transfer(to: nil), timeout: .seconds(3))
+        if let reason {
+            self.logger.warning("leadership could not be handed over", metadata: ["reason": "\(reason)"])
+        }
+    }
+
+    /// Sends the agents with a lease at this server to other servers, while their requests are still served. Returns
+    /// when all have gone, or after the time that they need to notice.
+    public func dismissAgents() async {
+        self.agents.withLock { $0.isDismissing = true }
+        let spreadTime: Nanoseconds = self.loop.published.withLock { $0.registry.spreadTime }
+        let end = SystemClock.now() + NodeProtocol.leaseInterval(for: spreadTime) + .milliseconds(500)
+        while SystemClock.now() < end {
+            if self.agents.withLock({ $0.hasDismissedAll }) { break }
+            try? await Task.sleep(nanoseconds: 20_000_000)
+        }
+        // This is time to answer the agents' last requests. In a large cluster, they take longer to go.
+        try? await Task.sleep(nanoseconds: 200_000_000 + spreadTime.rawValue / 2)
+    }
+
+    /// Stops the threads in an order in which each still accepts the items of the one before. Blocks.
+    private func endThreads(_ threads: Threads?) {
+        guard let threads else { return }
+        self.loop.inbox.post(.stop, always: true)
+        threads.replica.join(timeout: .seconds(20))
+        self.snapshotLoop.inbox.post(.stop, always: true)
+        threads.snapshots.join(timeout: .seconds(20))
+        self.journal.stop(threads.journal)
+        self.storageLoop.inbox.post(.stop, always: true)
+        threads.storage.join(timeout: .seconds(20))
+    }
+
+    /// Stops everything in order. Acknowledged data are already on disk. Returns when the data directory is unlocked.
+    public func stop() async {
+        let life = self.life.withLock { life -> Life? in
+            if life.isStopping { return nil }
+            life.isStopping = true
+            let before = life
+            life.listener = nil
+            life.tasks = []
+            life.threads = nil
+            life.founding = nil
+            life.log = nil
+            life.lastStep = nil
+            return before
+        }
+        guard let life else { return }
+        for task in life.tasks { task.cancel() }
+        await life.listener?.shutdown()
+        for task in life.tasks { await task.value }
+        await self.settings.search?.stop()
+        let stopping = BlockingThread(name: "serai-stopping")
+        let hasLeft = life.hasLeft
+        let directory = self.settings.dataDirectory
+        let id = self.nodeID
+        try? await stopping.run {
+            self.endThreads(life.threads)
+            life.log?.close()
+            if hasLeft { try RecoveryStep(in: directory).putLogAside(of: id) } else { life.lastStep?() }
+        }
+        stopping.close()
+        self.pool.shutdown()
+        self.files.close()
+        self.watches.publish([], at: self.loop.published.withLock { $0.registry.appliedIndex }, everything: true)
+        self.handlers.withLock { $0 = Handlers() }
+    }
+}

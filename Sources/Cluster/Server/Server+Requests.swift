@@ -1,0 +1,415 @@
+import AccessPolicy
+import Admission
+import Authentication
+import Certificates
+import ClusterAPI
+import FoundationEssentials
+import KeyRotation
+import Leases
+import Logging
+import NIOCore
+import NodeParts
+import Protocol
+import Raft
+import Registry
+import Replica
+import Synchronization
+import Transport
+import Units
+
+// Requests of other nodes to this server. Servers may request everything. An agent may request its own lease, its own
+// certificate, registrations of its own node, and whole HTTP and DNS requests, which carry their own ACL token.
+
+/// Passes the listener's requests to the server.
+struct ServerPeerHandler: PeerHandler {
+    let server: Server
+
+    func received(raft messages: [Message], from peer: NodeIdentity) {
+        if self.server.loop.isRunning {
+            _ = self.server.loop.ask(.messages(messages))
+        } else {
+            self.server.life.withLock { $0.founding }?.heardRaft()
+        }
+    }
+
+    func propose(
+        _ envelope: LogEnvelope, from peer: NodeIdentity, reply: @escaping @Sendable (PeerResponse) -> Void
+    ) -> Bool {
+        self.server.propose(envelope, from: peer, reply: reply)
+    }
+
+    func answer(
+        _ request: PeerHTTPRequest, from peer: NodeIdentity, on loop: any EventLoop,
+        reply: @escaping @Sendable (PeerResponse) -> Void
+    ) -> Bool {
+        guard let answer = self.server.handlers.withLock({ $0.httpOnLoop }) else { return false }
+        return answer(request, peer.name, loop) { http in
+            var response = PeerResponse()
+            response.http = http
+            reply(response)
+        }
+    }
+
+    func answer(_ keep: PeerLeaseKeep, from peer: NodeIdentity) -> PeerResponse? {
+        self.server.renewLease(keep, from: peer)
+    }
+
+    func answer(_ view: PeerViewRequest, reply: @escaping @Sendable (PeerResponse) -> Void) -> (@Sendable () -> Void)? {
+        self.server.agentService.answer(view, reply: reply)
+    }
+
+    func handle(_ request: PeerRequest, from peer: NodeIdentity) async -> PeerResponse {
+        if peer.role == .server { self.server.peers.called(by: peer.nodeID, at: SystemClock.now()) }
+        return await self.server.handle(request, from: peer)
+    }
+
+    func sign(_ request: PeerSignCertificate, from address: String) async -> PeerResponse {
+        if let successor = self.server.generations.successor {
+            return .failure(503, "this server is from before \(successor)")
+        }
+        guard let introduction = JoinJWT(request.token) else {
+            return await self.server.admit(request, from: address)
+        }
+        let answer = self.server.handlers.withLock { $0.introductions }
+        return await answer?(request, introduction, address) ?? .failure(503, "this server is starting")
+    }
+
+    func peerUp(_ peer: RemotePeer) { self.server.introduce(peer) }
+}
+
+extension Server {
+    /// Handles a forwarded write on an event loop. Returns false if the write takes longer; the caller then passes it
+    /// to `handle`.
+    func propose(
+        _ envelope: LogEnvelope, from peer: NodeIdentity, reply: @escaping @Sendable (PeerResponse) -> Void
+    ) -> Bool {
+        var envelope = envelope
+        var reply = reply
+        if peer.role == .agent {
+            // A leader answers at once. Another server has to forward the write.
+            guard self.isLeader, !self.settings.hasAccessControl else { return false }
+            guard self.mayWrite(envelope.command, peer) else {
+                reply(Self.onlyOwnNode)
+                return true
+            }
+            Self.sign(&envelope, as: peer)
+            reply = self.timing(envelope.command, reply)
+        }
+        let isOfAgent = peer.role == .agent || Self.standing(of: envelope, forwardedBy: peer) == .agent
+        self.router.answer(envelope, by: isOfAgent ? Self.agentWithoutToken(envelope.command) : nil, reply: reply)
+        return true
+    }
+
+    /// Measures an agent's write, because it enters the cluster here. Another server's writes are measured where they arrived.
+    private func timing(
+        _ command: LogCommand, _ reply: @escaping @Sendable (PeerResponse) -> Void
+    ) -> @Sendable (PeerResponse) -> Void {
+        let (began, kind) = (self.surroundings.now(), WriteTimes.Kind(command))
+        return { response in
+            if case .result = response.kind {
+                self.writeTimes.add(kind, since: began, until: self.surroundings.now())
+            }
+            reply(response)
+        }
+    }
+
+    /// Replaces what an agent says about itself by its proven identity. Its sequence number is kept, so that a retry is
+    /// applied only once.
+    private static func sign(_ envelope: inout LogEnvelope, as peer: NodeIdentity) {
+        envelope.identity = peer.name
+        envelope.originNode = peer.nodeID.rawValue
+        envelope.decidedInTerm = 0
+    }
+
+    private static func standing(of envelope: LogEnvelope, forwardedBy server: NodeIdentity) -> WriterRole {
+        WriterRole(of: envelope, forwardedBy: server.name, id: server.nodeID)
+    }
+
+    /// Nil for the usual registrations, so that the leader need not apply them twice. The agent's server has checked them, and
+    /// without access control a race gives nobody more than the HTTP API does.
+    private static func agentWithoutToken(_ command: LogCommand) -> WriteAuthor? {
+        OwnNodeRule.onlyClaimsName(command) ? nil : .agentWithoutToken
+    }
+
+    private static var onlyOwnNode: PeerResponse { .failure(403, OwnNodeRule.refusal, notProposed: true) }
+
+    private func mayWrite(_ command: LogCommand, _ peer: NodeIdentity) -> Bool {
+        Self.mayWrite(command, peer, in: self.loop.published.withLock { $0.registry })
+    }
+
+    public static func mayWrite(
+        _ command: LogCommand, _ peer: NodeIdentity, in registry: @autoclosure () -> Registry
+    ) -> Bool {
+        Self.concernsOwnNode(command, of: peer)
+            && OwnNodeRule.mayUseName(peer.name, id: peer.nodeID, for: command, in: registry())
+    }
+
+    /// True if the command uses the node's own name and id. A registration with another node's id would take over that
+    /// node's name.
+    public static func concernsOwnNode(_ command: LogCommand, of peer: NodeIdentity) -> Bool {
+        switch command.kind {
+        // A lease is a session, and older servers skip it. Only a server, which knows the versions of the others, may
+        // request one.
+        case .register(let register) where register.hasLease: false
+        case .register(let register):
+            register.node.name == peer.name && (register.node.id.isEmpty || register.node.id == peer.nodeID.uuid)
+                && OwnNodeRule.isPlain(address: register.node.address)
+                && register.checks.allSatisfy { $0.node.isEmpty || $0.node == peer.name }
+        case .deregister(let deregister): deregister.node == peer.name
+        case .batch(let batch): batch.commands.allSatisfy { Self.concernsOwnNode($0, of: peer) }
+        case .kvPut, .kvDelete, .txn, .sessionCreate, .sessionDestroy, .stateHash, .restoreBegin, .restoreChunk,
+            .restoreCommit, .setFeatureLevel, .revokeNode, .documentPut,
+            .documentDelete, .copy, nil:
+            false
+        }
+    }
+
+    func handle(_ request: PeerRequest, from peer: NodeIdentity) async -> PeerResponse {
+        switch request.kind {
+        case .propose(let propose) where peer.role == .server:
+            await self.proposeForServer(propose.envelope, from: peer, token: request.token)
+        case .propose(let propose): await self.proposeForAgent(propose.envelope, from: peer, token: request.token)
+        case .http(let http): await self.answer(http, within: request.timeoutMs, from: peer)
+        case .dns(let dns): await self.answer(dns, from: peer, token: request.token)
+        case .leaseKeep(let keep): await self.keepLease(keep, from: peer)
+        case .status: await self.answerStatus()
+        // Before its first leader, a server may not know yet that the node is shut out.
+        case .signCertificate where self.currentView == nil: .failure(503, "this server has no leader")
+        case .signCertificate(let request): self.renewCertificate(request, of: peer)
+        case .keys(let keys):
+            peer.role == .server
+                ? await self.keyRotation.answer(keys, from: peer.nodeID)
+                : .failure(403, "only servers may send this request")
+        case .nodeCatalog(let request): await self.answer(request)
+        case .view(let request): await self.agentService.answer(request)
+        case .outputs(let report): self.note(report, from: peer)
+        case .sessionRenew, .leaseReport, .joinCluster, .raftAdmin, .probe, .prepare:
+            peer.role == .server
+                ? await self.handleFromServer(request, peer) : .failure(403, "only servers may send this request")
+        case nil: .failure(400, Self.unknownRequest)
+        }
+    }
+
+    private static let unknownRequest = "unknown request: the other side may be newer than this version"
+
+    private func handleFromServer(_ request: PeerRequest, _ peer: NodeIdentity) async -> PeerResponse {
+        switch request.kind {
+        case .probe(let probe):
+            if let founding = self.life.withLock({ $0.founding }) { return founding.answer(probe) }
+            return self.answerProbe()
+        case .keys: break
+        case .prepare(let prepare): return await self.answer(prepare, from: peer)
+        case .sessionRenew, .leaseReport, .joinCluster, .raftAdmin:
+            guard self.loop.isRunning else { return RefusalWire.response(to: .notLeader(nil), mayApply: false) }
+        case .propose, .http, .dns, .leaseKeep, .status, .signCertificate, .nodeCatalog, .view, .outputs, nil: break
+        }
+        switch request.kind {
+        case .sessionRenew(let renew): return await self.router.answerRenewal(of: renew.id)
+        case .leaseReport(let report):
+            return self.agentService.answer(report)
+        case .keys: return .failure(400, Self.unknownRequest)
+        case .joinCluster(let join): return await self.admit(join, from: peer)
+        case .raftAdmin(let admin): return await self.administer(admin, askedBy: peer.nodeID, named: peer.name)
+        case .propose, .http, .dns, .leaseKeep, .status, .signCertificate, .nodeCatalog, .view, .outputs, .probe,
+            .prepare, nil:
+            return .failure(400, Self.unknownRequest)
+        }
+    }
+
+    private func answer(
+        _ http: PeerHTTPRequest, within milliseconds: UInt32, from peer: NodeIdentity
+    ) async -> PeerResponse {
+        guard let answer = self.handlers.withLock({ $0.http }) else { return .failure(503, "this server is starting") }
+        var http = http
+        if milliseconds > 0 { http.headers.append(PeerHeader(ForwardedHeader.timeLimit, String(milliseconds))) }
+        // The last header counts, because the agent itself may have written one before it.
+        http.headers.append(PeerHeader(ForwardedHeader.agentID, peer.nodeID.uuid))
+        var response = PeerResponse()
+        response.http = await answer(http, peer.name)
+        return response
+    }
+
+    private func answer(_ dns: PeerDNSRequest, from peer: NodeIdentity, token: String) async -> PeerResponse {
+        guard let answer = self.handlers.withLock({ $0.dns }) else { return .failure(503, "this server is starting") }
+        var response = PeerResponse()
+        response.dns.packet = .init(await answer(dns, peer.name, token))
+        return response
+    }
+
+    /// The agent uses this answer to see the effect of its own writes, which may have gone through another server. So
+    /// the read must not be stale.
+    private func answer(_ request: PeerNodeCatalogRequest) async -> PeerResponse {
+        let registry: Registry
+        do throws(ClusterError) {
+            registry = try await self.view(.default, timeout: .seconds(5)).registry
+        } catch {
+            return .failure(503, "this server has no leader")
+        }
+        var response = PeerResponse()
+        response.nodeCatalog.digest = .init(registry.part(.node(named: request.node)).digest)
+        if response.nodeCatalog.digest != request.digest, let catalog = registry.nodeServices(request.node).value {
+            response.nodeCatalog.found = true
+            response.nodeCatalog.node = catalog.node.message
+            response.nodeCatalog.services = catalog.services.map(\.message)
+            response.nodeCatalog.checks = registry.checks(onNode: request.node).value.map(\.message)
+        }
+        return response
+    }
+
+    private func answer(_ prepare: PeerPrepare, from peer: NodeIdentity) async -> PeerResponse {
+        guard prepare.founder == peer.nodeID.rawValue else {
+            return .failure(403, "a server may send this request only for itself")
+        }
+        if let founding = self.life.withLock({ $0.founding }) { return await founding.answer(prepare) }
+        // A running server's log is not empty, so it can't promise anything to a founder.
+        var response = PeerResponse()
+        response.prepare.promised = false
+        return response
+    }
+
+    /// `peer` is nil for an agent that shows a join token.
+    public func sign(_ request: PeerSignCertificate, for peer: NodeIdentity?) -> PeerResponse {
+        let ledger = Ledger(self.loop.published.withLock { $0.registry })
+        if let text = ledger.refusal(ofNode: String(request.name.prefix(128)), id: NodeID(request.nodeID)) {
+            return .failure(403, text)
+        }
+        do throws(CertificatesError) {
+            var response = PeerResponse()
+            response.certificate = try self.authority.answer(request, from: peer, granting: self.servedNames)
+            response.certificate.serverAddresses = self.serverAddresses
+            return response
+        } catch {
+            self.logger.warning(
+                "refused a request for a certificate", metadata: ["name": "\(request.name)", "reason": "\(error)"])
+            return .failure(403, "\(error)")
+        }
+    }
+
+    var serverAddresses: [String] {
+        let addresses = self.currentConfiguration.allMembers.map(\.address)
+        return addresses.isEmpty ? [self.settings.address] : addresses
+    }
+
+    static var acknowledged: PeerResponse {
+        var response = PeerResponse()
+        response.ack = PeerAck()
+        return response
+    }
+
+    /// Forwards an agent's own registrations to the leader. The agent's sequence number is kept, so that a retry
+    /// through another server is applied only once.
+    private func proposeForAgent(
+        _ envelope: LogEnvelope, from peer: NodeIdentity, token: String
+    ) async -> PeerResponse {
+        var envelope = envelope
+        guard self.mayWrite(envelope.command, peer) else { return Self.onlyOwnNode }
+        let starting: PeerResponse = .failure(503, "this server is starting", notProposed: true)
+        // The agent's key was checked against an old state. A restore in the rest of the log may give its id to another key.
+        guard self.currentView != nil else { return starting }
+        let callers: (any CallerDirectory)?
+        do { callers = try self.callers() } catch { return starting }
+        do throws(CallerFailure) {
+            try await callers?.admit(envelope.command, token: token, to: self)
+        } catch .refused(let refusal) {
+            return .failure(403, refusal.text, notProposed: true)
+        } catch {
+            return .failure(503, "this server has no leader", notProposed: true)
+        }
+        Self.sign(&envelope, as: peer)
+        do throws(ClusterError) {
+            let author = try await self.author(.agent, of: envelope.command, token: token)
+            let began = self.surroundings.now()
+            var response = PeerResponse()
+            response.result = try await self.router.replicate(envelope, by: author, timeout: .seconds(10))
+            self.writeTimes.add(WriteTimes.Kind(envelope.command), since: began, until: self.surroundings.now())
+            return response
+        } catch {
+            return RefusalWire.response(to: error)
+        }
+    }
+
+    /// Executes a write that another server has forwarded together with its token.
+    private func proposeForServer(
+        _ envelope: LogEnvelope, from peer: NodeIdentity, token: String
+    ) async -> PeerResponse {
+        do throws(ClusterError) {
+            let standing = Self.standing(of: envelope, forwardedBy: peer)
+            let author = try await self.author(standing, of: envelope.command, token: token)
+            return await withCheckedContinuation { continuation in
+                self.router.answer(envelope, by: author) { continuation.resume(returning: $0) }
+            }
+        } catch {
+            return RefusalWire.response(to: error)
+        }
+    }
+
+    private func author(
+        _ standing: WriterRole, of command: LogCommand, token: String
+    ) async throws(ClusterError) -> WriteAuthor? {
+        guard let callers = try self.callers() else {
+            return standing == .agent ? Self.agentWithoutToken(command) : nil
+        }
+        return try await callers.author(standing, token: token, in: self)
+    }
+
+    private func keepLease(_ keep: PeerLeaseKeep, from peer: NodeIdentity) async -> PeerResponse {
+        guard keep.node == peer.name else { return .failure(403, "a node may renew only its own lease") }
+        return self.completed(lease: await self.agentService.answer(keep, from: peer.nodeID))
+    }
+
+    /// Nil for the first request of an agent, which must wait. Also nil while tasks are late: a renewal confirms that the agent
+    /// has heard of all changes, and tasks send those.
+    fileprivate func renewLease(_ keep: PeerLeaseKeep, from peer: NodeIdentity) -> PeerResponse? {
+        guard keep.node == peer.name, !keep.isFirst,
+            SystemClock.now().since(self.agents.withLock { $0.reportedAt }) < .milliseconds(1200)
+        else { return nil }
+        return self.completed(lease: self.agentService.renew(keep, from: peer.nodeID))
+    }
+
+    private func completed(lease response: PeerResponse) -> PeerResponse {
+        guard case .ack(var ack) = response.kind else { return response }
+        ack.trustStep = self.presentAuthority.withLock { $0.secret.finalNumber > 1 ? $0.trustStep : 0 }
+        ack.servers = self.currentConfiguration.voters.map(\.address).sorted()
+        ack.shutOut = self.shutOutServers
+        var response = response
+        response.ack = ack
+        return response
+    }
+
+    private func admit(_ join: PeerJoinCluster, from peer: NodeIdentity) async -> PeerResponse {
+        let member = join.member.member
+        guard member.id == peer.nodeID, member.name == peer.name else {
+            return .failure(403, "a server may send this request only for itself")
+        }
+        if let refusal = await self.refusal(of: join) { return refusal }
+        if let reason = await self.administerHere(.join(member), timeout: .seconds(10)) {
+            return RefusalWire.response(to: reason, mayApply: true)
+        }
+        return Self.acknowledged
+    }
+
+    func answerProbe() -> PeerResponse {
+        var response = PeerResponse()
+        response.probe.nodeID = self.nodeID.rawValue
+        response.probe.name = self.identity.nodeName
+        response.probe.address = self.settings.address
+        response.probe.expect = UInt32(clamping: self.settings.expect)
+        let configuration = self.currentConfiguration
+        response.probe.hasConfiguration_p = !configuration.isEmpty
+        response.probe.configuration = PeerConfiguration(configuration)
+        let leader = self.loop.published.withLock { $0.isLeader ? self.nodeID : $0.leader }
+        response.probe.leader = leader?.rawValue ?? 0
+        response.probe.leaderAddress = leader.flatMap { configuration.member($0)?.address } ?? ""
+        return response
+    }
+
+    private func answerStatus() async -> PeerResponse {
+        var response = PeerResponse()
+        response.status.leaderAddress = await self.leaderAddress()
+        response.status.peers = await self.peerAddresses()
+        if let coordinate = self.coordinate { response.status.coordinate = coordinate.message }
+        response.status.fullDisk = self.fullFolder ?? ""
+        response.status.wallTimeNs = SystemClock.wallTime()
+        return response
+    }
+}

@@ -1,0 +1,64 @@
+import ClusterAPI
+import Diagnosis
+import Leases
+import NodeParts
+import Protocol
+import Raft
+import Registry
+import Synchronization
+import Transport
+import Units
+
+// What `serai doctor` needs of a server. Nothing here waits for the replica's thread or the disk, because they may hang.
+extension Server {
+    public var raftStanding: ServerStatus {
+        let now: Instant = SystemClock.now()
+        let published: Published = self.loop.published.withLock { $0 }
+        let configuration: Configuration = self.currentConfiguration
+        let voters: Set<NodeID> = Set((configuration.voters + (configuration.outgoing ?? [])).map(\.id))
+        var standing: ServerStatus = ServerStatus(id: self.nodeID.uuid, name: self.identity.nodeName)
+        standing.members = configuration.allMembers.map {
+            .init(id: $0.id.uuid, name: $0.name, address: $0.address, isVoter: voters.contains($0.id))
+        }
+        standing.expectedVoters = self.settings.expect
+        if self.lastLeaderContact < .seconds(3) {
+            standing.leader = published.knownLeader(to: self.nodeID)?.member.id.uuid
+        }
+        (standing.term, standing.applied) = (published.term.rawValue, published.registry.appliedIndex.rawValue)
+        if !published.isLeader, self.isRunning {
+            standing.behind = now.since(published.caughtUpAt).rawValue / 1_000_000
+        }
+        (standing.isQuarantined, standing.damage) = (published.isQuarantined, self.damageAtStart)
+        standing.damagedSnapshot = self.snapshotLoop.watch.damage
+        (standing.folder, standing.isFull) = (self.settings.dataDirectory, self.fullFolder != nil)
+        standing.rolledBack = published.lostEntries.filter {
+            now.since($0.value) < .milliseconds(ServerStatus.memory)
+        }
+        .map(\.key.uuid).sorted()
+        standing.connected = configuration.allMembers.filter {
+            $0.id != self.nodeID && self.server(at: $0.address) == $0.id
+        }
+        .map(\.id.uuid)
+        return standing
+    }
+
+    public var leaderInTerm: (name: String, term: UInt64)? {
+        self.loop.published.withLock { published in published.leaderMember.map { ($0.name, published.term.rawValue) } }
+    }
+
+    public var leasedAgents: [String] { self.agents.withLock { $0.alive(at: SystemClock.now()) } }
+
+    public func lastCall(from id: String) -> Instant? {
+        self.currentConfiguration.allMembers.first { $0.id.uuid == id }.flatMap { self.peers.lastCall(from: $0.id) }
+    }
+
+    public func connection(to address: String) throws(TransportError) -> PeerConnection {
+        try self.pool.connection(to: address)
+    }
+
+    public func call(
+        _ request: PeerRequest, at address: String, timeout: Nanoseconds
+    ) async throws(TransportError) -> PeerResponse {
+        try await self.pool.call(request, to: address, timeout: timeout)
+    }
+}

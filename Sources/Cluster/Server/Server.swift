@@ -1,0 +1,234 @@
+import Admission
+import Audit
+import Certificates
+import ClusterAPI
+import Journal
+import KeyRotation
+import Leases
+import Logging
+import NIOCore
+import NodeParts
+import Protocol
+import Raft
+import Registry
+import Replica
+import Storage
+import Synchronization
+import Threads
+import Transport
+import Units
+import Views
+
+/// One server: the threads around the replica, its storage, its peers, and the interface for HTTP, DNS and the other
+/// services of this process.
+public final class Server: Sendable {
+    public let identity: LocalIdentity
+    public let nodeID: NodeID
+    let settings: ServerSettings
+    /// Only the thread `files` changes it.
+    let presentAuthority: Mutex<CertificateAuthority>
+    public let sealer: Sealer
+    public let keyMemory = KeyRotation.Memory()
+    let credentialNotices = AsyncStream.makeStream(of: Void.self, bufferingPolicy: .bufferingNewest(1))
+    public let tokenSecrets: TokenSecrets
+    let security: TransportSecurity
+    let generations: GenerationGate
+    let loop: ReplicaLoop
+    let storageLoop: StorageLoop
+    let snapshotLoop: SnapshotLoop
+    let journal: Journal
+    let pool: PeerPool
+    public let surroundings = ClusterSurroundings.process
+    public let requests: RequestTracker
+    /// Kept while this server is the leader.
+    let stability = Mutex(ServerStability())
+    let forwarded = ForwardedWrites<PeerConnection>()
+    public let watches: WatchHub
+    public let viewCache: ViewCache = ViewCache()
+    let outputStore = OutputStore(life: .random(in: 1 ... .max))
+    let coordinates = CoordinateTracker(.process)
+    let logger: Logger
+    /// For file access: certificates, the founding of a cluster, exported snapshots.
+    let files = BlockingThread(name: "serai-files")
+    public let writeTimes = WriteTimes()
+    let contactTimes = TimeSamples()
+    let writeHistory = Mutex(WriteHistory())
+    let handlers = Mutex(Handlers())
+    let agents = Mutex(AgentLeases())
+    /// The last answer of `shutOutServers`, and the index of its documents.
+    let listedShutOuts: Mutex<(index: UInt64, ids: [UInt64])> = Mutex((0, []))
+    let restores: Mutex<Restores> = Mutex(Restores())
+    public let peers: PeerDirectory
+    /// Addresses given by the operator. The server searches there at the start and whenever other servers can't be reached.
+    let joinAddresses: Mutex<[String]>
+    let lookForFullDisks = Mutex<(began: Instant, task: Task<[FullDisk], Never>)?>(nil)
+    /// What was wrong with the files in the data directory.
+    let damageAtStart: String?
+    let life = Mutex(Life())
+    /// Of this server's own join token. Nil if the cluster had recorded them before this start.
+    let joinTerms: JoinTerms?
+    let refusedJoins = LogThrottle()
+
+    /// Answers HTTP and DNS requests that agents forward whole. Set as soon as this server's own HTTP and DNS services exist.
+    struct Handlers {
+        var http: (@Sendable (PeerHTTPRequest, _ agent: String) async -> PeerHTTPResponse)?
+        var httpOnLoop: HTTPOnLoop?
+        var dns: DNSHandler?
+        var introductions: IntroductionHandler?
+        var audit: AuditTrail?
+        /// Read it through `Server.callers`.
+        fileprivate var callers: (any CallerDirectory)?
+    }
+
+    struct Life {
+        /// Set while the log is empty and no cluster has been founded.
+        var founding: Bootstrapper?
+        /// Set until the storage thread takes it.
+        var log: OpenedLog?
+        var listener: PeerListener?
+        var threads: Threads?
+        var tasks: [Task<Void, Never>] = []
+        var isStopping = false
+        /// True when this server is no longer a member. Its certificate is refused from then on.
+        var hasLeft = false
+        /// Runs at the stop, when the log is closed.
+        var lastStep: (@Sendable () -> Void)?
+        var returned: [Member] = []
+    }
+
+    /// The threads that run once there is a log.
+    struct Threads {
+        var storage: WorkerThread
+        var snapshots: WorkerThread
+        var replica: WorkerThread
+        var journal: WorkerThread
+    }
+
+    init(
+        _ files: ServerFiles, settings: ServerSettings, security: TransportSecurity, pool: PeerPool,
+        peers: PeerDirectory, generations: GenerationGate,
+        loop: ReplicaLoop, logger: Logger
+    ) {
+        self.identity = LocalIdentity(
+            nodeName: settings.nodeName, nodeUUID: files.nodeID.uuid, datacenter: settings.datacenter, role: .server,
+            advertiseAddress: settings.advertiseAddress, serverPort: settings.serverPort, httpPort: settings.httpPort,
+            dnsPort: settings.dnsPort)
+        self.nodeID = files.nodeID
+        self.settings = settings
+        self.presentAuthority = Mutex(files.authority)
+        let sealer = files.authority.sealer
+        self.sealer = sealer
+        self.tokenSecrets = TokenSecrets(sealer)
+        self.security = security
+        self.generations = generations
+        self.loop = loop
+        self.watches = loop.watches
+        self.pool = pool
+        self.peers = peers
+        self.joinAddresses = Mutex(settings.join)
+        self.joinTerms = files.terms
+        self.requests = RequestTracker(client: .random(in: 1 ... .max))
+        self.logger = logger
+        self.damageAtStart = files.log.recovery.findings.first
+        if let error = files.unsaved {
+            logger.warning(
+                "the certificate could not be saved, but it is in use", metadata: ["error": "\(error)"])
+        }
+        let storageLoop = StorageLoop(
+            directory: settings.dataDirectory, logger: logger, report: { loop.report($0) }, fatal: settings.fatal)
+        self.storageLoop = storageLoop
+        let journal = Journal(
+            path: "\(ServerFiles.logDirectory(settings.dataDirectory))/journal.db", sealer: sealer,
+            retention: settings.journalRetention, logger: logger)
+        self.journal = journal
+        self.snapshotLoop = SnapshotLoop(
+            store: files.log.snapshots, journal: journal, logger: logger, report: { loop.report($0) },
+            replaceLog: { meta, reply in storageLoop.inbox.post(.replaceLog(by: meta, reply: reply), always: true) })
+    }
+
+    /// Answers a quick request on the event loop where it arrived. Returns false if the request is not a quick one.
+    public typealias HTTPOnLoop =
+        @Sendable (
+            PeerHTTPRequest, _ agent: String, any EventLoop, @escaping @Sendable (PeerHTTPResponse) -> Void
+        ) -> Bool
+
+    /// Answers a packet that an agent forwards, with the agent's token for questions.
+    public typealias DNSHandler = @Sendable (PeerDNSRequest, _ agent: String, _ token: String) async -> [UInt8]
+
+    public func setHandlers(
+        http: @escaping @Sendable (PeerHTTPRequest, _ agent: String) async -> PeerHTTPResponse,
+        httpOnLoop: HTTPOnLoop? = nil,
+        dns: @escaping DNSHandler
+    ) {
+        self.handlers.withLock {
+            $0.http = http
+            $0.httpOnLoop = httpOnLoop
+            $0.dns = dns
+        }
+    }
+
+    /// Answers a client agent that asks for its first certificate with a JWT.
+    public typealias IntroductionHandler =
+        @Sendable (PeerSignCertificate, JoinJWT, _ address: String) async -> PeerResponse
+
+    public func takeIntroductions(_ handler: @escaping IntroductionHandler) {
+        self.handlers.withLock { $0.introductions = handler }
+    }
+
+    /// With `ServerSettings.hasAccessControl`, other nodes can write from now on, with the rights of their tokens.
+    public func use(_ callers: any CallerDirectory) {
+        self.handlers.withLock { $0.callers = callers }
+    }
+
+    /// Nil if access control is off.
+    /// - Throws: while it is on and this server can't check a token yet. Senders try again after this error.
+    func callers() throws(ClusterError) -> (any CallerDirectory)? {
+        guard self.settings.hasAccessControl else { return nil }
+        guard let callers = self.handlers.withLock({ $0.callers }) else { throw .noLeader }
+        return callers
+    }
+
+    public var isLeader: Bool { self.loop.published.withLock { $0.isLeader } }
+
+    public var leader: (member: Member, isSelf: Bool)? {
+        let known = self.loop.published.withLock { $0.knownLeader(to: self.nodeID) }
+        guard var known, !known.isSelf else { return known }
+        // The leader may have moved since its address was written into the configuration.
+        if let address = self.peers.address(of: known.member.id) { known.member.address = address }
+        return known
+    }
+}
+
+// MARK: - ServerAPI
+
+extension Server: ServerAPI {
+    public func waitForChange(
+        of watches: [WatchKey], after index: LogIndex, timeout: Nanoseconds
+    ) async throws(ClusterError) {
+        try await self.router.waitForChange(of: watches, after: index, timeout: timeout)
+    }
+
+    public func waitForChange(
+        of watches: [WatchKey], after index: LogIndex, timeout: Nanoseconds,
+        completion: @escaping @Sendable (Result<Void, ClusterError>) -> Void
+    ) -> @Sendable () -> Void {
+        self.router.waitForChange(of: watches, after: index, timeout: timeout, completion: completion)
+    }
+
+    public func journal(_ query: JournalQuery) async throws(ClusterError) -> [JournalRow] {
+        try await self.journal.rows(query)
+    }
+
+    public func renewSession(_ id: String) async throws(ClusterError) -> Bool {
+        try await self.router.renewSession(id)
+    }
+
+    public func leaderAddress() async -> String {
+        guard let leader = self.leader else { return "" }
+        return leader.isSelf ? self.settings.address : leader.member.address
+    }
+
+    public func peerAddresses() async -> [String] {
+        self.currentConfiguration.voters.map(\.address).sorted()
+    }
+}

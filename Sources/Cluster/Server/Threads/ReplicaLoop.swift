@@ -1,0 +1,258 @@
+import ClusterAPI
+import Logging
+import NIOCore
+import NIOPosix
+import NodeParts
+import Protocol
+import Raft
+import RaftRecovery
+import Registry
+import Replica
+import Synchronization
+import Threads
+import Transport
+import Units
+
+/// The thread around the replica. It takes all events, lets the replica process them, writes once, and carries out the
+/// replica's directives. It makes no decisions that depend on the protocol's state.
+final class ReplicaLoop: Sendable {
+    let inbox: Inbox<LoopItem>
+    let published: Mutex<Published>
+    let watches: WatchHub
+    private let logger: Logger
+    private let running = Atomic(false)
+    private let wakeIsDue = Atomic(false)
+    /// The elections since the start in which this server was a candidate, and those that it won.
+    let campaigns = Atomic<UInt64>(0)
+    let victories = Atomic<UInt64>(0)
+    /// The replica held this state when the thread ended.
+    let lastState: Mutex<HeldState?> = Mutex(nil)
+
+    /// True from `start` to the end. Items are accepted only in this time, and each gets a reply.
+    var isRunning: Bool { self.running.load(ordering: .acquiring) }
+
+    /// Receivers of the directives.
+    struct Receivers: Sendable {
+        var persist: @Sendable ([PersistBatch]) -> Void
+        var send: @Sendable ([Message]) -> Void
+        var storage: @Sendable (ReplicaDirective) -> Void
+        var journal: @Sendable ([LoggedChanges]) -> Void
+        /// Called when another leader, or none, was published.
+        var leadershipChanged: @Sendable () -> Void
+        /// Called when the log again contains everything that this server once acknowledged.
+        var quarantineLifted: @Sendable () -> Void
+        /// Called when the server must stop. The text is the reason.
+        var halt: @Sendable (String) -> Void
+    }
+
+    /// If more requests than this wait, further ones are refused as overloaded.
+    static let requestsMax = 65_536
+    /// The longest time between two ticks while somebody waits, and the shortest wait for the next item.
+    private static let tick = Nanoseconds.milliseconds(10)
+
+    init(watches: WatchHub, logger: Logger) {
+        self.inbox = Inbox(limit: Self.requestsMax)
+        self.published = Mutex(Published(Registry()))
+        self.watches = watches
+        self.logger = logger
+    }
+
+    func start(_ replica: Replica, receivers: Receivers) -> WorkerThread {
+        self.running.store(true, ordering: .releasing)
+        return WorkerThread(name: "serai-replica") {
+            var state = LoopState(replica: replica)
+            PendingRequests.publish(state.replica, to: self.published, watches: self.watches)
+            self.run(&state, receivers)
+            let held: HeldState? = HeldState(state.replica)
+            self.lastState.withLock { $0 = held }
+        }
+    }
+
+    /// Restores the state before the first `start`. The thread must have ended.
+    func reset() {
+        self.published.withLock { $0 = Published(Registry()) }
+        self.lastState.withLock { $0 = nil }
+        self.inbox.reopen()
+        self.wakeIsDue.store(false, ordering: .releasing)
+    }
+
+    /// Ends the thread. From now on this server shows no state and knows no leader.
+    func halt(_ reason: String) {
+        self.published.withLock { $0.halted = reason }
+        self.inbox.post(.stop, always: true)
+    }
+
+    /// Passes on the report of a lower layer. It is never refused, because it answers a request of this loop.
+    func report(_ input: ReplicaInput) {
+        self.inbox.post(.input(input), always: true)
+    }
+
+    /// Passes on a request. If it returns false, the request was refused and gets no reply.
+    func ask(_ item: LoopItem) -> Bool {
+        guard self.isRunning else { return false }
+        guard let eventLoop = MultiThreadedEventLoopGroup.currentEventLoop else { return self.inbox.post(item) }
+        guard self.inbox.post(item, wakes: false) else { return false }
+        self.wake(after: eventLoop)
+        return true
+    }
+
+    /// Wakes the thread after the event loop has handled all data that its sockets had ready, so that it becomes one
+    /// batch. If another event loop has already scheduled a wake-up, it serves everyone. If that event loop is slow,
+    /// the next tick comes first.
+    private func wake(after eventLoop: any EventLoop) {
+        guard !self.wakeIsDue.exchange(true, ordering: .acquiringAndReleasing) else { return }
+        eventLoop.execute {
+            self.wakeIsDue.store(false, ordering: .releasing)
+            self.inbox.wake()
+        }
+    }
+
+    private func run(_ state: inout LoopState, _ receivers: Receivers) {
+        var directives: [ReplicaDirective] = []
+        var now = SystemClock.now()
+        var lastTick = now
+        while let items = self.inbox.take(timeout: Self.pause(state, at: now)) {
+            now = SystemClock.now()
+            let wallTime = SystemClock.wallTime()
+            for (position, item) in items.enumerated() {
+                if case .stop = item { return self.end(items[(position + 1)...], &state) }
+                self.handle(item, &state, at: now, wallTime: wallTime, into: &directives)
+            }
+            if now.since(lastTick) >= Self.tick || now >= state.replica.nextDeadline {
+                lastTick = now
+                state.replica.step(.tick, at: now, wallTime: wallTime, into: &directives)
+                state.pending.expire(at: now)
+            }
+            state.replica.flush(at: now, wallTime: wallTime, into: &directives)
+            self.obey(&directives, &state, receivers)
+        }
+        self.end([], &state)
+    }
+
+    /// How long to wait for the next item. An idle server spends most of its processor time on waking up.
+    private static func pause(_ state: LoopState, at now: Instant) -> Nanoseconds {
+        guard state.replica.isReady, !state.pending.isWaiting else { return Self.tick }
+        return max(Self.tick, min(state.replica.longestTick, state.replica.nextDeadline.since(now)))
+    }
+
+    /// Refuses everyone who waits. Later items are not accepted.
+    private func end(_ unhandled: ArraySlice<LoopItem>, _ state: inout LoopState) {
+        self.running.store(false, ordering: .releasing)
+        self.inbox.close()
+        self.published.withLock { if $0.halted != nil { ($0.leader, $0.isLeader) = (nil, false) } }
+        for item in unhandled + (self.inbox.take(timeout: .zero) ?? []) { Self.refuse(item) }
+        state.pending.refuseAll()
+    }
+
+    private static func refuse(_ item: LoopItem) {
+        switch item {
+        case .propose(_, _, _, let reply): reply(.refused(.lostLeadership, mayApply: false))
+        case .read(_, let reply): reply(.refused(.lostLeadership))
+        case .renewSession(_, _, let reply): reply(.refused(.lostLeadership))
+        case .administer(_, _, let reply): reply(.lostLeadership)
+        case .status(let reply): reply(PeerRaftStatus())
+        case .input, .messages, .stop: break
+        }
+    }
+
+    private func handle(
+        _ item: LoopItem, _ state: inout LoopState, at now: Instant, wallTime: UInt64,
+        into directives: inout [ReplicaDirective]
+    ) {
+        switch item {
+        case .input(let input):
+            state.replica.step(input, at: now, wallTime: wallTime, into: &directives)
+        case .messages(let messages):
+            for message in messages {
+                state.replica.step(.message(message), at: now, wallTime: wallTime, into: &directives)
+            }
+        case .propose, .read, .renewSession, .administer:
+            if let input = state.pending.input(for: item) {
+                state.replica.step(input, at: now, wallTime: wallTime, into: &directives)
+            }
+        case .status(let reply):
+            reply(state.replica.status(at: now))
+        case .stop:
+            break
+        }
+    }
+
+    /// Messages and disk writes go first, because others wait for them. Then the new state is published, and the
+    /// answers are sent last. So whoever gets an answer can see the state that it refers to.
+    private func obey(_ directives: inout [ReplicaDirective], _ state: inout LoopState, _ receivers: Receivers) {
+        var batches: [PersistBatch] = []
+        var messages: [Message] = []
+        for directive in directives {
+            switch directive {
+            case .persist(let batch): batches.append(batch)
+            case .send(let message): messages.append(message)
+            case .fetchEntries, .readSnapshotChunk, .storeSnapshotChunk, .installSnapshot, .takeSnapshot, .compact:
+                Self.flush(&batches, to: receivers)
+                receivers.storage(directive)
+            // Before the state is published: whoever sees it finds its changes in the journal.
+            case .journal(let changes): receivers.journal(changes)
+            case .trace(let event):
+                if case .quarantineLifted = event { receivers.quarantineLifted() }
+                self.trace(event)
+            case .halt(let reason):
+                self.published.withLock { $0.halted = reason }
+                receivers.halt(reason)
+            case .publish, .leadership, .answer, .refuse, .readable, .readRefused, .sessionRenewed, .administered: break
+            }
+        }
+        let wakeups = state.wakeups
+        if !messages.isEmpty { wakeups.gather { receivers.send(messages) } }
+        Self.flush(&batches, to: receivers)
+        wakeups.gather {
+            state.pending.tell(
+                directives, of: &state.replica, published: self.published, watches: self.watches,
+                leadershipChanged: receivers.leadershipChanged)
+        }
+        directives.removeAll(keepingCapacity: true)
+    }
+
+    private static func flush(_ batches: inout [PersistBatch], to receivers: Receivers) {
+        guard !batches.isEmpty else { return }
+        receivers.persist(batches)
+        batches.removeAll()
+    }
+
+    private func trace(_ event: TraceEvent) {
+        switch event {
+        case .becameLeader(let term):
+            self.victories.wrappingAdd(1, ordering: .relaxed)
+            self.logger.notice("became the leader", metadata: ["term": "\(term)"])
+        case .steppedDown(let term, let reason):
+            self.logger.notice("stepped down as the leader", metadata: ["term": "\(term)", "reason": "\(reason)"])
+        case .leaderChanged(let leader, let term):
+            self.logger.info(
+                "leader changed", metadata: ["leader": "\(leader?.description ?? "none")", "term": "\(term)"])
+        case .becameCandidate(let term):
+            self.campaigns.wrappingAdd(1, ordering: .relaxed)
+            self.logger.info("starting an election", metadata: ["term": "\(term)"])
+        case .configurationCommitted(let configuration, let index):
+            let names = configuration.voters.map(\.name).joined(separator: ",")
+            self.logger.notice("configuration committed", metadata: ["index": "\(index)", "voters": "\(names)"])
+        case .quarantineLifted(let index):
+            self.logger.notice("the log is complete again, this server votes again", metadata: ["index": "\(index)"])
+        case .entriesLost(let peer, let index):
+            self.published.withLock { $0.lostEntries[peer] = SystemClock.now() }
+            self.logger.warning(
+                "a server lacks entries that it has acknowledged, and gets them again: never start a server from a copy of its data directory",
+                metadata: ["server": "\(peer)", "acknowledged": "\(index)"])
+        case .snapshotInstalled(let index):
+            self.logger.notice("snapshot installed", metadata: ["index": "\(index)"])
+        case .snapshotSendStarted(let peer, let index):
+            self.logger.info("sending a snapshot", metadata: ["to": "\(peer)", "index": "\(index)"])
+        case .configurationAppended, .configurationRolledBack, .becameFollower, .becamePreCandidate, .ignored:
+            self.logger.debug("\(event)")
+        }
+    }
+}
+
+/// State that only the replica's thread uses.
+struct LoopState {
+    var replica: Replica
+    var pending = PendingRequests()
+    let wakeups = BatchedWakeups()
+}
