@@ -170,7 +170,7 @@ groups:
         labels: {severity: critical}
         annotations:
           summary: Calls to {{ $labels.consul_destination_service }} find no healthy instance.
-          action: Run `serai doctor`. Start the service and its sidecar, or mend the route or subset that has no instance.
+          action: Run `serai doctor`. Start the service and its sidecar, or fix the route or subset that has no instance.
 
       - alert: SeraiProxyDown
         expr: up{job="serai-envoy"} == 0

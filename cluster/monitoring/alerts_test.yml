@@ -356,7 +356,7 @@ tests:
           - exp_labels: {job: serai-envoy, consul_destination_service: api, severity: critical}
             exp_annotations:
               summary: Calls to api find no healthy instance.
-              action: Run `serai doctor`. Start the service and its sidecar, or mend the route or subset that has no instance.
+              action: Run `serai doctor`. Start the service and its sidecar, or fix the route or subset that has no instance.
 
   # A restart is too short.
   - interval: 1m

@@ -36,7 +36,7 @@ public struct GenerationFiles: Sendable {
         let bytes = try self.fileSystem.read(path, at: 0, count: Self.bytesMax)
         let body = Array(bytes.dropFirst(32))
         guard bytes.starts(with: Self.checksum(body)), let generation = Generation(bytes: body) else {
-            let remedy: String = file == .log ? "start the server, which mends it or says how" : "move it aside"
+            let remedy: String = file == .log ? "start the server, which fixes it or says how" : "move it aside"
             throw .corrupt("\(path) is damaged: \(remedy)")
         }
         return generation.clusterID == cluster ? generation : nil

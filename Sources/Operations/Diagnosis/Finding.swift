@@ -1,4 +1,4 @@
-/// One thing that is wrong, with what mends it.
+/// One thing that is wrong, with what fixes it.
 public struct Finding: Sendable, Equatable, Codable {
     public enum Severity: String, Sendable, Codable, Comparable {
         /// The cluster works. A part of it does not, or it has less reserve than it should.
@@ -16,7 +16,7 @@ public struct Finding: Sendable, Equatable, Codable {
     public var subjects: [String]
     public var summary: String
     public var remedy: String
-    /// One line for a shell. It mends the fault, or else shows its cause.
+    /// One line for a shell. It fixes the fault, or else shows its cause.
     public var command: String
 
     private enum CodingKeys: String, CodingKey {

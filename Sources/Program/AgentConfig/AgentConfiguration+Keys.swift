@@ -12,10 +12,16 @@ import Units
 /// A row that has only a type and no property belongs to keys that depend on each other. `made` in
 /// `AgentConfiguration+Load.swift` calls the code that reads those.
 enum ConfigurationKeys {
-    static let all: [ConfigurationKey] =
-        identity + addresses + tls + joining + logging + raft + limits + dns + http + webUI + checks + policy + access
-        + audit + telemetry + backups + autoConfig + registrations
-        + consulOnly
+    static let all: [ConfigurationKey] = sections.flatMap(\.keys) + consulOnly
+
+    /// The titles are the headings in the reference.
+    static let sections: [(title: String, keys: [ConfigurationKey])] = [
+        ("The node", identity), ("Addresses and ports", addresses), ("TLS and Unix sockets", tls), ("Joining", joining),
+        ("The log", logging), ("Raft and autopilot", raft), ("Limits", limits), ("DNS", dns), ("HTTP", http),
+        ("The web interface", webUI), ("Running checks", checks), ("The mesh", policy), ("Access control", access),
+        ("Audit", audit), ("Metrics", telemetry), ("Backups", backups), ("Joining with a JWT", autoConfig),
+        ("Definitions", registrations),
+    ]
 
     private static let identity: [ConfigurationKey] = [
         .used(

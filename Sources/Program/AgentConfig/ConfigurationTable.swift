@@ -3,7 +3,10 @@ public enum ConfigurationTable {
     /// The generated parts of the page by name. Each is between `<!-- NAME -->` and `<!-- end -->`.
     public static var parts: [(name: String, text: String)] {
         [
-            ("used", self.used(ConfigurationKeys.all)),
+            (
+                "used",
+                ConfigurationKeys.sections.map { "### \($0.title)\n\n" + self.used($0.keys) }.joined(separator: "\n\n")
+            ),
             ("service", self.used(ConfigurationKeys.service, showsReload: false)),
             ("check", self.used(ConfigurationKeys.check, showsReload: false)),
             ("watch", self.used(ConfigurationKeys.watch, showsReload: false)),

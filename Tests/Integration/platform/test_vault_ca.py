@@ -289,7 +289,7 @@ def test_files_move_a_running_cluster_and_bring_fresh_tokens(vault, folder):
         restart(token)
         eventually(lambda: status(server)["VaultError"], lambda text: "lookup-self: 403" in text)
         reader = cluster.token('operator = "read"')
-        finding = doctor.finds(server, "vault-failing", token=reader, Remedy="mend its address or token")
+        finding = doctor.finds(server, "vault-failing", token=reader, Remedy="fix its address or token")
         assert vault.url in advice.follow(cluster, server, finding, token=reader)
         # The mount has a new root, too.
         wish = {"common_name": "next", "key_type": "ec", "ttl": "8000h"}

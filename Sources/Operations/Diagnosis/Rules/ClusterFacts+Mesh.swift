@@ -28,7 +28,7 @@ extension ClusterFacts {
             } else if catalog.isVaultSealed == true {
                 ("Unseal Vault.", "vault operator unseal")
             } else {
-                ("Start or unseal Vault, or mend its address or token.", "serai connect ca get-config")
+                ("Start or unseal Vault, or fix its address or token.", "serai connect ca get-config")
             }
         return Finding(
             "vault-failing", .warning, subjects: [],

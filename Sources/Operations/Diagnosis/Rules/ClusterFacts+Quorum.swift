@@ -66,7 +66,7 @@ extension ClusterFacts {
                 && silent.contains { $0.failure?.isClosed != true }
             if isAlone { summary += " If only this server is cut off, the doctor of another node says so." }
             advice = (
-                "Start the missing servers with their disks, or mend the network to them. Don't restart the others. "
+                "Start the missing servers with their disks, or fix the network to them. Don't restart the others. "
                     + "Only if a majority is gone for good, use serai operator raft recover.",
                 Words.command(Words.start, on: silent.map(\.host))
             )

@@ -8,7 +8,7 @@ import Units
 
 struct DoctorCommand: AsyncParsableCommand {
     static let configuration: CommandConfiguration = CommandConfiguration(
-        commandName: "doctor", abstract: "Says what is wrong in the cluster, and what mends it",
+        commandName: "doctor", abstract: "Says what is wrong in the cluster, and what fixes it",
         discussion: """
             Looks at the quorum, lag, disks, clocks, certificates, versions, links, client agents, tokens, proxies, routes and \
             backups. It works on any node, also without a leader, and answers within 5 s.
