@@ -40,13 +40,66 @@ def question(kind: str, name: str) -> bytes:
     return struct.pack(">6H", 7, 0x0100, 1, 0, 0, 1) + labels + end
 
 
-class Server:
+class Counter:
+    """Counts the instructions of a process that `program` has started. Set `pid` first."""
+
+    def __init__(self, folder: pathlib.Path) -> None:
+        self.folder, self.pid, self.dumps = folder, 0, 0
+
+    def program(self) -> list[str]:
+        """The command that stands for `serai`."""
+        shim, copy = self.folder / "counted.so", self.folder / "serai"
+        subprocess.run(["cc", "-shared", "-fPIC", "-o", shim, ROOT / "Benchmarks/counted.c", "-ldl"], check=True)
+        # valgrind stops at debug information that is newer than itself.
+        subprocess.run(["objcopy", "--strip-debug", SERAI, copy], check=True)
+        place = ["env", "-C", str(self.folder), f"LD_PRELOAD={shim}", "SWIFT_DETERMINISTIC_HASHING=1"]
+        output = f"--callgrind-out-file={self.folder}/callgrind"
+        return [*place, "valgrind", "--tool=callgrind", "--instr-atstart=no", output, str(copy)]
+
+    def control(self, command: str) -> None:
+        words = ["callgrind_control", command, str(self.pid)]
+        subprocess.run(words, check=True, capture_output=True, timeout=120)
+
+    @contextlib.contextmanager
+    def holding(self, part: str) -> Iterator[None]:
+        """Keeps `journal` or `timers` asleep during the block. Benchmarks/counted.c obeys."""
+        with open(self.folder / f"hold-{part}", "wb") as file:
+            fcntl.flock(file, fcntl.LOCK_EX)
+            yield
+
+    def instructions(self, act: Callable[[], object]) -> int:
+        """Counts what the process does during `act`."""
+        return self.windows(act, 1)[0]
+
+    def windows(self, act: Callable[[], object], times: int) -> list[int]:
+        """Counts what the process does each time."""
+        found = []
+        self.control("--instr=on")
+        for _ in range(times):
+            act()
+            found.append(self.dump())
+        self.control("--instr=off")
+        return found
+
+    def dump(self) -> int:
+        """The instructions since the last call, or since counting began."""
+        # This is what callgrind_control --dump sends, without its search for processes.
+        words = ["vgdb", f"--pid={self.pid}", "--max-invoke-ms=10", "dump"]
+        subprocess.run(words, check=True, capture_output=True, timeout=120)
+        self.dumps += 1
+        file = self.folder / f"callgrind.{self.dumps}"
+        count = number("totals", file)
+        file.unlink()
+        return count
+
+
+class Server(Counter):
     """One server until the end of a `with` block. It has its own connection for each thread."""
 
     def __init__(self, folder: str, has_access: bool, is_counted: bool = False, has_xds: bool = True) -> None:
-        self.folder, self.has_access, self.is_counted = pathlib.Path(folder), has_access, is_counted
-        self.has_xds = has_xds
-        self.token, self.threads, self.dumps = "", threading.local(), 0
+        super().__init__(pathlib.Path(folder))
+        self.has_access, self.is_counted, self.has_xds = has_access, is_counted, has_xds
+        self.token, self.threads = "", threading.local()
 
     def __enter__(self) -> Self:
         ports = {"http": PORT, "dns": PORT + 100, "grpc": PORT + 2 if self.has_xds else -1, "server": PORT - 200}
@@ -56,19 +109,10 @@ class Server:
             settings["performance"] = {"raft_multiplier": 10, "event_loops": 1}
         file = self.folder / "config.json"
         file.write_text(json.dumps(settings))
-        command, environment = [SERAI, "agent", "-dev", "-config-file", str(file)], dict(os.environ)
-        if self.is_counted:
-            shim = self.folder / "counted.so"
-            source = ROOT / "Benchmarks/counted.c"
-            subprocess.run(["cc", "-shared", "-fPIC", "-o", shim, source, "-ldl"], check=True)
-            environment |= {"LD_PRELOAD": str(shim), "SWIFT_DETERMINISTIC_HASHING": "1"}
-            output = f"--callgrind-out-file={self.folder}/callgrind"
-            # valgrind stops at debug information that is newer than itself.
-            subprocess.run(["objcopy", "--strip-debug", SERAI, self.folder / "serai"], check=True)
-            command[0] = str(self.folder / "serai")
-            command = ["valgrind", "--tool=callgrind", "--instr-atstart=no", output, *command]
+        command = [*(self.program() if self.is_counted else [SERAI]), "agent", "-dev", "-config-file", str(file)]
         with open(self.folder / "log", "wb") as log:
-            self.process = subprocess.Popen(command, stdout=log, stderr=log, cwd=self.folder, env=environment)
+            self.process = subprocess.Popen(command, stdout=log, stderr=log, cwd=self.folder)
+        self.pid = self.process.pid
         self.wait()
         if self.has_access:
             self.token = json.loads(self.ask("PUT", "/v1/acl/bootstrap"))["SecretID"]
@@ -95,17 +139,6 @@ class Server:
         sys.stderr.write((self.folder / "log").read_text()[-2000:])
         sys.exit(2)
 
-    def control(self, command: str) -> None:
-        words = ["callgrind_control", command, str(self.process.pid)]
-        subprocess.run(words, check=True, capture_output=True, timeout=120)
-
-    @contextlib.contextmanager
-    def holding(self, part: str) -> Iterator[None]:
-        """Keeps `journal` or `timers` asleep during the block. Benchmarks/counted.c obeys."""
-        with open(self.folder / f"hold-{part}", "wb") as file:
-            fcntl.flock(file, fcntl.LOCK_EX)
-            yield
-
     @contextlib.contextmanager
     def journal_in_one_batch(self) -> Iterator[None]:
         """The journal writes the first change of the block at once, and all others at its end."""
@@ -113,31 +146,6 @@ class Server:
             yield
         # The answer waits for all changes before it.
         self.ask("GET", "/v1/operator/journal?limit=1")
-
-    def instructions(self, act: Callable[[], object]) -> int:
-        """Counts what the server does during `act`."""
-        return self.windows(act, 1)[0]
-
-    def windows(self, act: Callable[[], object], times: int) -> list[int]:
-        """Counts what the server does each time."""
-        found = []
-        self.control("--instr=on")
-        for _ in range(times):
-            act()
-            found.append(self.dump())
-        self.control("--instr=off")
-        return found
-
-    def dump(self) -> int:
-        """The instructions since the last call, or since counting began."""
-        # This is what callgrind_control --dump sends, without its search for processes.
-        words = ["vgdb", f"--pid={self.process.pid}", "--max-invoke-ms=10", "dump"]
-        subprocess.run(words, check=True, capture_output=True, timeout=120)
-        self.dumps += 1
-        file = self.folder / f"callgrind.{self.dumps}"
-        count = number("totals", file)
-        file.unlink()
-        return count
 
     def resolve(self, kind: str, name: str) -> bytes:
         """The answer of DNS, which must have a record."""
