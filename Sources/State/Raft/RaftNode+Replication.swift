@@ -192,7 +192,7 @@ extension RaftNode {
             entries = entries.dropFirst(known)
             previous = previous.advanced(by: known)
             if let first = entries.first, let committed = self.log.term(at: previous), first.term < committed {
-                self.trace(.ignored("append from \(peer) that contradicts a committed entry"))
+                self.trace(.contradicted(by: peer, committed: previous))
                 return
             }
         } else if previous == .zero || self.log.term(at: previous) == append.previousTerm {

@@ -4,6 +4,22 @@ import Units
 
 /// One real server hears arbitrary messages in each role. A broken assertion ends the process, and so the test.
 @Suite struct LyingPeerTests {
+    @Test func anAppendThatContradictsACommittedEntryIsIgnored() {
+        let stage = Stage()
+        stage.start(1, Stage.Disk(Stage.voters([1, 2, 3]), terms: [1, 2]))
+        let last = stage[1].lastIndex
+        func append(after previous: LogIndex, _ term: UInt64, _ entries: [Entry]) -> [TraceEvent] {
+            let append = Message.Append(
+                previousIndex: previous, previousTerm: Term(term), entries: entries, commit: last, readPosition: 0,
+                sequence: 1, knowsQuarantine: false)
+            return stage.receive(1, from: 2, term: 2, .append(append)).traces
+        }
+        _ = append(after: last, 2, [])
+        let entries = [last, last.next].map { Entry(term: Term(1), index: $0, payload: .command([1])) }
+        #expect(append(after: last.previous, 1, entries) == [.contradicted(by: NodeID(2), committed: last)])
+        #expect(stage[1].lastIndex == last)
+    }
+
     @Test func arbitraryMessagesBreakNoAssertionInAnyRole() {
         var heard: [RaftNode.Role: Int] = [:]
         var traces: [TraceEvent] = []

@@ -118,6 +118,7 @@ enum Rendering {
         case .steppedDown(_, let reason): "stepped down: \(reason)"
         case .quarantineLifted(let index): "quarantine lifted at \(index)"
         case .entriesLost(let peer, let index): "\(peer.rawValue) has lost entries up to \(index)"
+        case .contradicted(let peer, let index): "\(peer.rawValue) contradicts entry \(index)"
         case .snapshotSendStarted(let peer, let index): "sends snapshot \(index) to \(peer.rawValue)"
         case .snapshotInstalled(let index): "snapshot \(index) installed"
         case .ignored(let what): "ignored: \(what.prefix { $0 != "0" })"

@@ -20,6 +20,7 @@ final class ReplicaLoop: Sendable {
     let published: Mutex<Published>
     let watches: WatchHub
     private let logger: Logger
+    private let warnings: LogThrottle = LogThrottle()
     private let running = Atomic(false)
     private let wakeIsDue = Atomic(false)
     /// The elections since the start in which this server was a candidate, and those that it won.
@@ -240,6 +241,11 @@ final class ReplicaLoop: Sendable {
             self.logger.warning(
                 "a server lacks entries that it has acknowledged, and gets them again: never start a server from a copy of its data directory",
                 metadata: ["server": "\(peer)", "acknowledged": "\(index)"])
+        case .contradicted(let leader, let index):
+            guard self.warnings.isNew("contradicted", of: "\(leader)") else { return }
+            self.logger.error(
+                "the leader's log differs from what this server has committed: stop this server, move its data directory aside, and start it again",
+                metadata: ["leader": "\(leader)", "index": "\(index)"])
         case .snapshotInstalled(let index):
             self.logger.notice("snapshot installed", metadata: ["index": "\(index)"])
         case .snapshotSendStarted(let peer, let index):

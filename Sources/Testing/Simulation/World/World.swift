@@ -174,6 +174,7 @@ final class World {
             self.record(.amnesia, slot: slot, index.rawValue, note: "healed")
             self.invariants.quarantineLifted(slot: slot)
         case .snapshotSendStarted, .snapshotInstalled, .leaderChanged, .entriesLost, .ignored: break
+        case .contradicted: invariant(false, "a leader contradicts a committed entry")
         }
     }
 
