@@ -186,7 +186,7 @@ def test_a_write_changes_the_key_that_a_read_finds(node, shop):
 
 def test_a_lock_and_an_import_take_odd_names(cluster):
     agent = cluster.agent()
-    for flags in (["./odd/a"], ["-n=2", "odd/x/../b"]):
+    for flags in (["./odd/a"], ["-n=2", "odd/x/../b"], ["-n=2", "-timeout=20s", "."]):
         assert agent.serai("lock", *flags, "echo got").stdout == "got\n"
     rows = [{"key": "/odd/k", "flags": 0, "value": "MQ=="}, {"key": "odd/k", "flags": 0, "value": "Mg=="}]
     agent.serai("kv", "import", json.dumps(rows))
@@ -202,7 +202,15 @@ def test_a_lock_with_an_odd_name_waits_for_a_holder_of_either_spelling(cluster, 
     waited = agent.serai("lock", "-timeout=1s", "./both", "echo got", check=False)
     assert (waited.returncode, waited.stdout) == (1, "")
     agent.put(f"/v1/session/destroy/{session}")
-    assert agent.serai("lock", "./both", "echo $SERAI_LOCK_KEY").stdout == "./both/.lock\n"
+    assert agent.serai("lock", "-timeout=5s", "./both", "echo $SERAI_LOCK_KEY").stdout == "./both/.lock\n"
+
+
+@pytest.mark.parametrize("prefix", ["./own/", "own/"])
+def test_a_lock_with_an_odd_name_needs_the_right_for_one_spelling(cluster, prefix):
+    cluster.expect("Permission denied|refused")
+    token = cluster.token(f'key_prefix "{prefix}" {{ policy = "write" }} session_prefix "" {{ policy = "write" }}')
+    assert cluster.agent().serai("lock", "./own", "echo $SERAI_LOCK_KEY", token=token).stdout == f"{prefix}.lock\n"
+    assert cluster.agent().serai("lock", "./other", "true", token=token, check=False).returncode == 1
 
 
 def test_a_client_agent_gives_large_answers_in_bounded_memory(cluster, shop, folder):

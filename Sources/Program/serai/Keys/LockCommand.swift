@@ -127,7 +127,8 @@ struct LockCommand: AsyncParsableCommand {
 /// The events during a command that runs under a lock, in the order in which they happen.
 enum LockEvent: Sendable {
     case acquired(LockGrant)
-    case refused(String)
+    /// `isOutOfReach`: the token may not write the key, or Consul knows no key of this spelling.
+    case refused(String, isOutOfReach: Bool)
     /// The time given by -timeout is over.
     case late
     case signal(Int32)
@@ -140,8 +141,10 @@ enum LockEvent: Sendable {
 /// Runs a command under a lock: waits for the lock, runs the command, and releases the lock.
 final class LockedRun {
     private let command: LockCommand
-    /// All of them are acquired, in this order.
-    private let holders: [any LockHolder]
+    /// One for each spelling of the prefix. They are acquired in this order.
+    private let wanted: [any LockHolder]
+    /// Those that are acquired.
+    private var holders: [any LockHolder] = []
     private let events: AsyncStream<LockEvent>.Continuation
     private var iterator: AsyncStream<LockEvent>.Iterator
     private var tasks: [Task<Void, Never>] = []
@@ -153,7 +156,7 @@ final class LockedRun {
         iterator: AsyncStream<LockEvent>.Iterator
     ) {
         self.command = command
-        self.holders = holders
+        self.wanted = holders
         self.events = events
         self.iterator = iterator
     }
@@ -183,28 +186,41 @@ final class LockedRun {
 
     private func acquire(_ timeLimit: Duration?) async throws -> LockGrant {
         self.command.tell("Attempting lock acquisition")
-        let (holders, events) = (self.holders, self.events)
-        self.spawn {
-            do {
-                var grant: LockGrant = try await holders[0].acquire()
-                for holder in holders.dropFirst() { grant.fence = max(grant.fence, try await holder.acquire().fence) }
-                events.yield(.acquired(grant))
-            } catch {
-                events.yield(.refused("\(error)"))
-            }
-        }
+        let events = self.events
         if let timeLimit {
             self.spawn {
                 try? await Task.sleep(for: timeLimit)
                 events.yield(.late)
             }
         }
-        switch await self.next() {
-        case .acquired(let grant): return grant
-        case .refused(let text): throw CommandFailure("Lock acquisition failed: \(text)")
-        case .lost(let text): throw CommandFailure("Lock acquisition failed: \(text)")
-        case .late, .signal, .childEnded, .due, nil:
-            throw CommandFailure("Shutdown triggered or timeout during lock acquisition")
+        var grant: LockGrant?
+        var failure: String = ""
+        do {
+            for holder in self.wanted {
+                self.spawn { events.yield(await Self.outcome(ofAcquiring: holder)) }
+                switch await self.next() {
+                case .acquired(let next):
+                    self.holders.append(holder)
+                    grant = grant ?? next
+                    grant?.fence = next.fence
+                case .refused(let text, isOutOfReach: true): failure = text
+                case .refused(let text, _), .lost(let text): throw CommandFailure("Lock acquisition failed: \(text)")
+                case .late, .signal, .childEnded, .due, nil:
+                    throw CommandFailure("Shutdown triggered or timeout during lock acquisition")
+                }
+            }
+        } catch {
+            // The end of the session would start the lock delay.
+            if !self.holders.isEmpty { try? await self.release() }
+            throw error
+        }
+        guard let grant else { throw CommandFailure("Lock acquisition failed: \(failure)") }
+        return grant
+    }
+
+    private static func outcome(ofAcquiring holder: any LockHolder) async -> LockEvent {
+        do { return .acquired(try await holder.acquire()) } catch {
+            return .refused("\(error)", isOutOfReach: [301, 403].contains((error as? APIClientError)?.refusal?.status))
         }
     }
 

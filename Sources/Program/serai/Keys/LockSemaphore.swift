@@ -12,8 +12,9 @@ struct Semaphore: LockHolder {
     /// The flags with which Consul marks a semaphore's keys.
     static let flags: UInt64 = 0xe0f6_9a2b_aa41_4de0
 
-    private var contender: String { self.prefix + "/" + self.store.session }
-    private var key: String { self.prefix + "/.lock" }
+    private var folder: String { self.prefix.isEmpty ? "" : self.prefix + "/" }
+    private var contender: String { self.folder + self.store.session }
+    private var key: String { self.folder + ".lock" }
 
     private struct Holders: Codable {
         var limit: Int
@@ -32,7 +33,7 @@ struct Semaphore: LockHolder {
     }
 
     private func view(after index: UInt64) async throws -> View {
-        let seen = try await self.store.entries(self.prefix + "/", recurse: true, after: index)
+        let seen = try await self.store.entries(self.folder, recurse: true, after: index)
         guard let entry = seen[self.key] else { return View(holders: [], modifyIndex: 0, index: seen.index) }
         guard entry.flags == Self.flags else {
             throw LockRefusal(text: "Existing key does not match semaphore use")
