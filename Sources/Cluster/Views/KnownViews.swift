@@ -293,8 +293,11 @@ public struct KnownViews: Sendable {
     /// whatever its size. Otherwise each use would request it again.
     private mutating func makeRoom() {
         var bytes: Int = self.size.bytes
-        func fits() -> Bool { bytes <= self.settings.bytesMax.rawValue && self.views.count <= self.settings.viewsMax }
+        var (bytesMax, viewsMax): (Int, Int) = (self.settings.bytesMax.rawValue, self.settings.viewsMax)
+        func fits() -> Bool { bytes <= bytesMax && self.views.count <= viewsMax }
         if fits() { return }
+        // An eighth is freed at once, so that the next views need no search.
+        (bytesMax, viewsMax) = (bytesMax - bytesMax / 8, viewsMax - viewsMax / 8)
         let byUse: [(topic: ViewTopic, rank: (Instant, UInt64))] = self.views
             .map { ($0.key, ($0.value.lastUse, $0.value.number)) }
         for (topic, _) in byUse.sorted(by: { $0.rank < $1.rank }).dropLast() where !fits() {
