@@ -143,7 +143,7 @@ public final class OpenFile: Sendable {
             let file: OpenFile = try OpenFile(writing: temporary, mustBeNew: true, mode: mode)
             try file.write(bytes)
             // The process's mask may have removed some of the permissions.
-            try file.setMode(mode)
+            if (file.mode ?? 0) & mode != mode { try file.setMode(mode) }
             try file.synchronize()
             if rename(temporary, path) != 0 { throw FileFailure("rename", path) }
         } catch {

@@ -50,8 +50,13 @@ public enum ProcessMetrics {
     }
 
     private static var openFiles: Double? {
-        // The folder's own descriptor does not count.
-        (try? Folder.names(in: "/proc/self/fd")).map { Double($0.count - 1) }
+        // A server may have 20,000, so their names are not read.
+        guard let folder = opendir("/proc/self/fd") else { return nil }
+        defer { closedir(folder) }
+        // The directory's own descriptor, `.` and `..` don't count.
+        var count = -3
+        while readdir(folder) != nil { count += 1 }
+        return Double(count)
     }
 
     /// The start time in seconds since 1970. The kernel reports ticks since boot (see `proc(5)`: `starttime` is the
