@@ -87,6 +87,22 @@ public struct AccessRights: Sendable {
         }
     }
 
+    /// All that decides the questions about one resource. No result begins with another one.
+    func encoded(_ resource: AccessResource) -> [UInt8] {
+        let names: Names = self.names[resource.rawValue]
+        var bytes: [UInt8] = [
+            UInt8(self.fallback(for: resource).rawValue), UInt8(names.single.map { $0.rawValue + 1 } ?? 0),
+        ]
+        func add(_ tag: UInt8, _ name: ByteKey, _ level: AccessLevel) {
+            bytes += [tag, UInt8(level.rawValue)]
+            withUnsafeBytes(of: UInt32(clamping: name.count)) { bytes += $0 }
+            bytes += name.bytes
+        }
+        for (name, level) in names.exact.sorted(by: { $0.key < $1.key }) { add(1, name, level) }
+        for prefix in names.prefixes { add(2, prefix.name, prefix.level) }
+        return bytes + [0, names.nameCase == .exact ? 0 : 1]
+    }
+
     /// The default policy `allow` does not include the access lists themselves.
     func fallback(for resource: AccessResource) -> AccessLevel {
         self.defaultPolicy == .allow && resource != .acl ? .write : .deny

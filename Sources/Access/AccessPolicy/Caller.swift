@@ -25,6 +25,9 @@ public final class Caller: Sendable {
     public let rights: AccessRights
     /// True when nothing is ever refused to this caller.
     public let isUnlimited: Bool
+    /// Callers with the same bytes get the same nodes and services, and the same notice of hidden ones. So they can share
+    /// kept answers. Empty for those that see all.
+    public let catalogRights: [UInt8]
 
     public init(
         _ kind: Kind, accessor: String = "", label: String = "", method: String = "", expiration: UInt64? = nil,
@@ -37,6 +40,9 @@ public final class Caller: Sendable {
         self.expiration = expiration
         self.rights = rights
         self.isUnlimited = kind == .everybody
+        let resources: [AccessResource] = [.node, .service]
+        let seesAll: Bool = kind == .everybody || resources.allSatisfy { rights.permits(.init(.read, $0, .all)) }
+        self.catalogRights = seesAll ? [] : [kind == .token ? 1 : 0] + resources.flatMap(rights.encoded)
     }
 
     /// The caller of every request while access control is off.
@@ -53,9 +59,7 @@ public final class Caller: Sendable {
     }
 
     /// True if the caller may see every node and every service.
-    public var seesCatalog: Bool {
-        self.isUnlimited || self.permits(.init(.read, .node, .all)) && self.permits(.init(.read, .service, .all))
-    }
+    public var seesCatalog: Bool { self.catalogRights.isEmpty }
 
     public func require(_ question: AccessQuestion) throws(AccessRefusal) {
         if !self.permits(question) { throw self.refusal(of: question) }

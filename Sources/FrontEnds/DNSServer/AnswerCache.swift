@@ -26,6 +26,8 @@ struct PreparedAnswer: Sendable {
     var isSorted = false
     /// True if the answer was made for one client's address.
     var dependsOnClient = false
+    /// True if another agent could get another order.
+    var dependsOnAgent: Bool = false
     /// True if a token other than the asker's decided what the answer contains. It can expire without a change of the state.
     var dependsOnToken = false
     /// True if rows were left out that the asker may not see.
@@ -54,8 +56,8 @@ extension DNSRecordData {
 
 /// Caches each prepared answer as long as the catalog that it was made from is unchanged. On a client agent, that is one view.
 /// Changes of nodes, services, checks and documents (such as queries and config entries) count, but writes of keys and
-/// sessions don't. Callers that see the whole catalog share their answers. Each other caller has its own, and a token with other
-/// rights is another `Caller`. If an answer would exceed the size limit, the cache is emptied, so the limit always holds.
+/// sessions don't. Callers with the same rights for nodes and services share their answers.
+/// If an answer would exceed the size limit, the cache is emptied, so the limit always holds.
 final class AnswerCache: Sendable {
     struct Key: Hashable, Sendable {
         enum Kind: Hashable, Sendable {
@@ -70,7 +72,7 @@ final class AnswerCache: Sendable {
 
         var kind: Kind
         var domain: DNSName
-        fileprivate var owner: ObjectIdentifier?
+        fileprivate var rights: [UInt8] = []
 
         init(kind: Kind, domain: DNSName) { (self.kind, self.domain) = (kind, domain) }
 
@@ -105,8 +107,6 @@ final class AnswerCache: Sendable {
         let catalog: Catalog
         let answer: PreparedAnswer
         let bytes: Int
-        /// A later caller may get the address of one that is gone.
-        weak var owner: Caller?
     }
 
     private struct State {
@@ -122,20 +122,19 @@ final class AnswerCache: Sendable {
     func answer(_ key: Key, for caller: Caller, in registry: Registry, make: () -> PreparedAnswer) -> PreparedAnswer {
         if self.limit <= 0 { return make() }
         let catalog = Catalog(registry)
-        let owner: Caller? = caller.seesCatalog ? nil : caller
         var key: Key = key
-        key.owner = owner.map(ObjectIdentifier.init)
-        if let found = self.state.withLock({ $0.entries[key] }), found.catalog == catalog, found.owner === owner {
+        key.rights = caller.catalogRights
+        if let found = self.state.withLock({ $0.entries[key] }), found.catalog == catalog {
             return found.answer
         }
         let made = make()
-        if made.isSorted || made.dependsOnClient || made.dependsOnToken { return made }
-        let bytes = made.bytes + key.bytes
+        if made.isSorted || made.dependsOnAgent || made.dependsOnClient || made.dependsOnToken { return made }
+        let bytes = made.bytes + key.bytes + key.rights.count
         // Don't cache a very large answer. It would push out all others.
         if bytes > self.limit / 4 { return made }
         self.state.withLock { state in
             if state.bytes + bytes > self.limit { state = State() }
-            let entry: Entry = Entry(catalog: catalog, answer: made, bytes: bytes, owner: owner)
+            let entry: Entry = Entry(catalog: catalog, answer: made, bytes: bytes)
             state.bytes += bytes - (state.entries.updateValue(entry, forKey: key)?.bytes ?? 0)
         }
         return made

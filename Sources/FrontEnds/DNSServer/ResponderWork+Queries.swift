@@ -40,6 +40,7 @@ extension ResponderWork {
         var prepared = self.prepare(instances, isLocation: isLocation, timeToLive: timeToLive)
         prepared.timeToLive = timeToLive
         prepared.isSorted = !near.isEmpty
+        prepared.dependsOnAgent = !wish.isEmpty
         prepared.dependsOnClient = dependsOnClient
         prepared.dependsOnToken = !query.token.isEmpty
         return prepared

@@ -68,7 +68,7 @@ public final class HTTPAPI: Sendable {
         self.receivedBodies = ReceivedBodies(limit: ByteCount(settings.answerCacheSize.rawValue / 4))
         self.clients = ClientConnections(
             limit: settings.maximumConnections, limitOfAddress: settings.maximumConnectionsPerClient)
-        cluster.observeHistory { [weak cache = self.answerCache] in cache?.removeAll() }
+        cluster.observeHistory { [weak cache = self.answerCache] in cache?.beginHistory(at: surroundings.now()) }
     }
 
     /// Creates a listener for this API. Port 0 means any free port.

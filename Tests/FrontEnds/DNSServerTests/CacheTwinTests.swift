@@ -33,7 +33,10 @@ struct CacheTwinTests {
         case 3: try catalog.gateway("in", on: node, to: service)
         case 4:
             let (connect, onlyPassing) = (random.chance(70), random.chance(50))
-            try catalog.query("q") { ($0.service.connect, $0.service.onlyPassing) = (connect, onlyPassing) }
+            let near = random.pick(["", "", "_agent"])
+            try catalog.query("q") {
+                ($0.service.connect, $0.service.onlyPassing, $0.service.near) = (connect, onlyPassing, near)
+            }
         default:
             let linked = random.pick(["web", "db"])
             try catalog.document(
@@ -67,7 +70,6 @@ struct CacheTwinTests {
         var (asked, repeated, found): (Set<[UInt8]>, Int, Int) = ([], 0, 0)
         var callers = [.everybody, self.caller(&random), self.caller(&random)]
         for step in 0..<3000 as Range<UInt64> {
-            // The old caller goes first, so that the new one may get its address.
             if random.chance(10) {
                 callers.remove(at: 1)
                 callers.append(self.caller(&random))
@@ -80,16 +82,42 @@ struct CacheTwinTests {
             let question = DNSQuestion(
                 name: try DNSName(random.pick(Self.names)), type: random.pick([.a, .a, .srv, .any]))
             let packet = try DNSMessage(id: 1, questions: [question]).encoded()
+            let agent = random.pick(["n1", "n2"])
             let answers = try [cached, plain].map {
                 try DNSMessage(
                     decoding: $0.answer(
-                        packet: packet, overTCP: true, view: catalog.view, caller: caller, seed: step, wallTime: 1))
+                        packet: packet, overTCP: true, view: catalog.view, agent: agent, caller: caller, seed: step,
+                        wallTime: 1))
             }
             try #require(answers[0] == answers[1], "step \(step): \(question.name)")
             if !asked.insert(packet).inserted { repeated += 1 }
             if !answers[0].answers.isEmpty { found += 1 }
         }
         #expect(repeated > 150 && found > 150)
+    }
+
+    @Test func anAgentThatIsHiddenLeavesNoOrderForOtherAgents() throws {
+        var catalog = TestCatalog()
+        for number in 1...3 {
+            try catalog.node("n\(number)", "10.0.0.\(number)")
+            try catalog.service("web", on: "n\(number)", port: 80)
+        }
+        try catalog.query("q") { $0.service.near = "_agent" }
+        let rules = AccessRules([AccessRules.Rule(.node, .exactly(ByteKey("n3")), .deny)])
+        let caller = Caller(
+            .token, rights: AccessRights([.init(AccessSource(name: "p"), rules)], defaultPolicy: .allow))
+        let responder = DNSResponder(settings: try DNSSettings(datacenter: "dc1"))
+        let packet = try DNSMessage(id: 1, questions: [DNSQuestion(name: try DNSName("q.query.consul."), type: .a)])
+            .encoded()
+        for seed in 0..<16 as Range<UInt64> {
+            let first = try ["n3", "n2"].map { agent in
+                let bytes = responder.answer(
+                    packet: packet, overTCP: true, view: catalog.view, agent: agent, caller: caller, seed: seed,
+                    wallTime: 1)
+                return try DNSMessage(decoding: bytes).answers.first?.text
+            }
+            #expect(first[1] == "A 10.0.0.2")
+        }
     }
 
     /// Everybody may see everything, and so may the token of a query until it loses its rights.

@@ -68,6 +68,9 @@ import Units
         let young = await self.agent.ask(
             "GET", "/v1/health/service/web?cached", headers: [("Cache-Control", "max-age=1")])
         #expect(young.status == 200 && self.agent.cluster.forwarded.count == 1)
+        _ = await self.agent.ask(
+            "GET", "/v1/health/service/web?cached", headers: [("Cache-Control", "must-revalidate")])
+        #expect(self.agent.cluster.forwarded.count == 2)
     }
 
     @Test func aBlockingQueryWaitsOnTheView() async {

@@ -14,7 +14,7 @@ import Units
 ///
 /// Bodies count for the limit as they are. Those that were compressed, too, need a little more memory.
 ///
-/// All callers that see the whole catalog share their bodies. Each other caller has its own, which are dropped first.
+/// Callers with the same rights for nodes and services share their bodies. Those for a part of the catalog are dropped first.
 final class AnswerCache: Sendable {
     private struct Entry {
         var index: UInt64
@@ -28,7 +28,7 @@ final class AnswerCache: Sendable {
         var isFiltered: Bool
 
         func bytes(with key: [UInt8]) -> Int {
-            (self.body == nil ? 0 : self.size) + key.count + (self.headerRules.owner == nil ? 128 : 4096)
+            (self.body == nil ? 0 : self.size) + key.count + 128
         }
     }
 
@@ -47,8 +47,8 @@ final class AnswerCache: Sendable {
         var showsOutputs: Bool
         /// Returns the answer's index quickly. It must change with every change of the answer, except of outputs.
         var index: @Sendable (Registry) -> UInt64
-        /// Nil if the body is shared. The key has its address, which no other caller can get while this refers to it.
-        var owner: Caller?
+        /// True if the body is for callers that see only a part of the catalog.
+        var isPartial: Bool
     }
 
     private static let outputsAge = Nanoseconds.seconds(1)
@@ -57,6 +57,8 @@ final class AnswerCache: Sendable {
         /// By bytes, because `String` treats some texts with different bytes as equal.
         var entries: [[UInt8]: Entry] = [:]
         var bytes = 0
+        /// A request that began before this time may have a state of an earlier history.
+        var historyBegan: Instant = .start
     }
 
     private let limit: Int
@@ -93,9 +95,10 @@ final class AnswerCache: Sendable {
     private static let smallBody = 32 << 10
 
     /// Returns the body if it is cached.
+    /// - Parameter began: when the request began.
     func store(
         _ body: ByteBuffer, as key: [UInt8], index: UInt64, _ outputs: Outputs, _ headerRules: HeaderRules,
-        isFiltered: Bool = false
+        isFiltered: Bool, began: Instant
     ) -> CachedBody? {
         if self.limit <= 0 { return nil }
         // One very large body would displace all others.
@@ -105,11 +108,12 @@ final class AnswerCache: Sendable {
             headerRules: headerRules, isFiltered: isFiltered)
         self.state.withLock { state in
             let bytes: Int = entry.bytes(with: key)
+            if began < state.historyBegan || bytes > self.limit / 2 { return }
             state.bytes -= state.entries.removeValue(forKey: key)?.bytes(with: key) ?? 0
             if state.bytes + bytes > self.limit {
-                state.entries = state.entries.filter { $0.value.headerRules.owner == nil }
+                state.entries = state.entries.filter { !$0.value.headerRules.isPartial }
                 state.bytes = state.entries.reduce(0) { $0 + $1.value.bytes(with: $1.key) }
-                if state.bytes > self.limit / 2 { state = State() }
+                if state.bytes > self.limit / 2 { (state.entries, state.bytes) = ([:], 0) }
             }
             state.entries[key] = entry
             state.bytes += bytes
@@ -118,7 +122,7 @@ final class AnswerCache: Sendable {
     }
 
     /// In another history, the same index may stand for another body.
-    func removeAll() { self.state.withLock { $0 = State() } }
+    func beginHistory(at now: Instant) { self.state.withLock { $0 = State(historyBegan: now) } }
 
     var bytes: Int { self.state.withLock { $0.bytes } }
 }
@@ -130,8 +134,7 @@ extension APIRequest {
         // Indented bodies of `-dev` would reach agents, which have not asked for them.
         if self.received.isAlwaysPretty { key?.insert(.max, at: 0) }
         if caller.seesCatalog { return key }
-        // A token with other rights has another `Caller`.
-        return key.map { key in withUnsafeBytes(of: ObjectIdentifier(caller)) { [UInt8.max - 1] + $0 + key } }
+        return key.map { [UInt8.max - 1] + caller.catalogRights + $0 }
     }
 
     private var cacheKeyOfTarget: [UInt8]? {
@@ -213,15 +216,15 @@ extension HTTPAPI {
         _ query: @escaping @Sendable (Registry) throws(APIError) -> Answer<Value>,
         _ reply: @escaping @Sendable (Value, ReadHeaders) throws(APIError) -> APIResponse
     ) async throws(APIError) -> APIResponse {
-        let owner: Caller? = request.caller.seesCatalog ? nil : request.caller
-        guard owner == nil || isForEachCaller, let key = request.cacheKey(for: request.caller) else {
+        let isPartial: Bool = !request.caller.seesCatalog
+        guard !isPartial || isForEachCaller, let key = request.cacheKey(for: request.caller) else {
             return try await withTaskExecutorPreference(self.elsewhere) { () async throws(APIError) -> APIResponse in
                 try await self.read(request, isCatalog: isCatalog, query, reply)
             }
         }
         let options = try ReadOptions(request.query, self.settings)
         let headerRules = AnswerCache.HeaderRules(
-            isCatalog: isCatalog, showsOutputs: showsOutputs, index: index, owner: owner)
+            isCatalog: isCatalog, showsOutputs: showsOutputs, index: index, isPartial: isPartial)
         let write: @Sendable (Value, ReadHeaders) throws(APIError) -> APIResponse = { value, mark throws(APIError) in
             // The version is read before the body is written. So the body may contain newer outputs, but never older ones.
             let shown = self.outputs(for: headerRules)
@@ -232,12 +235,13 @@ extension HTTPAPI {
             var response = try reply(value, mark)
             if response.status == 200, case .json = response.content, let index = mark.index {
                 response.cached = self.answerCache.store(
-                    response.body, as: key, index: index, shown, headerRules, isFiltered: mark.isFiltered)
+                    response.body, as: key, index: index, shown, headerRules, isFiltered: mark.isFiltered,
+                    began: request.began)
             }
             return response
         }
         // With a filter, even a short answer may need to examine every row, too. Only `read` removes hidden rows.
-        let examinesAll = isSummary || request.query.has("filter") || owner != nil
+        let examinesAll = isSummary || request.query.has("filter") || isPartial
         // If many requests wait for the same change, the first one writes the body and the others use it.
         let quick: QuickAnswer = { view in
             if let response = self.cachedAnswer(key, headerRules, request, options, view) { return response }

@@ -57,6 +57,7 @@ extension APIRequest {
         if self.query.has("cached") {
             for directive in self.cacheControl.split(separator: ",") {
                 let directive = directive.trimmingSpaces.lowercased()
+                if directive == "must-revalidate" { ages.append(.zero) }
                 guard directive.hasPrefix("max-age="), let age = UInt64(directive.dropFirst(8)) else { continue }
                 ages.append(.seconds(min(age, 1 << 32)))
             }
