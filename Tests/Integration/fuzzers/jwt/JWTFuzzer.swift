@@ -3,6 +3,7 @@ import Certificates
 import Cryptography
 import FuzzDriver
 import IdentityProviders
+import JSON
 import Units
 
 /// Input: a token, or its header, claims and signature as three lines before their encoding. No token has a valid signature,
