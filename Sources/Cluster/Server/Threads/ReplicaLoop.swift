@@ -244,7 +244,7 @@ final class ReplicaLoop: Sendable {
         case .contradicted(let leader, let index):
             guard self.warnings.isNew("contradicted", of: "\(leader)") else { return }
             self.logger.error(
-                "the leader's log differs from what this server has committed: stop this server, move its data directory aside, and start it again",
+                "the leader's log differs from what this server has committed: one of the two logs is wrong. If only this server says so, stop it, move its data directory aside, and start it again. If most followers say so, stop the leader instead",
                 metadata: ["leader": "\(leader)", "index": "\(index)"])
         case .snapshotInstalled(let index):
             self.logger.notice("snapshot installed", metadata: ["index": "\(index)"])
