@@ -279,7 +279,7 @@ let modules: [Module] = [
         products: [nioCore, nioPosix, nioHTTP1, nioHTTP2, hpack, nioSSL, nioTLS, logging, protobuf],
         testImports: [
             "Backups", "Cryptography", "Journal", "MeshCA", "ACLRoutes", "AgentRoutes", "MeshRoutes", "OperatorRoutes",
-            "AllRoutes", "Compatibility", "CZlib",
+            "AllRoutes", "Compatibility", "CZlib", "VaultCA",
         ],
         testProducts: [product("NIOEmbedded", "swift-nio")]),
     // The other routes, by topic. The tests of HTTPAPI test all of them together.

@@ -168,8 +168,8 @@ private struct Parts: CatalogReader, LocalStateStore, AgentFacilities {
     func apply(_ changes: [StoredChange]) {}
 
     func members(wide: Bool) -> [Member] { [] }
-    func description() -> AgentDescription { AgentDescription(version: "", revision: "", buildDate: "") }
-    func metrics() -> [Metric] { [] }
+    func description(outOfSync: Int) -> AgentDescription { AgentDescription(version: "", revision: "", buildDate: "") }
+    func metricsOfNode() -> [Metric] { [] }
     func join(_ address: String) {}
     func leave() {}
     func forceLeave(_ name: String, prune: Bool) {}

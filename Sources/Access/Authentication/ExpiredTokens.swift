@@ -6,7 +6,7 @@ import Units
 
 /// Finds tokens whose time is over, and what deleted auth methods have left: their tokens and binding rules. All these have
 /// no effect any more, so it is enough to remove them now and then.
-public struct ExpiredTokens {
+public struct ExpiredTokens: Sendable {
     private var lives = TokenLives()
     private var rulesIndex: [UInt64] = []
 

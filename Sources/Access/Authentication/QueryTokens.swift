@@ -35,7 +35,7 @@ extension PreparedQuery {
 
 /// Finds the prepared queries whose tokens are readable in the state: from older versions, from the time of an upgrade, and
 /// from restored backups.
-public struct ReadableQueryTokens {
+public struct ReadableQueryTokens: Sendable {
     /// The kind of the document that is written with each sealing. Its index tells every server up to where its log and
     /// snapshots may contain readable tokens.
     static let sealingKind = "sealing"

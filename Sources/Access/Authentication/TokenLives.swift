@@ -2,7 +2,7 @@ import AccessPolicy
 import Registry
 
 /// When tokens end, and which auth methods made them. Between two looks at the state, only changed tokens are read again.
-public struct TokenLives {
+public struct TokenLives: Sendable {
     struct Life {
         var modifyIndex: UInt64
         /// Nanoseconds since 1970; nil for no end.

@@ -19,7 +19,7 @@ extension Server {
     func raiseFeatureLevelOfNewCluster() async {
         let newest: UInt64 = 1_000
         while !Task.isCancelled {
-            let registry = self.loop.published.withLock { $0.registry }
+            let registry = self.registry
             if registry.hasDocuments || registry.appliedIndex.rawValue > newest { return }
             if self.isLeader { _ = await self.raiseFeatureLevel(within: .seconds(5)) }
             do { try await Task.sleep(nanoseconds: 50_000_000) } catch { return }

@@ -1,7 +1,6 @@
 import Admission
 import Certificates
 import ClusterAPI
-import Diagnosis
 import KeyRotation
 import Logging
 import NodeParts
@@ -91,32 +90,6 @@ extension Server: KeyRotationPorts, KeyAPI {
         self.credentialNotices.continuation.yield()
         guard let unsaved else { return }
         self.logger.warning("the certificate could not be saved, but it is in use", metadata: ["error": "\(unsaved)"])
-    }
-
-    /// Follows other servers that went on with a replacement while this one was away. Runs until cancelled.
-    func followNewerKeys() async {
-        var (hasTold, hasHalted): (Bool, Bool) = (false, false)
-        for await newer in self.security.newerAuthorities {
-            // Servers that were lost before a recovery could elect a leader among themselves, and never hear of the recovery.
-            if newer == .proven, self.isRunning, !hasHalted {
-                hasHalted = true
-                self.halt("the cluster's key was replaced without this server")
-                self.logger.warning("this server serves nothing until it has the cluster's new key")
-            }
-            guard newer == .trusted else {
-                if !hasTold { self.logger.error("\(TransportSecurity.adviceAfterNewKey(for: .server))") }
-                hasTold = true
-                continue
-            }
-            // No server has a certificate of the new CA before the step `switching`.
-            do {
-                var secret = self.authority.secret
-                while secret.finalNumber > secret.number { secret = try secret.advanced() }
-                try await self.adopt(secret)
-            } catch {
-                self.logger.warning("the cluster's new key can't be stored", metadata: ["reason": "\(error)"])
-            }
-        }
     }
 }
 

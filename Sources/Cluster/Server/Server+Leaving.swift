@@ -1,5 +1,4 @@
 import ClusterAPI
-import Logging
 import NodeParts
 import Protocol
 import Raft
@@ -11,7 +10,7 @@ import Units
 // How a server leaves the cluster.
 extension Server {
     /// Exists from before the request to leave until the log is moved aside, or the server is known to be a member still.
-    private var leavingFile: String { "\(ServerFiles.logDirectory(self.settings.dataDirectory))/leaving" }
+    var leavingFile: String { "\(ServerFiles.logDirectory(self.settings.dataDirectory))/leaving" }
 
     private var isAlone: Bool {
         self.loop.published.withLock { published in
@@ -50,24 +49,8 @@ extension Server {
         self.life.withLock { $0.hasLeft = true }
     }
 
-    /// For a server that has ended while it left: finds out whether it was removed, and then joins as a new one.
-    func finishLeaving() async {
-        let path = self.leavingFile
-        guard (try? await self.files.run { try PosixFileSystem().size(path) }) != nil else { return }
-        while (try? await Task.sleep(nanoseconds: 500_000_000)) != nil {
-            guard self.isRunning, let isOutside = await self.isOutside() else { continue }
-            if isOutside {
-                self.logger.notice("this server had left the cluster before this start")
-                self.rejoin()
-            } else {
-                try? await self.files.run { try PosixFileSystem().remove(path) }
-            }
-            return
-        }
-    }
-
     /// Nil while nobody can tell.
-    private func isOutside() async -> Bool? {
+    func isOutside() async -> Bool? {
         let survey = await self.surveyOthers()
         if survey.isRemoved { return true }
         let own = Survivor(await self.statusHere(), id: self.nodeID, place: "", cluster: self.clusterID)

@@ -2,12 +2,10 @@ import Admission
 import Certificates
 import ClusterAPI
 import Journal
-import KeyRotation
 import Leases
 import Logging
 import NIOCore
 import NodeParts
-import Protocol
 import Raft
 import RaftRecovery
 import Registry
@@ -20,9 +18,8 @@ import Units
 
 // How a server starts and stops.
 extension Server {
-    /// Opens the data directory and the RPC listener, and starts the log. If the log is empty, this also returns immediately,
-    /// and the server searches for others in the background. Until it has found them, it answers `noLeader`.
-    public static func start(
+    /// Opens and locks the data directory. The server talks to nobody until `start`, and `stop` unlocks the directory.
+    public static func open(
         _ settings: ServerSettings, group: any EventLoopGroup, logger: Logger
     ) async throws(StartError) -> Server {
         if let complaint = settings.replica.complaint { throw .setting(complaint) }
@@ -40,9 +37,7 @@ extension Server {
         } catch {
             throw .storage("\(error)")
         }
-        let server = try Self.make(files, settings, group: group, logger: logger)
-        try await server.run(files, opening: opening, group: group)
-        return server
+        return try Self.make(files, settings, group: group, logger: logger)
     }
 
     private static func make(
@@ -104,15 +99,17 @@ extension Server {
             generations: generations)
     }
 
-    private func run(
-        _ files: ServerFiles, opening: BlockingThread, group: any EventLoopGroup
-    ) async throws(StartError) {
-        let log = files.log
-        self.life.withLock { $0.log = log }
+    /// Starts the log, the RPC listener and the jobs. With an empty log, the server searches for others in the background, and
+    /// answers `noLeader` until it has found them. Call this once, and call `stop` after a failure, too.
+    public func start(with services: any ServerServices, group: any EventLoopGroup) async throws(StartError) {
+        guard let log = self.life.withLock({ $0.log }) else { return }
+        self.life.withLock { $0.callers = services.callers }
+        var search: [any ServerJob] = []
         if log.isEmpty {
             do throws(StorageError) {
-                let founding = try self.makeFounding(log)
-                self.life.withLock { $0.founding = founding }
+                let bootstrapper: Bootstrapper = try self.makeBootstrapper(log)
+                self.life.withLock { $0.bootstrapper = bootstrapper }
+                search = [ClusterSearch(server: self, log: log, bootstrapper: bootstrapper)]
             } catch {
                 throw StartError(error, directory: self.settings.dataDirectory)
             }
@@ -123,35 +120,20 @@ extension Server {
         do throws(TransportError) {
             let listener = try await PeerListener.start(
                 address: self.settings.bindAddress, port: self.settings.serverPort, security: self.security,
-                local: Self.localPeer(self.settings, self.generations), handler: ServerPeerHandler(server: self),
-                group: group,
+                local: Self.localPeer(self.settings, self.generations),
+                handler: ServerPeerHandler(server: self, services: services), group: group,
                 settings: self.settings.transport, logger: self.logger)
             self.life.withLock { $0.listener = listener }
         } catch {
-            await self.stop()
             throw .network("\(error)")
         }
-        self.keep(Task { await self.reportLeases() })
-        self.keep(Task { await self.nameHistories() })
-        self.keep(Task { await self.renewCertificate() })
-        self.keep(Task { await self.keyRotation.run() })
-        self.keep(Task { await self.followNewerKeys() })
-        self.keep(Task { await self.removeOverdueServices() })
-        self.keep(Task { await self.removeExpiredTokens() })
-        self.keep(Task { await self.sealStoredSecrets() })
-        self.keep(Task { await self.runAutopilot() })
-        self.keep(Task { await self.recordOwnToken() })
-        self.keep(Task { await self.obeyAdmissionRecords() })
-        self.keep(Task { await self.bindConnectedAgents() })
-        self.keep(Task { await PeerSearch(self).run() })
-        self.keep(Task { [stored = files.generations.newest] in await self.followGenerations(stored: stored) })
-        self.keep(Task { await self.callFormerServers() })
-        self.keep(Task { await self.serveRecoveryRequests() })
-        self.keep(Task { await self.finishLeaving() })
-        self.keep(Task { await self.measureRoundTrips() })
-        self.keep(Task { await self.recordCoordinates() })
-        self.keep(Task { await self.passOutputs() })
-        if let founding = self.life.withLock({ $0.founding }) { self.keep(Task { await self.find(founding, log) }) }
+        for job in self.jobs + search {
+            self.keep(
+                Task {
+                    var job: any ServerJob = job
+                    await job.run()
+                })
+        }
     }
 
     private func keep(_ task: Task<Void, Never>) {
@@ -162,7 +144,7 @@ extension Server {
         if isStopping { task.cancel() }
     }
 
-    private func makeFounding(_ log: OpenedLog) throws(StorageError) -> Bootstrapper {
+    func makeBootstrapper(_ log: OpenedLog) throws(StorageError) -> Bootstrapper {
         let me = Member(id: self.nodeID, name: self.settings.nodeName, address: self.settings.address)
         return try Bootstrapper(
             me: me, terms: self.joinTerms, settings: self.settings, log: log, pool: self.pool,
@@ -170,80 +152,8 @@ extension Server {
             thread: self.files, logger: self.logger)
     }
 
-    /// How long a started log may stay empty before this server searches again. This is enough time for an election.
-    private static let blankTime = Nanoseconds.seconds(5)
-
-    /// Searches for a cluster until this server's log has an entry.
-    private func find(_ founding: Bootstrapper, _ log: OpenedLog) async {
-        var founding = founding
-        do {
-            while true {
-                try await founding.run()
-                guard try await self.settleGeneration(of: log) else { return }
-                self.begin(log)
-                if try await self.isFilled(within: Self.blankTime) {
-                    await self.raiseFeatureLevelOfNewCluster()
-                    if self.isLeader { await self.agentService.nameHistory() }
-                    return
-                }
-                // The server that sent messages to this one has lost its disk since. While the log is empty, this
-                // server can take part in the creation of another cluster.
-                guard try await self.end(blank: log) else { return }
-                // An empty log is from before nothing.
-                if self.generations.successor != nil {
-                    self.restart {}
-                    return
-                }
-                self.generations.follow()
-                founding = try self.makeFounding(log)
-                let next = founding
-                self.life.withLock { life in
-                    if !life.isStopping { life.founding = next }
-                }
-                self.logger.notice("this server has received nothing from a leader: looking for a cluster again")
-            }
-        } catch is CancellationError {
-            return
-        } catch ClusterError.shuttingDown {
-            return
-        } catch {
-            self.settings.fatal("the creation of the cluster failed: \(error)")
-        }
-    }
-
-    private func isFilled(within time: Nanoseconds) async throws -> Bool {
-        let end = SystemClock.now() + time
-        while SystemClock.now() < end {
-            if self.loop.published.withLock({ !$0.configuration.isEmpty || $0.registry.appliedIndex > .zero }) {
-                return true
-            }
-            try await Task.sleep(nanoseconds: 50_000_000)
-        }
-        return false
-    }
-
-    /// Stops the threads of an empty log and opens it again. Returns false if the log is not empty after all. Then the
-    /// threads are started again.
-    private func end(blank log: OpenedLog) async throws -> Bool {
-        let threads = self.life.withLock { life -> Threads? in
-            if life.isStopping { return nil }
-            life.log = log
-            defer { life.threads = nil }
-            return life.threads
-        }
-        guard let threads else { return false }
-        try await self.files.run {
-            self.endThreads(threads)
-            try log.reopen()
-            self.loop.reset()
-        }
-        if log.isEmpty { return true }
-        self.begin(log)
-        return false
-    }
-
     /// Starts the threads. From now on, this server takes part in the cluster.
-    private func begin(_ log: OpenedLog) {
+    func begin(_ log: OpenedLog) {
         let recovery = log.recovery
         if let index = recovery.restored.quarantinedUntil {
             self.logger.error(
@@ -255,7 +165,7 @@ extension Server {
             registry: recovery.registry ?? Registry(), seed: .random(in: .min ... .max), now: SystemClock.now())
         self.life.withLock { life in
             guard !life.isStopping else { return }
-            life.founding = nil
+            life.bootstrapper = nil
             life.log = nil
             let snapshot = recovery.restored.snapshot.map { log.snapshots.path(of: $0) }
             // The replica's thread passes changes to it at once.
@@ -330,27 +240,6 @@ extension Server {
         }
     }
 
-    /// Runs until cancelled.
-    private func renewCertificate() async {
-        var times = RenewalTimes()
-        // A clock that is set right can make the certificate useless at any moment.
-        while (try? await EverySecond.shared.next()) != nil { await self.renewCertificateIfDue(&times, now: .now()) }
-    }
-
-    /// Issues a new certificate when `RenewalTimes` says so. Connections use it from their next handshake on.
-    public func renewCertificateIfDue(_ times: inout RenewalTimes, now: UnixSeconds) async {
-        let current = self.security.credentials
-        if times.attemptIsDue(current, now: now) {
-            do {
-                try await self.files.run { try self.certify(with: self.authority, now: now) }
-                self.logger.info("certificate renewed", metadata: ["until": "\(self.credentials.expiry)"])
-            } catch {
-                self.logger.error("the certificate could not be renewed", metadata: ["error": "\(error)"])
-            }
-        }
-        if let warning = times.warning(self.security.credentials, now: now) { self.logger.warning("\(warning)") }
-    }
-
     // MARK: - Shutdown
 
     public var isStopping: Bool { self.life.withLock { $0.isStopping } }
@@ -380,7 +269,7 @@ extension Server {
     }
 
     /// Stops the threads in an order in which each still accepts the items of the one before. Blocks.
-    private func endThreads(_ threads: Threads?) {
+    func endThreads(_ threads: Threads?) {
         guard let threads else { return }
         self.loop.inbox.post(.stop, always: true)
         threads.replica.join(timeout: .seconds(20))
@@ -398,9 +287,10 @@ extension Server {
             life.isStopping = true
             let before = life
             life.listener = nil
+            life.callers = nil
             life.tasks = []
             life.threads = nil
-            life.founding = nil
+            life.bootstrapper = nil
             life.log = nil
             life.lastStep = nil
             return before
@@ -423,6 +313,5 @@ extension Server {
         self.pool.shutdown()
         self.files.close()
         self.watches.publish([], at: self.loop.published.withLock { $0.registry.appliedIndex }, everything: true)
-        self.handlers.withLock { $0 = Handlers() }
     }
 }

@@ -29,7 +29,9 @@ extension Server {
             let taken = self.loop.ask(.status { continuation.resume(returning: $0) })
             if !taken { continuation.resume(returning: PeerRaftStatus()) }
         }
-        if status.leader == self.nodeID.rawValue { status.stability = self.stability.withLock { $0.message } }
+        if status.leader == self.nodeID.rawValue {
+            status.stability = self.observations.stability.withLock { $0.message }
+        }
         if status.leader == 0 { status.progress = self.contacts(status) }
         return status
     }
@@ -189,7 +191,7 @@ extension Server {
     public var storageTimes: TimeSamples.Summary { self.storageLoop.syncTimes.summary }
 
     /// On the leader: the times since each other voter's last answer, measured once a second.
-    public var followerContactTimes: TimeSamples.Summary { self.contactTimes.summary }
+    public var followerContactTimes: TimeSamples.Summary { self.observations.contactTimes.summary }
 
     /// The number of elections since the start in which this server was a candidate, and of those that it won.
     public var elections: (stoodFor: UInt64, won: UInt64) {
@@ -232,7 +234,7 @@ extension Server {
     /// The hash of the replicated state in hexadecimal, with its applied index. Servers that have applied the same
     /// entries have equal hashes.
     public var stateHash: String {
-        let registry = self.loop.published.withLock { $0.registry }
+        let registry = self.registry
         let digits = registry.combinedHash.map { ($0 < 16 ? "0" : "") + String($0, radix: 16) }.joined()
         return "\(registry.appliedIndex):\(digits)"
     }

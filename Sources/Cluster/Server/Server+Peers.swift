@@ -109,7 +109,7 @@ extension Server {
     private static let joinAddressesMax = 64
 
     private func remember(_ address: String) {
-        self.life.withLock { $0.founding?.learn(address) }
+        self.life.withLock { $0.bootstrapper?.learn(address) }
         self.joinAddresses.withLock { addresses in
             if addresses.count < Self.joinAddressesMax, !addresses.contains(address) { addresses.append(address) }
         }

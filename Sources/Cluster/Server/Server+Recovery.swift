@@ -3,14 +3,12 @@ import ClusterAPI
 import Diagnosis
 import Logging
 import NodeParts
-import Protocol
 import Raft
 import RaftRecovery
 import Registry
 import Storage
 import Synchronization
 import Transport
-import Units
 
 // A running server's part in `raft recover`: it answers the command, and stops serving when it is from before a recovery.
 // Whatever replaces the log is done between a stop and a new start in the same process. So nothing in memory outlives its history.
@@ -47,49 +45,7 @@ extension Server {
 
     // MARK: - Generations
 
-    /// Stores each newer generation that this server hears of, and obeys it. Runs until cancelled.
-    func followGenerations(stored: Generation?) async {
-        let news = AsyncStream.makeStream(of: Void.self, bufferingPolicy: .bufferingNewest(1))
-        self.generations.observe { news.continuation.yield() }
-        news.continuation.yield()
-        var stored = stored
-        for await _ in news.stream {
-            let successor = self.generations.successor
-            if let successor { self.halt(for: successor) }
-            if let newest = self.generations.newest, newest != stored {
-                stored = await self.store(newest) ? newest : stored
-            }
-            guard let successor else { continue }
-            if successor.invites(self.nodeID), stored == successor, await self.secureFiles() == nil, self.rejoin() {
-                return
-            }
-            if successor.survivor.id == self.nodeID {
-                self.logger.error(
-                    """
-                    this server is from before its own recovery, and serves nothing any more. If you have gone back from that \
-                    recovery, stop all nodes, remove DATA/generation on each, and start them
-                    """)
-                continue
-            }
-            self.logger.error(
-                """
-                this server is from before \(successor), and serves nothing any more. To join as a new server, run: \
-                \(Shell.line("serai operator raft rejoin -data-dir \(path: self.settings.dataDirectory)"))
-                """)
-        }
-    }
-
-    private func store(_ newest: Generation) async -> Bool {
-        do {
-            try await self.files.run { try self.generationFiles.write(newest, to: .newest) }
-            return true
-        } catch {
-            self.logger.error("a restart will forget \(newest)", metadata: ["reason": "\(error)"])
-            return false
-        }
-    }
-
-    private func halt(for successor: Generation) { self.halt("this server is from before \(successor)") }
+    func halt(for successor: Generation) { self.halt("this server is from before \(successor)") }
 
     /// Stops serving for good. The threads of the storage go on, so the data directory stays locked.
     func halt(_ reason: String) {
@@ -108,7 +64,7 @@ extension Server {
             try await self.files.run { try self.generationFiles.remove(.log) }
         }
         guard let successor = self.generations.successor else { return true }
-        self.life.withLock { $0.founding = nil }
+        self.life.withLock { $0.bootstrapper = nil }
         self.halt(for: successor)
         self.restart {}
         return false
@@ -135,113 +91,8 @@ extension Server {
         return Remarks(findings: [finding], notes: [])
     }
 
-    /// How long after a recovery the leader looks for the lost servers.
-    private static let lookingTime = Nanoseconds.seconds(30 * 24 * 3600)
-
-    /// A lost server usually calls the survivor, and learns of the recovery so. One that was recovered itself calls nobody, so the
-    /// leader calls them all. Runs until cancelled.
-    func callFormerServers() async {
-        // A clock that was behind at the recovery must not end the search when it is set right.
-        var (end, hasMadeIt): (Instant, Bool) = (.start, self.generations.own?.survivor.id == self.nodeID)
-        while (try? await Task.sleep(nanoseconds: 5_000_000_000)) != nil {
-            var returned: [Member] = []
-            defer { self.life.withLock { $0.returned = returned } }
-            guard let own = self.generations.own else { continue }
-            let (wall, last): (UInt64, UInt64) = (SystemClock.wallTime(), own.time &+ Self.lookingTime.rawValue)
-            if wall < last { end = max(end, SystemClock.now() + min(Nanoseconds(last - wall), Self.lookingTime)) }
-            if exchange(&hasMadeIt, with: false), self.currentConfiguration.allMembers.count == 1 {
-                end = SystemClock.now() + Self.lookingTime
-            }
-            guard self.isLeader, SystemClock.now() < end else { continue }
-            let members = self.currentConfiguration.allMembers
-            let former = own.former.filter { old in !members.contains { $0.address == old.address } }
-            let survey = await Survey(of: former.map(\.address), through: self.pool)
-            PeerSearch(self).close(Set(former.map(\.address)))
-            returned = survey.outdated.compactMap { address in former.first { $0.address == address } }
-        }
-    }
-
-    // MARK: - The command
-
-    /// Runs until cancelled.
-    func serveRecoveryRequests() async {
-        let directory = self.settings.dataDirectory
-        var ticket: (number: UInt64, until: Instant, shown: Situation) = (0, .start, Situation(own: nil))
-        var seconds: Int = 0
-        while (try? await EverySecond.shared.next()) != nil {
-            seconds += 1
-            if seconds.isMultiple(of: 60) { await self.watchKey() }
-            let taken = try? await self.files.run { RequestFile.take(in: directory).map { ($0, $0.request) } }
-            guard let (file, request) = taken else { continue }
-            var answer: OperatorAnswer? = .failed("the server has restarted, or has waited too long: try again")
-            switch request {
-            case .look where self.generations.successor == nil && self.loop.published.withLock { $0.halted != nil }:
-                answer = .failed("nothing was changed: " + TransportSecurity.adviceAfterNewKey(for: .server))
-            case .look:
-                let situation = await self.situation()
-                ticket = (.random(in: 1 ... .max), SystemClock.now() + .seconds(60), situation)
-                answer = .situation(situation, ticket: ticket.number)
-            case .recover(ticket.number, let invited) where SystemClock.now() < ticket.until:
-                answer = await self.recover(
-                    inviting: invited.map { NodeID($0) }, after: ticket.shown, answering: file)
-            case .rejoin(ticket.number) where self.generations.successor != nil:
-                if let failure = await self.secureFiles() {
-                    answer = .failed("\(failure): nothing was changed")
-                } else if self.rejoin(answering: file) {
-                    answer = nil
-                }
-            case .recover, .rejoin: break
-            case nil: answer = .failed("the server does not know this request: use the program of its version")
-            }
-            if let answer { try? await self.files.run { file.give(answer) } }
-        }
-    }
-
-    private func situation() async -> Situation {
-        let survey = self.isRunning ? await self.surveyOthers() : Survey()
-        if let successor = self.generations.successor { return Situation(own: nil, successor: "\(successor)") }
-        let status = await self.statusHere()
-        if status.configuration.voters.isEmpty { return Situation(own: nil) }
-        let own = Survivor(status, id: self.nodeID, place: self.settings.dataDirectory, cluster: self.clusterID)
-        return Situation(own: own, survey: survey)
-    }
-
     func surveyOthers() async -> Survey {
         let others = self.currentConfiguration.allMembers.filter { $0.id != self.nodeID }
         return await Survey(of: others.map(\.address), through: self.pool)
-    }
-
-    /// Nil if the answer follows.
-    private func recover(inviting invited: [NodeID], after shown: Situation, answering file: RequestFile) async
-        -> OperatorAnswer?
-    {
-        let began: Instant = SystemClock.now()
-        self.storageLoop.isSparing.store(true, ordering: .relaxed)
-        defer { self.storageLoop.isSparing.store(self.life.withLock { $0.lastStep != nil }, ordering: .relaxed) }
-        if let failure = await self.secureState() { return .failed("\(failure): nothing was changed") }
-        // A large state takes minutes to write.
-        let survey: Survey = SystemClock.now().since(began) > .seconds(3) ? await self.surveyOthers() : shown.survey
-        guard self.leader == nil, self.generations.successor == nil,
-            survey.servers.allSatisfy({ $0.leader == 0 && shown.survey.servers.map(\.id).contains($0.id) }),
-            survey.refusing.allSatisfy(shown.survey.refusing.contains)
-        else {
-            return .failed("other servers have come back meanwhile: nothing was changed")
-        }
-        let isTaken = self.restart { [settings, logger, loop, credentials = self.security.credentials] in
-            do {
-                let step = RecoveryStep(in: settings.dataDirectory)
-                let (kept, copy): (LogIndex, String) = try step.run(
-                    as: credentials, inviting: invited, now: SystemClock.wallTime(),
-                    from: loop.lastState.withLock { $0.take() },
-                    keeping: LogIndex(shown.own?.lastIndex ?? 0))
-                logger.notice(
-                    "recovered: this is the only server now", metadata: ["last_entry": "\(kept)", "old_log": "\(copy)"])
-                file.give(.recovered(kept: kept.rawValue, copy: copy))
-            } catch {
-                logger.error("the recovery has failed", metadata: ["reason": "\(error)"])
-                file.give(.failed("\(error)"))
-            }
-        }
-        return isTaken ? nil : .failed("the server is stopping: nothing was changed")
     }
 }

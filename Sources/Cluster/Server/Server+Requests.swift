@@ -4,10 +4,8 @@ import Authentication
 import Certificates
 import ClusterAPI
 import FoundationEssentials
-import KeyRotation
 import Leases
 import Logging
-import NIOCore
 import NodeParts
 import Protocol
 import Raft
@@ -19,63 +17,6 @@ import Units
 
 // Requests of other nodes to this server. Servers may request everything. An agent may request its own lease, its own
 // certificate, registrations of its own node, and whole HTTP and DNS requests, which carry their own ACL token.
-
-/// Passes the listener's requests to the server.
-struct ServerPeerHandler: PeerHandler {
-    let server: Server
-
-    func received(raft messages: [Message], from peer: NodeIdentity) {
-        if self.server.loop.isRunning {
-            _ = self.server.loop.ask(.messages(messages))
-        } else {
-            self.server.life.withLock { $0.founding }?.heardRaft()
-        }
-    }
-
-    func propose(
-        _ envelope: LogEnvelope, from peer: NodeIdentity, reply: @escaping @Sendable (PeerResponse) -> Void
-    ) -> Bool {
-        self.server.propose(envelope, from: peer, reply: reply)
-    }
-
-    func answer(
-        _ request: PeerHTTPRequest, from peer: NodeIdentity, on loop: any EventLoop,
-        reply: @escaping @Sendable (PeerResponse) -> Void
-    ) -> Bool {
-        guard let answer = self.server.handlers.withLock({ $0.httpOnLoop }) else { return false }
-        return answer(request, peer.name, loop) { http in
-            var response = PeerResponse()
-            response.http = http
-            reply(response)
-        }
-    }
-
-    func answer(_ keep: PeerLeaseKeep, from peer: NodeIdentity) -> PeerResponse? {
-        self.server.renewLease(keep, from: peer)
-    }
-
-    func answer(_ view: PeerViewRequest, reply: @escaping @Sendable (PeerResponse) -> Void) -> (@Sendable () -> Void)? {
-        self.server.agentService.answer(view, reply: reply)
-    }
-
-    func handle(_ request: PeerRequest, from peer: NodeIdentity) async -> PeerResponse {
-        if peer.role == .server { self.server.peers.called(by: peer.nodeID, at: SystemClock.now()) }
-        return await self.server.handle(request, from: peer)
-    }
-
-    func sign(_ request: PeerSignCertificate, from address: String) async -> PeerResponse {
-        if let successor = self.server.generations.successor {
-            return .failure(503, "this server is from before \(successor)")
-        }
-        guard let introduction = JoinJWT(request.token) else {
-            return await self.server.admit(request, from: address)
-        }
-        let answer = self.server.handlers.withLock { $0.introductions }
-        return await answer?(request, introduction, address) ?? .failure(503, "this server is starting")
-    }
-
-    func peerUp(_ peer: RemotePeer) { self.server.introduce(peer) }
-}
 
 extension Server {
     /// Handles a forwarded write on an event loop. Returns false if the write takes longer; the caller then passes it
@@ -134,7 +75,7 @@ extension Server {
     private static var onlyOwnNode: PeerResponse { .failure(403, OwnNodeRule.refusal, notProposed: true) }
 
     private func mayWrite(_ command: LogCommand, _ peer: NodeIdentity) -> Bool {
-        Self.mayWrite(command, peer, in: self.loop.published.withLock { $0.registry })
+        Self.mayWrite(command, peer, in: self.registry)
     }
 
     public static func mayWrite(
@@ -164,81 +105,9 @@ extension Server {
         }
     }
 
-    func handle(_ request: PeerRequest, from peer: NodeIdentity) async -> PeerResponse {
-        switch request.kind {
-        case .propose(let propose) where peer.role == .server:
-            await self.proposeForServer(propose.envelope, from: peer, token: request.token)
-        case .propose(let propose): await self.proposeForAgent(propose.envelope, from: peer, token: request.token)
-        case .http(let http): await self.answer(http, within: request.timeoutMs, from: peer)
-        case .dns(let dns): await self.answer(dns, from: peer, token: request.token)
-        case .leaseKeep(let keep): await self.keepLease(keep, from: peer)
-        case .status: await self.answerStatus()
-        // Before its first leader, a server may not know yet that the node is shut out.
-        case .signCertificate where self.currentView == nil: .failure(503, "this server has no leader")
-        case .signCertificate(let request): self.renewCertificate(request, of: peer)
-        case .keys(let keys):
-            peer.role == .server
-                ? await self.keyRotation.answer(keys, from: peer.nodeID)
-                : .failure(403, "only servers may send this request")
-        case .nodeCatalog(let request): await self.answer(request)
-        case .view(let request): await self.agentService.answer(request)
-        case .outputs(let report): self.note(report, from: peer)
-        case .sessionRenew, .leaseReport, .joinCluster, .raftAdmin, .probe, .prepare:
-            peer.role == .server
-                ? await self.handleFromServer(request, peer) : .failure(403, "only servers may send this request")
-        case nil: .failure(400, Self.unknownRequest)
-        }
-    }
-
-    private static let unknownRequest = "unknown request: the other side may be newer than this version"
-
-    private func handleFromServer(_ request: PeerRequest, _ peer: NodeIdentity) async -> PeerResponse {
-        switch request.kind {
-        case .probe(let probe):
-            if let founding = self.life.withLock({ $0.founding }) { return founding.answer(probe) }
-            return self.answerProbe()
-        case .keys: break
-        case .prepare(let prepare): return await self.answer(prepare, from: peer)
-        case .sessionRenew, .leaseReport, .joinCluster, .raftAdmin:
-            guard self.loop.isRunning else { return RefusalWire.response(to: .notLeader(nil), mayApply: false) }
-        case .propose, .http, .dns, .leaseKeep, .status, .signCertificate, .nodeCatalog, .view, .outputs, nil: break
-        }
-        switch request.kind {
-        case .sessionRenew(let renew): return await self.router.answerRenewal(of: renew.id)
-        case .leaseReport(let report):
-            return self.agentService.answer(report)
-        case .keys: return .failure(400, Self.unknownRequest)
-        case .joinCluster(let join): return await self.admit(join, from: peer)
-        case .raftAdmin(let admin): return await self.administer(admin, askedBy: peer.nodeID, named: peer.name)
-        case .propose, .http, .dns, .leaseKeep, .status, .signCertificate, .nodeCatalog, .view, .outputs, .probe,
-            .prepare, nil:
-            return .failure(400, Self.unknownRequest)
-        }
-    }
-
-    private func answer(
-        _ http: PeerHTTPRequest, within milliseconds: UInt32, from peer: NodeIdentity
-    ) async -> PeerResponse {
-        guard let answer = self.handlers.withLock({ $0.http }) else { return .failure(503, "this server is starting") }
-        var http = http
-        if milliseconds > 0 { http.headers.append(PeerHeader(ForwardedHeader.timeLimit, String(milliseconds))) }
-        // The last header counts, because the agent itself may have written one before it.
-        http.headers.append(PeerHeader(ForwardedHeader.agentID, peer.nodeID.uuid))
-        var response = PeerResponse()
-        response.http = await answer(http, peer.name)
-        return response
-    }
-
-    private func answer(_ dns: PeerDNSRequest, from peer: NodeIdentity, token: String) async -> PeerResponse {
-        guard let answer = self.handlers.withLock({ $0.dns }) else { return .failure(503, "this server is starting") }
-        var response = PeerResponse()
-        response.dns.packet = .init(await answer(dns, peer.name, token))
-        return response
-    }
-
     /// The agent uses this answer to see the effect of its own writes, which may have gone through another server. So
     /// the read must not be stale.
-    private func answer(_ request: PeerNodeCatalogRequest) async -> PeerResponse {
+    func answer(_ request: PeerNodeCatalogRequest) async -> PeerResponse {
         let registry: Registry
         do throws(ClusterError) {
             registry = try await self.view(.default, timeout: .seconds(5)).registry
@@ -256,11 +125,11 @@ extension Server {
         return response
     }
 
-    private func answer(_ prepare: PeerPrepare, from peer: NodeIdentity) async -> PeerResponse {
+    func answer(_ prepare: PeerPrepare, from peer: NodeIdentity) async -> PeerResponse {
         guard prepare.founder == peer.nodeID.rawValue else {
             return .failure(403, "a server may send this request only for itself")
         }
-        if let founding = self.life.withLock({ $0.founding }) { return await founding.answer(prepare) }
+        if let bootstrapper = self.life.withLock({ $0.bootstrapper }) { return await bootstrapper.answer(prepare) }
         // A running server's log is not empty, so it can't promise anything to a founder.
         var response = PeerResponse()
         response.prepare.promised = false
@@ -269,7 +138,7 @@ extension Server {
 
     /// `peer` is nil for an agent that shows a join token.
     public func sign(_ request: PeerSignCertificate, for peer: NodeIdentity?) -> PeerResponse {
-        let ledger = Ledger(self.loop.published.withLock { $0.registry })
+        let ledger = Ledger(self.registry)
         if let text = ledger.refusal(ofNode: String(request.name.prefix(128)), id: NodeID(request.nodeID)) {
             return .failure(403, text)
         }
@@ -298,16 +167,14 @@ extension Server {
 
     /// Forwards an agent's own registrations to the leader. The agent's sequence number is kept, so that a retry
     /// through another server is applied only once.
-    private func proposeForAgent(
-        _ envelope: LogEnvelope, from peer: NodeIdentity, token: String
+    /// - Parameter callers: nil if access control is off.
+    func proposeForAgent(
+        _ envelope: LogEnvelope, from peer: NodeIdentity, token: String, callers: (any CallerDirectory)?
     ) async -> PeerResponse {
         var envelope = envelope
         guard self.mayWrite(envelope.command, peer) else { return Self.onlyOwnNode }
-        let starting: PeerResponse = .failure(503, "this server is starting", notProposed: true)
         // The agent's key was checked against an old state. A restore in the rest of the log may give its id to another key.
-        guard self.currentView != nil else { return starting }
-        let callers: (any CallerDirectory)?
-        do { callers = try self.callers() } catch { return starting }
+        guard self.currentView != nil else { return .failure(503, "this server is starting", notProposed: true) }
         do throws(CallerFailure) {
             try await callers?.admit(envelope.command, token: token, to: self)
         } catch .refused(let refusal) {
@@ -329,7 +196,7 @@ extension Server {
     }
 
     /// Executes a write that another server has forwarded together with its token.
-    private func proposeForServer(
+    func proposeForServer(
         _ envelope: LogEnvelope, from peer: NodeIdentity, token: String
     ) async -> PeerResponse {
         do throws(ClusterError) {
@@ -352,14 +219,14 @@ extension Server {
         return try await callers.author(standing, token: token, in: self)
     }
 
-    private func keepLease(_ keep: PeerLeaseKeep, from peer: NodeIdentity) async -> PeerResponse {
+    func keepLease(_ keep: PeerLeaseKeep, from peer: NodeIdentity) async -> PeerResponse {
         guard keep.node == peer.name else { return .failure(403, "a node may renew only its own lease") }
         return self.completed(lease: await self.agentService.answer(keep, from: peer.nodeID))
     }
 
     /// Nil for the first request of an agent, which must wait. Also nil while tasks are late: a renewal confirms that the agent
     /// has heard of all changes, and tasks send those.
-    fileprivate func renewLease(_ keep: PeerLeaseKeep, from peer: NodeIdentity) -> PeerResponse? {
+    func renewLease(_ keep: PeerLeaseKeep, from peer: NodeIdentity) -> PeerResponse? {
         guard keep.node == peer.name, !keep.isFirst,
             SystemClock.now().since(self.agents.withLock { $0.reportedAt }) < .milliseconds(1200)
         else { return nil }
@@ -374,18 +241,6 @@ extension Server {
         var response = response
         response.ack = ack
         return response
-    }
-
-    private func admit(_ join: PeerJoinCluster, from peer: NodeIdentity) async -> PeerResponse {
-        let member = join.member.member
-        guard member.id == peer.nodeID, member.name == peer.name else {
-            return .failure(403, "a server may send this request only for itself")
-        }
-        if let refusal = await self.refusal(of: join) { return refusal }
-        if let reason = await self.administerHere(.join(member), timeout: .seconds(10)) {
-            return RefusalWire.response(to: reason, mayApply: true)
-        }
-        return Self.acknowledged
     }
 
     func answerProbe() -> PeerResponse {
@@ -403,7 +258,7 @@ extension Server {
         return response
     }
 
-    private func answerStatus() async -> PeerResponse {
+    func answerStatus() async -> PeerResponse {
         var response = PeerResponse()
         response.status.leaderAddress = await self.leaderAddress()
         response.status.peers = await self.peerAddresses()

@@ -1,6 +1,7 @@
 import Certificates
 import ClusterAPI
 import Diagnosis
+import Files
 import Logging
 import NodeParts
 import RaftRecovery

@@ -2,7 +2,6 @@ import Certificates
 import ClusterAPI
 import Raft
 import Registry
-import Synchronization
 import Transport
 import Units
 
@@ -14,7 +13,7 @@ extension Server {
 
     /// The names for the certificate of a client agent that wants to be reached at `wishes`.
     func servedNames(of identity: NodeIdentity, at wishes: ServedNames) -> ServedNames {
-        let registry = self.loop.published.withLock { $0.registry }
+        let registry = self.registry
         let servers = self.currentConfiguration.allMembers.filter { $0.id != identity.nodeID }
         let (own, reserved) = (identity.name.lowercased(), self.settings.reservedNames)
         var addresses = Set(servers.compactMap { (try? PeerAddress($0.address))?.host }.compactMap { IPAddress($0) })

@@ -1,17 +1,13 @@
 import Admission
-import Audit
 import Certificates
 import ClusterAPI
 import Journal
 import KeyRotation
 import Leases
 import Logging
-import NIOCore
 import NodeParts
-import Protocol
 import Raft
 import Registry
-import Replica
 import Storage
 import Synchronization
 import Threads
@@ -40,8 +36,7 @@ public final class Server: Sendable {
     let pool: PeerPool
     public let surroundings = ClusterSurroundings.process
     public let requests: RequestTracker
-    /// Kept while this server is the leader.
-    let stability = Mutex(ServerStability())
+    let observations: Autopilot.Observations = Autopilot.Observations()
     let forwarded = ForwardedWrites<PeerConnection>()
     public let watches: WatchHub
     public let viewCache: ViewCache = ViewCache()
@@ -51,9 +46,7 @@ public final class Server: Sendable {
     /// For file access: certificates, the founding of a cluster, exported snapshots.
     let files = BlockingThread(name: "serai-files")
     public let writeTimes = WriteTimes()
-    let contactTimes = TimeSamples()
     let writeHistory = Mutex(WriteHistory())
-    let handlers = Mutex(Handlers())
     let agents = Mutex(AgentLeases())
     /// The last answer of `shutOutServers`, and the index of its documents.
     let listedShutOuts: Mutex<(index: UInt64, ids: [UInt64])> = Mutex((0, []))
@@ -64,28 +57,20 @@ public final class Server: Sendable {
     let lookForFullDisks = Mutex<(began: Instant, task: Task<[FullDisk], Never>)?>(nil)
     /// What was wrong with the files in the data directory.
     let damageAtStart: String?
-    let life = Mutex(Life())
+    let life: Mutex<Life>
     /// Of this server's own join token. Nil if the cluster had recorded them before this start.
     let joinTerms: JoinTerms?
-    let refusedJoins = LogThrottle()
-
-    /// Answers HTTP and DNS requests that agents forward whole. Set as soon as this server's own HTTP and DNS services exist.
-    struct Handlers {
-        var http: (@Sendable (PeerHTTPRequest, _ agent: String) async -> PeerHTTPResponse)?
-        var httpOnLoop: HTTPOnLoop?
-        var dns: DNSHandler?
-        var introductions: IntroductionHandler?
-        var audit: AuditTrail?
-        /// Read it through `Server.callers`.
-        fileprivate var callers: (any CallerDirectory)?
-    }
+    /// The newest generation in the data directory when it was opened.
+    let newestGenerationAtStart: Generation?
 
     struct Life {
         /// Set while the log is empty and no cluster has been founded.
-        var founding: Bootstrapper?
+        var bootstrapper: Bootstrapper?
         /// Set until the storage thread takes it.
         var log: OpenedLog?
         var listener: PeerListener?
+        /// Set from the start to the stop.
+        var callers: (any CallerDirectory)?
         var threads: Threads?
         var tasks: [Task<Void, Never>] = []
         var isStopping = false
@@ -127,6 +112,8 @@ public final class Server: Sendable {
         self.peers = peers
         self.joinAddresses = Mutex(settings.join)
         self.joinTerms = files.terms
+        self.newestGenerationAtStart = files.generations.newest
+        self.life = Mutex(Life(log: files.log))
         self.requests = RequestTracker(client: .random(in: 1 ... .max))
         self.logger = logger
         self.damageAtStart = files.log.recovery.findings.first
@@ -146,47 +133,16 @@ public final class Server: Sendable {
             replaceLog: { meta, reply in storageLoop.inbox.post(.replaceLog(by: meta, reply: reply), always: true) })
     }
 
-    /// Answers a quick request on the event loop where it arrived. Returns false if the request is not a quick one.
-    public typealias HTTPOnLoop =
-        @Sendable (
-            PeerHTTPRequest, _ agent: String, any EventLoop, @escaping @Sendable (PeerHTTPResponse) -> Void
-        ) -> Bool
-
-    /// Answers a packet that an agent forwards, with the agent's token for questions.
-    public typealias DNSHandler = @Sendable (PeerDNSRequest, _ agent: String, _ token: String) async -> [UInt8]
-
-    public func setHandlers(
-        http: @escaping @Sendable (PeerHTTPRequest, _ agent: String) async -> PeerHTTPResponse,
-        httpOnLoop: HTTPOnLoop? = nil,
-        dns: @escaping DNSHandler
-    ) {
-        self.handlers.withLock {
-            $0.http = http
-            $0.httpOnLoop = httpOnLoop
-            $0.dns = dns
-        }
-    }
-
-    /// Answers a client agent that asks for its first certificate with a JWT.
-    public typealias IntroductionHandler =
-        @Sendable (PeerSignCertificate, JoinJWT, _ address: String) async -> PeerResponse
-
-    public func takeIntroductions(_ handler: @escaping IntroductionHandler) {
-        self.handlers.withLock { $0.introductions = handler }
-    }
-
-    /// With `ServerSettings.hasAccessControl`, other nodes can write from now on, with the rights of their tokens.
-    public func use(_ callers: any CallerDirectory) {
-        self.handlers.withLock { $0.callers = callers }
-    }
-
     /// Nil if access control is off.
-    /// - Throws: while it is on and this server can't check a token yet. Senders try again after this error.
+    /// - Throws: while it is on and this server does not run.
     func callers() throws(ClusterError) -> (any CallerDirectory)? {
         guard self.settings.hasAccessControl else { return nil }
-        guard let callers = self.handlers.withLock({ $0.callers }) else { throw .noLeader }
+        guard let callers = self.life.withLock({ $0.callers }) else { throw .noLeader }
         return callers
     }
+
+    /// The state as last published, even if it may not be shown yet.
+    var registry: Registry { self.loop.published.withLock { $0.registry } }
 
     public var isLeader: Bool { self.loop.published.withLock { $0.isLeader } }
 

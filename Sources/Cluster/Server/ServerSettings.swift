@@ -37,7 +37,7 @@ public struct ServerSettings: Sendable {
     public var joinToken: Secret?
     /// The file that should contain the token. Error messages name it if it does not exist.
     public var joinTokenFile: String?
-    /// If true, the server takes no write of another node until it has got its `CallerDirectory`.
+    /// If true, the writes of other nodes need the rights of their tokens.
     public var hasAccessControl: Bool = false
     /// False if this server does not measure its network coordinates.
     public var hasCoordinates = true

@@ -15,11 +15,11 @@ extension RouteTable {
     public static func complete(
         agent: any LocalAgentAPI, snapshot: any SnapshotAPI, debug: any DebugAPI = NoDebugAPI(),
         process: any ProcessAPI = NoProcessAPI(), identities: any IdentityProviders = NoIdentityProviders(),
-        mesh: MeshParts = MeshParts(), doctor: any DoctorAPI = NoDoctor(), migration: ServerMigration? = nil
+        mesh: any MeshAPI = NoMesh(), doctor: any DoctorAPI = NoDoctor(), migration: ServerMigration? = nil
     ) -> RouteTable {
         let operators = OperatorRoutes(
             agent: agent, snapshot: snapshot, debug: debug, host: { await process.host() },
-            authority: { mesh.access.authority })
+            authority: { mesh.authority })
         let lists: [[Route]] = [
             FrequentRoutes.all,
             QueryRoutes.all,

@@ -13,7 +13,7 @@ import Units
 /// documentation, "Agent Connect").
 struct AgentConnectHandlers {
     let agent: any LocalAgentAPI
-    let mesh: MeshParts
+    let mesh: any MeshAPI
 
     func roots(_ api: HTTPAPI, _ request: APIRequest) async throws(APIError) -> APIResponse {
         let isPEM = try request.flag("pem") ?? false
@@ -60,7 +60,7 @@ struct AgentConnectHandlers {
         _ ask:
             @escaping @Sendable (any MeshCredentials, UInt64, Nanoseconds) async throws(ClusterError) -> (Value, UInt64)
     ) async throws(APIError) -> (Value, ReadHeaders) {
-        let credentials = try self.mesh.credentials()
+        let credentials = try self.mesh.requireCredentials()
         let options = try ReadOptions(request.query, api.settings)
         let isHit = await credentials.isThere(service, after: options.index)
         try api.startWaiting()
@@ -117,7 +117,7 @@ struct AgentConnectHandlers {
     func authorize(_ api: HTTPAPI, _ request: APIRequest) async throws(APIError) -> APIResponse {
         let question = try self.question(request)
         try request.require(.write(.service, question.target))
-        let credentials = try self.mesh.credentials()
+        let credentials = try self.mesh.requireCredentials()
         let trustDomain: String
         do throws(ClusterError) {
             trustDomain = try await credentials.roots(after: 0, timeout: api.settings.readTimeout).trustDomain
@@ -212,7 +212,7 @@ struct AgentConnectHandlers {
     /// Returns the validity of the certificates on which this node depends: the mesh's roots, its services' leaves, and
     /// its own.
     func certificates(_ api: HTTPAPI, _ request: APIRequest) async throws(APIError) -> APIResponse {
-        let mesh = self.mesh.access
+        let mesh = self.mesh
         let all = await mesh.otherCertificates() + (mesh.credentials?.certificates() ?? [])
         let now = Int64(HTTPDate.now)
         return .json(request, capacity: 1024) { writer in

@@ -15,7 +15,7 @@ import VaultCA
 /// `/v1/connect/ca/…`, and the requests of agents for the certificates of their services (see Consul's API
 /// documentation, "Connect CA").
 struct AuthorityHandlers {
-    let mesh: MeshParts
+    let mesh: any MeshAPI
 
     // MARK: - Roots
 
@@ -45,7 +45,7 @@ struct AuthorityHandlers {
     private func read(
         _ api: HTTPAPI, _ request: APIRequest, _ reply: (MeshRoots, ReadHeaders) -> APIResponse
     ) async throws(APIError) -> APIResponse {
-        let authority = try self.mesh.authority()
+        let authority = try self.mesh.requireAuthority()
         try await Self.mustExist(authority)
         let query: (Registry) throws(APIError) -> Answer<Shown<MeshRoots?>> = { registry throws(APIError) in
             do throws(ClusterError) { return try authority.roots(in: registry).map { Shown($0) } } catch {
@@ -67,7 +67,7 @@ struct AuthorityHandlers {
     /// Secrets that a request has brought are shown to tokens that may write them, so that Terraform sees no change.
     /// Without access control, nobody gets them.
     func configuration(_ api: HTTPAPI, _ request: APIRequest) async throws(APIError) -> APIResponse {
-        let authority = try self.mesh.authority()
+        let authority = try self.mesh.requireAuthority()
         let options = try ReadOptions(request.query, api.settings)
         try await Self.mustExist(authority)
         let view = try await api.view(options.consistency)
@@ -89,7 +89,7 @@ struct AuthorityHandlers {
     }
 
     func configure(_ api: HTTPAPI, _ request: APIRequest) async throws(APIError) -> APIResponse {
-        let authority = try self.mesh.authority()
+        let authority = try self.mesh.requireAuthority()
         let wanted = try request.decode { json throws(JSONError) in try AuthorityJSON.change(json) }
         if let complaint = wanted.complaint { throw APIError(400, complaint) }
         let registry = try await api.view(.default).registry
@@ -111,7 +111,7 @@ struct AuthorityHandlers {
     ) async throws(ClusterError) {
         let stored = state.flatMap { Self.written($0, authority) }
         let (config, unknown) = WrittenConfig.resolving(wanted.config, from: stored)
-        let vault = self.mesh.access.vault ?? VaultAuthority(authority, own: nil)
+        let vault = self.mesh.vault ?? VaultAuthority(authority, own: nil)
         if wanted.isForVault {
             let wish: VaultAuthority.Wish
             do throws(JSONError) { wish = try VaultAuthority.Wish(config, hidesSecrets: config != wanted.config) } catch
@@ -142,7 +142,7 @@ struct AuthorityHandlers {
 
     /// A route of our own: how long the CA can sign, and whether Vault works. The times are in each leaf's chain anyway.
     func status(_ api: HTTPAPI, _ request: APIRequest) async throws(APIError) -> APIResponse {
-        let service = try self.mesh.authority()
+        let service = try self.mesh.requireAuthority()
         let registry = try await api.view(ReadOptions(request.query, api.settings).consistency).registry
         let authority = (try? service.authority(in: registry))?.authority
         let trouble = VaultTrouble(in: registry)
@@ -171,7 +171,7 @@ struct AuthorityHandlers {
             throw APIError(
                 403, "only agents can use this route: for the certificate of a service, use /v1/agent/connect/ca/leaf/")
         }
-        let authority = try self.mesh.authority()
+        let authority = try self.mesh.requireAuthority()
         guard let wanted = MeshWire.decode(MeshSignRequest.self, request.body.readableBytesView) else {
             throw APIError(400, "Request decode failed: not a request for a certificate")
         }

@@ -10,7 +10,7 @@ import Units
 
 /// `/v1/discovery-chain/:service` (see Consul's API documentation, "Discovery Chain").
 struct DiscoveryChainHandlers {
-    let mesh: MeshParts
+    let mesh: any MeshAPI
 
     func chain(_ api: HTTPAPI, _ request: APIRequest) async throws(APIError) -> APIResponse {
         let service = request.restText
@@ -46,7 +46,7 @@ struct DiscoveryChainHandlers {
         _ api: HTTPAPI, _ request: APIRequest
     ) async throws(APIError) -> (Registry) throws(APIError) -> Answer<MeshRoots?> {
         if request.topic != nil {
-            let credentials = try self.mesh.credentials()
+            let credentials = try self.mesh.requireCredentials()
             let roots: MeshRoots
             do throws(ClusterError) {
                 roots = try await credentials.roots(after: 0, timeout: api.settings.readTimeout)
@@ -55,7 +55,7 @@ struct DiscoveryChainHandlers {
             }
             return { _ in Answer(value: roots, index: 0, watch: []) }
         }
-        let authority = try self.mesh.authority()
+        let authority = try self.mesh.requireAuthority()
         try await AuthorityHandlers.mustExist(authority)
         return { registry throws(APIError) in
             do throws(ClusterError) { return try authority.roots(in: registry) } catch { throw APIError(error) }

@@ -9,7 +9,7 @@ import Units
 
 /// `/v1/internal/ui/certificates/:service`: the certificates of a service's proxies, for the web interface.
 struct IssuedCertificates {
-    let mesh: MeshParts
+    let mesh: any MeshAPI
 
     /// Any server may have signed them, so all are asked. `?here` asks only this one.
     func list(_ api: HTTPAPI, _ request: APIRequest) async throws(APIError) -> APIResponse {
@@ -22,7 +22,7 @@ struct IssuedCertificates {
                 .init(name: "NotAfter", value: .string(after)),
             ])
         }
-        for leaf in try self.mesh.authority().issuedLeaves(of: service) {
+        for leaf in try self.mesh.requireAuthority().issuedLeaves(of: service) {
             take(leaf.node, self.text(leaf.notBefore), self.text(leaf.notAfter))
         }
         if try request.flag("here") != true {

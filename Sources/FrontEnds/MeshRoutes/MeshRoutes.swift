@@ -14,7 +14,7 @@ public struct MeshRoutes {
     private let proxies: ProxyHandlers
     private let traffic: TrafficHandlers
 
-    public init(agent: any LocalAgentAPI, mesh: MeshParts) {
+    public init(agent: any LocalAgentAPI, mesh: any MeshAPI) {
         self.chains = DiscoveryChainHandlers(mesh: mesh)
         self.authority = AuthorityHandlers(mesh: mesh)
         self.issued = IssuedCertificates(mesh: mesh)

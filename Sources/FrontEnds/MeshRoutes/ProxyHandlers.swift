@@ -24,7 +24,7 @@ extension ProxyStream {
 /// With `?refused`, also those that it refuses, and the registered ones that have no stream.
 struct ProxyHandlers {
     let agent: any LocalAgentAPI
-    let mesh: MeshParts
+    let mesh: any MeshAPI
 
     func list(_ api: HTTPAPI, _ request: APIRequest) async throws(APIError) -> APIResponse {
         let state = await self.agent.state()

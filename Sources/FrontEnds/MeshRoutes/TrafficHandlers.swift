@@ -11,9 +11,9 @@ import Units
 
 /// `/v1/internal/traffic`, a route of our own: who calls whom in the mesh, how often, and how much of it fails.
 public struct TrafficHandlers: Sendable {
-    private let mesh: MeshParts
+    private let mesh: any MeshAPI
 
-    public init(mesh: MeshParts) { self.mesh = mesh }
+    public init(mesh: any MeshAPI) { self.mesh = mesh }
 
     private static let day: UInt64 = 86_400
 

@@ -8,7 +8,7 @@ public struct UIRoutes {
     private let health: HealthSummaries
     private let topology: TopologyHandlers
 
-    public init(mesh: MeshParts) {
+    public init(mesh: any MeshAPI) {
         self.health = HealthSummaries()
         self.topology = TopologyHandlers(traffic: TrafficHandlers(mesh: mesh))
     }

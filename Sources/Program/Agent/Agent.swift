@@ -7,7 +7,6 @@ import NIOCore
 import NIOPosix
 import Processes
 import Synchronization
-import Units
 
 /// The reason why an agent did not start or did not stop properly. The text is for the operator.
 public struct AgentFailure: Error, Sendable, CustomStringConvertible {
@@ -73,11 +72,11 @@ public func runAgent(
         switch ending {
         case .reload:
             outputs.openAgain()
-            await agent.reload()
+            await agent.reloader.reload()
         case .restart:
             logger.info("stopping, to start again in this process")
             await agent.stop(leaving: false)
-            var latest = agent.latestConfiguration
+            var latest = agent.reloader.latest
             latest.dataDirectory = configuration.dataDirectory
             agent = try await start(latest, after: agent)
         case .stop(let leaving):

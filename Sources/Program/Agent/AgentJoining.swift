@@ -6,11 +6,7 @@ import AutoConfig
 import Certificates
 import Logging
 import NIOPosix
-import Protocol
-import Raft
 import Server
-import Transport
-import Units
 
 /// Connects both sides of `auto_config` to their node.
 enum AgentJoining {
@@ -27,22 +23,16 @@ enum AgentJoining {
         }
     }
 
-    /// From now on, the server answers client agents that show a JWT, and all joins get a line in the audit file.
-    static func admit(
-        at server: Server, _ configuration: AgentConfiguration, identities: any IdentityProviders, audit: AuditTrail?,
-        logger: Logger
-    ) {
-        let stopping: String = "this server is stopping"
+    /// Returns the part of a server that answers client agents that show a JWT.
+    static func admission(
+        at server: Server, _ node: NodeContext, identities: any IdentityProviders, audit: AuditTrail?
+    ) -> NodeAdmission {
         let signer: NodeAdmission.Signer = NodeAdmission.Signer(
-            clusterID: server.clusterID, datacenter: configuration.datacenter,
-            sign: { [weak server] in server?.sign($0, for: $1) ?? .failure(503, stopping) },
-            admit: { [weak server] node, key, proof throws(JoinRefusal) in
-                guard let server else { throw JoinRefusal(status: 503, stopping) }
+            clusterID: server.clusterID, datacenter: node.configuration.datacenter, sign: { server.sign($0, for: $1) },
+            admit: { node, key, proof throws(JoinRefusal) in
                 try await server.gate.admit(agent: node, key: key, with: proof)
             })
-        server.auditJoins(in: audit)
-        let admission = NodeAdmission(
-            configuration.admission, signer: signer, identities: identities, audit: audit, logger: logger)
-        server.takeIntroductions { await admission.answer($0, $1, from: $2) }
+        return NodeAdmission(
+            node.configuration.admission, signer: signer, identities: identities, audit: audit, logger: node.logger)
     }
 }

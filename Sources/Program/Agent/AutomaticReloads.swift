@@ -11,33 +11,20 @@ final class AutomaticReloads: Sendable {
 
     /// The files as they were at the last reload, also if it failed. Nil without `auto_reload_config`.
     private let known: Mutex<WatchedFiles?>
-    private let task = Mutex<Task<Void, Never>?>(nil)
 
     init(_ files: WatchedFiles?) { self.known = Mutex(files) }
 
-    /// Takes the files of a configuration that was just read. It may name other certificates than the last one.
+    /// Watches the files of a configuration that was just read. It may name other certificates than the last one.
     func update(_ files: WatchedFiles?) {
         if let files { self.known.withLock { $0 = files } }
     }
 
-    func start(_ reload: @escaping @Sendable () async -> Void) {
-        guard self.known.withLock({ $0 != nil }) else { return }
-        self.task.withLock { $0 = Task { try? await self.watch(reload) } }
-    }
-
-    /// Waits for a reload that has begun.
-    func stop() async {
-        let task = self.task.withLock { $0 }
-        task?.cancel()
-        await task?.value
-    }
-
     /// A change counts when two looks in a row see the same. So a file that is being written, and a certificate with its
     /// key, cause one reload.
-    private func watch(_ reload: @Sendable () async -> Void) async throws {
+    func watch(_ reload: @Sendable () async -> Void) async throws {
         var last: WatchedFiles?
         var looks = 0
-        while true {
+        while self.known.withLock({ $0 != nil }) {
             try await Task.sleep(nanoseconds: Self.pause.rawValue)
             guard let known = self.known.withLock({ $0 }) else { return }
             let now = try await NIOThreadPool.singleton.runIfActive { known.now() }

@@ -14,19 +14,29 @@ final class Departure: Sendable {
     }
 
     private let state = Mutex(State())
+    private let role: NodeRole
+    private let logger: Logger
+    private let stop: @Sendable () -> Void
+
+    /// - Parameter stop: asks the process to stop and to leave. It must return at once.
+    init(_ node: NodeContext, stop: @escaping @Sendable () -> Void) {
+        self.role = node.role
+        self.logger = node.logger
+        self.stop = stop
+    }
 
     /// True after a request to leave. It waits longer for a server than a signal does.
     var isAsked: Bool { self.state.withLock { $0.isAsked } }
 
     /// Returns when the node has left. A server without a majority goes on: it may be the last one that answers stale reads.
-    func ask(_ role: ProcessControl.Role, stop: () -> Void) async throws(LocalAgentError) {
-        if case .server(let server) = role, await !server.canLeave() {
+    func ask() async throws(LocalAgentError) {
+        if case .server(let server) = self.role, await !server.canLeave() {
             throw .failed(
                 "No cluster leader: this server can't leave, and keeps running. Bring back a majority of the servers, or use "
                     + "serai operator raft recover. SIGTERM stops it")
         }
         self.state.withLock { $0.isAsked = true }
-        stop()
+        self.stop()
         let end = SystemClock.now() + .seconds(45)
         while self.state.withLock({ $0.outcome == nil }), SystemClock.now() < end, !Task.isCancelled {
             try? await Task.sleep(nanoseconds: 20_000_000)
@@ -37,25 +47,25 @@ final class Departure: Sendable {
         case .failure(let error): reason = "\(error)"
         case nil: reason = "no answer in time"
         }
-        guard case .server = role else {
+        guard case .server = self.role else {
             throw .failed(
                 "this agent stops, but is still in the catalog (\(reason)). When the servers are back, run on another node: "
-                    + Shell.line("serai force-leave -prune \(role.cluster.identity.nodeName)"))
+                    + Shell.line("serai force-leave -prune \(self.role.cluster.identity.nodeName)"))
         }
         throw .failed("this server stops, but may still be a member (\(reason)): check serai operator raft list-peers")
     }
 
     /// - Parameter outage: why no server can be asked, if that is known already.
-    func leave(_ role: ProcessControl.Role, _ outage: ClusterError?, _ logger: Logger) async {
+    func leave(during outage: ClusterError?) async {
         do throws(ClusterError) {
             if let outage { throw outage }
-            switch role {
+            switch self.role {
             case .server(let server): try await server.leave()
             case .agent(let link): try await link.deregisterNode()
             }
             self.state.withLock { $0.outcome = .success(()) }
         } catch {
-            logger.error("could not leave the cluster, stopping anyway", metadata: ["reason": "\(error)"])
+            self.logger.error("could not leave the cluster, stopping anyway", metadata: ["reason": "\(error)"])
             self.state.withLock { $0.outcome = .failure(error) }
         }
     }

@@ -1,7 +1,6 @@
 import AccessPolicy
 import AgentConfig
 import AgentLink
-import Audit
 import Certificates
 import ClusterAPI
 import DNSCodec
@@ -161,26 +160,6 @@ extension RunningAgent {
         let writers = configuration.allowWriteFrom.compactMap { AddressRange($0) }
         if !writers.isEmpty { settings.mayWrite = { address in writers.contains { $0.contains(address) } } }
         return settings
-    }
-
-    /// Opens the audit file, if the configuration has one. This call blocks.
-    static func openAudit(
-        _ configuration: AgentConfiguration, _ node: String, _ logger: Logger
-    ) throws(AgentFailure) -> AuditTrail? {
-        guard let settings = configuration.audit else { return nil }
-        do throws(AuditFailure) {
-            return try AuditTrail(settings, node: node, logger: logger)
-        } catch {
-            throw AgentFailure("the audit file can't be written: \(error)")
-        }
-    }
-
-    static func dnsListener(_ configuration: AgentConfiguration, _ address: String, _ port: Int) -> DNSListenerSettings
-    {
-        var listener = configuration.dnsListener
-        listener.host = address
-        listener.port = port
-        return listener
     }
 
     static func dnsSettings(_ configuration: AgentConfiguration) throws(DNSCodecError) -> DNSSettings {

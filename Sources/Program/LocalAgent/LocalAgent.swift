@@ -281,8 +281,10 @@ public actor LocalAgent: LocalAgentAPI {
     // MARK: - Requests for the whole agent
 
     public func members(wide: Bool) async -> [Member] { await self.facilities.members(wide: wide) }
-    public func description() async -> AgentDescription { await self.facilities.description() }
-    public func metrics() async -> [Metric] { await self.facilities.metrics() }
+    public func description() async -> AgentDescription {
+        await self.facilities.description(outOfSync: self.outOfSync())
+    }
+    public func metrics() async -> [Metric] { await self.facilities.metricsOfNode() }
 
     public func join(_ address: String) async throws(LocalAgentError) { try await self.facilities.join(address) }
     public func leave() async throws(LocalAgentError) { try await self.facilities.leave() }

@@ -111,6 +111,14 @@ public struct Metric: Sendable, Equatable {
         self.value = value
     }
 
+    public static func gauge(_ name: String, _ value: some BinaryInteger) -> Metric {
+        Metric(kind: .gauge, name: name, value: Double(value))
+    }
+
+    public static func counter(_ name: String, _ value: some BinaryInteger) -> Metric {
+        Metric(kind: .counter, name: name, value: Double(value))
+    }
+
     public init(name: String, _ times: TimeSamples.Summary, labels: [Label] = []) {
         self.init(kind: .sample, name: name, value: Double(times.count))
         self.times = times

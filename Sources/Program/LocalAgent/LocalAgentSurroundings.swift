@@ -45,8 +45,9 @@ public protocol CatalogReader: Sendable {
 /// Requests of the HTTP API that concern the whole agent. The local agent passes them on.
 public protocol AgentFacilities: Sendable {
     func members(wide: Bool) async -> [Member]
-    func description() async -> AgentDescription
-    func metrics() async -> [Metric]
+    /// - Parameter outOfSync: the number of local services and checks that the catalog lacks.
+    func description(outOfSync: Int) async -> AgentDescription
+    func metricsOfNode() async -> [Metric]
     func join(_ address: String) async throws(LocalAgentError)
     func leave() async throws(LocalAgentError)
     func forceLeave(_ name: String, prune: Bool) async throws(LocalAgentError)

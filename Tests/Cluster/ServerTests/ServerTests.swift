@@ -1,8 +1,12 @@
+import AccessPolicy
+import Audit
+import Authentication
 import Certificates
 import ClusterAPI
 import Foundation
 import Glibc
 import Logging
+import NIOCore
 import NIOPosix
 import NodeParts
 import Protocol
@@ -13,6 +17,21 @@ import Server
 import Testing
 import Transport
 import Units
+
+private struct OnlyCallers: ServerServices {
+    let callers: any CallerDirectory
+    let audit: AuditTrail? = nil
+
+    func answer(_ request: PeerHTTPRequest, from node: String) -> PeerHTTPResponse { PeerHTTPResponse() }
+    func answer(
+        _ request: PeerHTTPRequest, from node: String, on loop: any EventLoop,
+        reply: @escaping @Sendable (PeerHTTPResponse) -> Void
+    ) -> Bool { false }
+    func answer(_ question: PeerDNSRequest, from agent: String, token: String) -> [UInt8] { [] }
+    func admit(_ request: PeerSignCertificate, with jwt: JoinJWT, from address: String) -> PeerResponse {
+        PeerResponse()
+    }
+}
 
 /// A cluster of one server, with real files.
 @Suite(.serialized) struct ServerTests {
@@ -40,8 +59,14 @@ import Units
             handler.logLevel = .critical
             return handler
         }
-        let server = try await Server.start(settings, group: MultiThreadedEventLoopGroup.singleton, logger: logger)
+        let server = try await Server.open(settings, group: MultiThreadedEventLoopGroup.singleton, logger: logger)
         do {
+            var access = AccessSettings()
+            (access.isEnabled, access.defaultPolicy) = (true, .deny)
+            let callers = ServerCallers(
+                cluster: server, settings: access, slots: AccessTokenSlots(), uses: nil,
+                clock: { SystemClock.wallTime() })
+            try await server.start(with: OnlyCallers(callers: callers), group: MultiThreadedEventLoopGroup.singleton)
             try await body(server)
         } catch {
             await server.stop()
@@ -74,7 +99,7 @@ import Units
     }
 
     @Test(arguments: [false, true])
-    func anAgentWritesOnlyWhenTheServerKnowsWhoMay(hasAccessControl: Bool) async throws {
+    func anAgentNeedsATokenFromTheServersFirstMomentOn(hasAccessControl: Bool) async throws {
         try await self.withServer(hasAccessControl: hasAccessControl) { server in
             _ = try await self.firstSettings(server)
             let key = NodeKey.generate()
@@ -88,8 +113,10 @@ import Units
             request.propose.envelope.format = 1
             request.propose.envelope.command.register.node.name = "n1"
             request.propose.envelope.command.register.node.address = "10.0.0.1"
+            request.propose.envelope.command.register.service.id = "web"
+            request.propose.envelope.command.register.service.name = "web"
             let response = try await pool.connection(to: "\(Self.address):8300").call(request, timeout: .seconds(20))
-            #expect(response.error == (hasAccessControl ? "this server is starting" : ""))
+            #expect(hasAccessControl ? response.error.hasPrefix("Permission denied") : response.error.isEmpty)
             let registry = try await server.view(.default, timeout: .seconds(20)).registry
             #expect((registry.node(named: "n1").value == nil) == hasAccessControl)
         }

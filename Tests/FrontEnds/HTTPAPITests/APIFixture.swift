@@ -6,7 +6,9 @@ import Authentication
 import ClusterAPI
 import FoundationEssentials
 import HTTPAPI
+import LocalAgent
 import Logging
+import MeshCA
 import MeshRoutes
 import NIOCore
 import OperatorRoutes
@@ -15,6 +17,7 @@ import Synchronization
 import TestSupport
 import Testing
 import Units
+import VaultCA
 
 /// The API with a cluster, an agent and a snapshot store in memory. Requests don't need a socket. A test that runs in
 /// both roles first gets a server's API, and then that of a client agent with a server behind it.
@@ -25,8 +28,8 @@ struct APIFixture {
     let snapshot = FakeSnapshot()
     let process = FakeProcess()
     /// The mesh's parts of the node under test, and of the server.
-    let mesh: MeshParts
-    let serverMesh = MeshParts()
+    let mesh: FakeMesh
+    let serverMesh = FakeMesh()
     /// The API of the node under test.
     let api: HTTPAPI
     /// The API of the server. It is the same as `api` unless the node under test is a client agent.
@@ -67,7 +70,7 @@ struct APIFixture {
             cluster: asked, routes: routes, settings: settings, callers: callers, audit: isBehind ? serverAudit : audit,
             logger: logger)
         self.server = server
-        self.mesh = isBehind ? MeshParts() : self.serverMesh
+        self.mesh = isBehind ? FakeMesh() : self.serverMesh
         self.callers = callers
         guard isBehind else {
             self.api = server
@@ -229,4 +232,25 @@ func eventually(_ condition: () async -> Bool) async -> Bool {
         try? await Task.sleep(for: .milliseconds(5))
     }
     return false
+}
+
+/// A mesh whose parts a test adds after it has made the API.
+final class FakeMesh: MeshAPI {
+    struct Parts {
+        var authority: MeshAuthorityService?
+        var traffic: TrafficStore?
+        var credentials: (any MeshCredentials)?
+        var proxies: @Sendable () -> [ProxyStream] = { [] }
+    }
+
+    private let parts = Mutex(Parts())
+
+    func change(_ body: (inout Parts) -> Void) { self.parts.withLock { body(&$0) } }
+
+    var authority: MeshAuthorityService? { self.parts.withLock { $0.authority } }
+    var vault: VaultAuthority? { nil }
+    var traffic: TrafficStore? { self.parts.withLock { $0.traffic } }
+    var credentials: (any MeshCredentials)? { self.parts.withLock { $0.credentials } }
+    func otherCertificates() -> [CertificateTimes] { [] }
+    func proxies() -> [ProxyStream] { self.parts.withLock { $0.proxies }() }
 }

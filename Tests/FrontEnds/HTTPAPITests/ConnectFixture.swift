@@ -43,8 +43,8 @@ struct ConnectFixture {
         let servers = fixture.api === server ? self.local : self.forwarded
         self.manager = MeshCertificateManager(
             store: Memory(), isRegistered: { await names.contains($0) }, logger: logger, servers: servers)
-        self.fixture.mesh.set(MeshAPI(credentials: self.manager))
-        self.fixture.serverMesh.set(MeshAPI(authority: self.authority, credentials: self.manager))
+        self.fixture.mesh.change { $0.credentials = self.manager }
+        self.fixture.serverMesh.change { ($0.authority, $0.credentials) = (self.authority, self.manager) }
     }
 
     /// Adds the header with which a server marks requests from an agent.

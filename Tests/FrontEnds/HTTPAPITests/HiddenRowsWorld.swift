@@ -75,9 +75,10 @@ final class HiddenRowsWorld {
         services.seen += services.seen.map { "\($0)-proxy" } + ["lone", "way-in", "way-out"]
         self.seesOwnNode = nodes.seen.contains("s1")
         self.mesh = ConnectFixture(self.access.fixture)
-        self.access.fixture.serverMesh.set(traffic: self.traffic)
-        self.access.fixture.mesh.set(proxies: { [streams = self.streams] in streams.all.withLock { Array($0.values) } }
-        )
+        self.access.fixture.serverMesh.change { [traffic = self.traffic] in $0.traffic = traffic }
+        self.access.fixture.mesh.change { [streams = self.streams] in
+            $0.proxies = { streams.all.withLock { Array($0.values) } }
+        }
         self.management = await self.access.bootstrap()
         let rules = [
             services.rules("service"), nodes.rules("node"), nodes.rules("session"), keys.rules("key"),

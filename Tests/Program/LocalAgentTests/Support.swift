@@ -217,8 +217,10 @@ struct TestFacilities: AgentFacilities {
     func members(wide: Bool) async -> [Member] {
         [Member(name: wide ? "n1.dc1" : "n1", address: "10.0.0.1", port: 8301, tags: [], status: .alive)]
     }
-    func description() async -> AgentDescription { AgentDescription(version: "1.22.1", revision: "r", buildDate: "d") }
-    func metrics() async -> [Metric] { [] }
+    func description(outOfSync: Int) async -> AgentDescription {
+        AgentDescription(version: "1.22.1", revision: "r", buildDate: "d")
+    }
+    func metricsOfNode() async -> [Metric] { [] }
     func join(_ address: String) async throws(LocalAgentError) { throw .failed("no route to \(address)") }
     func leave() async throws(LocalAgentError) {}
     func forceLeave(_ name: String, prune: Bool) async throws(LocalAgentError) { throw .unknownMember(name) }

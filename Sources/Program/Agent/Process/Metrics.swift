@@ -1,60 +1,40 @@
 import AgentLink
-import Audit
 import ClusterAPI
 import Diagnosis
 import HTTPAPI
 import LocalAgent
-import NIOPosix
 import Protocol
 import Registry
 import Server
-import Storage
 import Units
 
 /// The metrics of `/v1/agent/metrics` that concern the whole process. They have Consul's names if Consul has the same metric.
-struct Metrics {
+struct Metrics: NodePart {
+    private let role: NodeRole
+    private let http: HTTPAPI
     private var found: [Metric] = []
 
-    private mutating func gauge(_ name: String, _ value: some BinaryInteger) {
-        self.found.append(Metric(kind: .gauge, name: name, value: Double(value)))
+    init(_ node: NodeContext, http: HTTPAPI) {
+        self.role = node.role
+        self.http = http
     }
 
+    private mutating func gauge(_ name: String, _ value: some BinaryInteger) { self.found.append(.gauge(name, value)) }
     private mutating func counter(_ name: String, _ value: some BinaryInteger) {
-        self.found.append(Metric(kind: .counter, name: name, value: Double(value)))
+        self.found.append(.counter(name, value))
     }
 
-    /// - Parameter names: the durations of DNS queries.
-    static func collect(_ role: ProcessControl.Role, _ http: HTTPAPI, names: TimeSamples.Summary) async -> [Metric] {
-        var metrics = Metrics()
-        metrics.found.append(Metric(name: "consul.dns.domain_query", names))
-        metrics.found += await ProcessMetrics.collect()
-        var build: Metric = Metric(kind: .gauge, name: "serai.build_info", value: 1)
+    func metrics() async -> [Metric] {
+        var metrics: Metrics = self
+        var build: Metric = .gauge("serai.build_info", 1)
         build.labels = [Metric.Label("version", SeraiVersion.number)]
-        metrics.found.append(build)
-        switch role {
+        metrics.found = await ProcessMetrics.collect() + [build]
+        switch self.role {
         case .agent(let link): metrics.agent(link)
         case .server(let server):
-            metrics.gauge("consul.rpc.queries_blocking", http.waitingCount)
+            metrics.gauge("consul.rpc.queries_blocking", self.http.waitingCount)
             await metrics.server(server)
         }
-        return metrics.found
-    }
-
-    /// Nothing without an audit file.
-    static func of(_ audit: AuditTrail?) -> [Metric] {
-        guard let audit else { return [] }
-        return [Metric(kind: .counter, name: "serai.audit.missing", value: Double(audit.missingCount))]
-    }
-
-    /// The machine's disk and clock, and how many of its services and checks the catalog lacks.
-    static func of(_ local: LocalAgent, dataDirectory: String) async -> [Metric] {
-        var metrics = Metrics()
-        metrics.gauge("serai.sync.pending", await local.outOfSync())
-        if let disk = try? await NIOThreadPool.singleton.runIfActive({ DiskSpace(of: dataDirectory) }) {
-            metrics.gauge("serai.disk.free_bytes", disk.free)
-            metrics.gauge("serai.disk.size_bytes", disk.size)
-        }
-        metrics.gauge("serai.clock.seconds", SystemClock.wallTime() / 1_000_000_000)
         return metrics.found
     }
 

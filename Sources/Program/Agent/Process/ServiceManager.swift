@@ -244,7 +244,7 @@ public final class ServiceManager: Sendable {
 extension RunningAgent {
     /// - Parameter group: the event loops that serve this agent's connections.
     public func questions(_ group: any EventLoopGroup) -> ServiceManager.Questions {
-        let (role, local) = (self.role, self.local)
+        let (role, local) = (self.node.role, self.assembly.local)
         return ServiceManager.Questions(
             look: {
                 for loop in group.makeIterator() { try? await loop.submit {}.get() }

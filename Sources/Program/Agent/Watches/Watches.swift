@@ -10,19 +10,25 @@ import Units
 import WebClient
 
 /// Runs the watches of the configuration. Each has its own task and sends its requests to this agent.
-final class Watches: Sendable {
+final class Watches: NodePart {
     private let http: HTTPAPI
     private let logger: Logger
+    private let first: [WatchDefinition]
     private let running = Mutex<[(definition: WatchDefinition, task: Task<Void, Never>)]>([])
 
-    init(http: HTTPAPI, logger: Logger) {
+    init(_ node: NodeContext, http: HTTPAPI) {
         self.http = http
-        self.logger = logger
+        self.logger = node.logger
+        self.first = node.configuration.watches
     }
+
+    func start() { self.set(self.first) }
+
+    func prepareReload(to new: AgentConfiguration) -> ReloadStep? { { self.set(new.watches) } }
 
     /// Starts new watches and ends removed ones. An unchanged watch keeps its state, so its handler does not run again
     /// for the same result.
-    func set(_ wanted: [WatchDefinition]) {
+    private func set(_ wanted: [WatchDefinition]) {
         self.running.withLock { running in
             var before = running
             running = wanted.map { definition in
@@ -36,7 +42,8 @@ final class Watches: Sendable {
     }
 
     /// Ends all watches and the handlers that they run.
-    func stop() async {
+    func stop(_ stage: StopStage) async {
+        guard stage == .work else { return }
         let all = self.running.withLock { running in
             defer { running = [] }
             return running

@@ -85,8 +85,10 @@ struct AgentFixture {
         func load() async throws -> [StoredRow] { [] }
         func apply(_ changes: [StoredChange]) async throws {}
         func members(wide: Bool) async -> [Member] { [] }
-        func description() async -> AgentDescription { AgentDescription(version: "", revision: "", buildDate: "") }
-        func metrics() async -> [Metric] { [] }
+        func description(outOfSync: Int) async -> AgentDescription {
+            AgentDescription(version: "", revision: "", buildDate: "")
+        }
+        func metricsOfNode() async -> [Metric] { [] }
         func join(_ address: String) async throws(LocalAgentError) {}
         func leave() async throws(LocalAgentError) {}
         func forceLeave(_ name: String, prune: Bool) async throws(LocalAgentError) {}

@@ -6,36 +6,36 @@ import FoundationEssentials
 import LocalAgent
 import Logging
 import NIOPosix
-import Synchronization
 import Units
 
 /// Passes the calls that this node's proxies count to the servers. A server keeps those of its agents for a day, also in a
 /// file.
-final class TrafficReporter: Sendable {
+final class TrafficReporter: NodePart {
     let tally = TrafficTally()
     /// Nil on a client agent.
     let store: TrafficStore?
-    private let role: ProcessControl.Role
+    private let role: NodeRole
     private let path: String
     private let logger: Logger
-    private let run = Mutex<Task<Void, Never>?>(nil)
+    private let task: BackgroundTask = BackgroundTask()
 
     private static let interval = Nanoseconds.seconds(10)
     /// In intervals.
     private static let saving = 30
 
     /// Reads the file. This call blocks.
-    init(_ role: ProcessControl.Role, _ configuration: AgentConfiguration, _ logger: Logger) {
-        self.role = role
-        self.path = "\(configuration.dataDirectory)/traffic.json"
-        self.logger = logger
-        guard case .server = role else {
+    init(_ node: NodeContext) {
+        self.role = node.role
+        self.path = "\(node.configuration.dataDirectory)/traffic.json"
+        self.logger = node.logger
+        guard case .server = node.role else {
             self.store = nil
             return
         }
         let store = TrafficStore()
         if let stored = try? OpenFile(reading: self.path).readToEnd(), !store.restore(stored) {
-            logger.warning("can't read the file with the calls between services", metadata: ["file": "\(self.path)"])
+            node.logger.warning(
+                "can't read the file with the calls between services", metadata: ["file": "\(self.path)"])
         }
         self.store = store
     }
@@ -43,22 +43,20 @@ final class TrafficReporter: Sendable {
     private static var now: UInt64 { SystemClock.wallTime() / 1_000_000_000 }
 
     func start() {
-        let task = Task { [weak self] in
-            var round = 0
-            while !Task.isCancelled {
+        self.task.start {
+            for round in 1... {
                 do { try await Task.sleep(nanoseconds: Self.interval.rawValue) } catch { return }
-                await self?.pass()
-                round += 1
-                if round % Self.saving == 0 { await self?.save() }
+                await self.pass()
+                if round % Self.saving == 0 { await self.save() }
             }
         }
-        self.run.withLock { $0 = task }
     }
 
-    func stop() async {
-        let task = self.run.withLock { $0 }
-        task?.cancel()
-        await task?.value
+    func metrics() -> [Metric] { self.tally.metrics }
+
+    func stop(_ stage: StopStage) async {
+        guard stage == .work else { return }
+        await self.task.cancelAndWait()
         await self.pass()
         await self.save()
     }

@@ -7,25 +7,24 @@ import Logging
 import MeshCA
 import MeshRoutes
 import NIOPosix
-import Protocol
 import Server
-import Synchronization
 import Units
 import VaultCA
+import Xds
 
 /// Manages the mesh's certificates in this process: on a server the CA, and on every node the certificates of its own services.
-final class AgentMesh: Sendable {
+struct AgentMesh: NodePart {
     /// xDS also uses this.
     let manager: MeshCertificateManager
-    private let authority: MeshAuthorityService?
-    private let vault: VaultAuthority?
-    private let role: ProcessControl.Role
-    private let run = Mutex<Task<Void, Never>?>(nil)
+    let authority: MeshAuthorityService?
+    let vault: VaultAuthority?
+    private let role: NodeRole
+    private let task: BackgroundTask = BackgroundTask()
 
-    init(
-        _ role: ProcessControl.Role, _ local: LocalAgent, _ parts: MeshParts, _ configuration: AgentConfiguration,
-        callers: any CallerDirectory, readTimeout: Nanoseconds, logger: Logger
-    ) {
+    init(_ node: NodeContext, _ local: LocalAgent, callers: any CallerDirectory, readTimeout: Nanoseconds) {
+        let (role, configuration, logger): (NodeRole, AgentConfiguration, Logger) = (
+            node.role, node.configuration, node.logger
+        )
         let names = MeshNames(local)
         let authority: MeshAuthorityService?
         let questions: any MeshQuestions
@@ -53,42 +52,32 @@ final class AgentMesh: Sendable {
         self.authority = authority
         self.role = role
         self.vault = authority.map { VaultAuthority($0, own: configuration.meshVault) }
-        var access = MeshAPI(
-            authority: authority, credentials: manager,
-            otherCertificates: { Self.ownCertificate(role).map { [$0] } ?? [] })
-        access.vault = self.vault
-        parts.set(access)
     }
 
-    /// Call this after the node's services are registered.
+    /// The node's services must be registered before.
     func start() async {
         await self.manager.start()
         guard let authority, let vault else { return }
-        let run = Task {
+        self.task.start {
             async let renewing: Void = vault.run()
             await authority.run()
             await renewing
         }
-        self.run.withLock { $0 = run }
     }
 
-    func apply(reloaded configuration: AgentConfiguration) { self.vault?.takeLogin(of: configuration.meshVault) }
+    func prepareReload(to new: AgentConfiguration) -> ReloadStep? { { self.vault?.takeLogin(of: new.meshVault) } }
 
-    func stop() async {
-        let run = self.run.withLock { run in
-            defer { run = nil }
-            return run
-        }
-        run?.cancel()
-        await run?.value
+    func stop(_ stage: StopStage) async {
+        guard stage == .resources else { return }
+        await self.task.cancelAndWait()
         await self.manager.stop()
     }
 
     // MARK: - Expiry
 
-    private static func ownCertificate(_ role: ProcessControl.Role) -> CertificateTimes? {
+    var ownCertificate: CertificateTimes? {
         let (name, times): (String, (notBefore: UnixSeconds, notAfter: UnixSeconds)?) =
-            switch role {
+            switch self.role {
             case .server(let server): (server.identity.nodeName, server.certificateTimes)
             case .agent(let link): (link.identity.nodeName, link.certificateTimes)
             }
@@ -100,7 +89,7 @@ final class AgentMesh: Sendable {
         let now = UnixSeconds.now().rawValue
         var metrics: [Metric] = []
         func gauge(_ name: String, _ value: Int64) {
-            metrics.append(Metric(kind: .gauge, name: name, value: Double(value)))
+            metrics.append(.gauge(name, value))
         }
         let cached = await self.manager.certificates()
         let leaves = cached.filter { $0.kind == .leaf }
@@ -115,6 +104,19 @@ final class AgentMesh: Sendable {
         if let isUp = self.vault?.isUp { gauge("serai.mesh.vault.up", isUp ? 1 : 0) }
         return metrics
     }
+}
+
+/// The mesh as the routes and the doctor see it.
+struct NodeMesh: MeshAPI {
+    let certificates: AgentMesh
+    let sidecars: AgentProxies
+    let traffic: TrafficStore?
+
+    var authority: MeshAuthorityService? { self.certificates.authority }
+    var vault: VaultAuthority? { self.certificates.vault }
+    var credentials: (any MeshCredentials)? { self.certificates.manager }
+    func otherCertificates() -> [CertificateTimes] { self.certificates.ownCertificate.map { [$0] } ?? [] }
+    func proxies() async -> [ProxyStream] { await self.sidecars.xds.status() }
 }
 
 /// Stores the certificates encrypted in the data directory. Reads and writes run on threads that may block.

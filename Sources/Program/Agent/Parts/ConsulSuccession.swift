@@ -8,7 +8,6 @@ import HTTPAPI
 import LocalAgent
 import Logging
 import Migration
-import NIOCore
 import NIOPosix
 import Server
 import Sockets
@@ -16,7 +15,7 @@ import Synchronization
 import Units
 
 /// Connects what a node needs to take the place of Consul: the files of Consul's agent, its gossip, and the migration.
-final class ConsulSuccession: Sendable {
+final class ConsulSuccession: NodePart {
     let relay: any Relay
     /// Nil on a client agent.
     let migration: ServerMigration?
@@ -24,18 +23,18 @@ final class ConsulSuccession: Sendable {
     let sockets: ListeningSockets?
     private let folder: ConsulFolder?
     private let move: ConsulFolder.Move?
-    private let logger: Logger
+    private let node: NodeContext
     private let tasks: Mutex<[Task<Void, Never>]> = Mutex([])
 
-    init(_ role: ProcessControl.Role, _ configuration: AgentConfiguration, logger: Logger) throws {
-        self.folder = ConsulFolder(around: configuration.dataDirectory)
+    init(_ node: NodeContext) throws {
+        self.folder = ConsulFolder(around: node.configuration.dataDirectory)
         self.move = try self.folder?.move()
         self.sockets = self.move == nil ? nil : self.folder.map { ListeningSockets(offeredIn: $0) }
-        self.logger = logger
-        switch role {
+        self.node = node
+        switch node.role {
         case .server(let server):
             let migration: ServerMigration = ServerMigration(
-                cluster: server, sealer: server.sealer, leads: { server.isLeader }, logger: logger)
+                cluster: server, sealer: server.sealer, leads: { server.isLeader }, logger: node.logger)
             (self.relay, self.migration) = (migration, migration)
         case .agent(let link):
             self.relay = AgentMigration(cluster: link, forwarder: link, isExpected: self.move != nil)
@@ -45,9 +44,9 @@ final class ConsulSuccession: Sendable {
 
     /// Replaces this agent's registrations and stored tokens by those of Consul's, once after each move.
     /// - Returns: true if it has.
-    func takeOver(into store: LocalStore, _ configuration: AgentConfiguration) async throws -> Bool {
+    func takeOver(into store: LocalStore) async throws -> Bool {
         guard let folder else { return false }
-        let logger: Logger = self.logger
+        let (configuration, logger): (AgentConfiguration, Logger) = (self.node.configuration, self.node.logger)
         let found: Registrations? = try await NIOThreadPool.singleton.runIfActive {
             if try folder.hasNewerFiles() {
                 logger.warning(
@@ -83,30 +82,28 @@ final class ConsulSuccession: Sendable {
         return true
     }
 
-    func start(_ configuration: AgentConfiguration, group: any EventLoopGroup) async throws {
-        let gossip: Task<Void, Never>? = try await self.standIn(configuration, group)
+    func start() async throws {
+        let gossip: Task<Void, Never>? = try await self.standIn()
         let work: Task<Void, Never> = Task { [self] in
             await self.migration?.run()
             await (self.relay as? AgentMigration)?.run {
                 guard let gossip, !gossip.isCancelled else { return }
                 gossip.cancel()
                 try? await NIOThreadPool.singleton.runIfActive { try self.folder?.store(nil) }
-                self.logger.notice("the migration is over: this agent has left Consul's gossip")
+                self.node.logger.notice("the migration is over: this agent has left Consul's gossip")
             }
         }
         self.tasks.withLock { $0 = [work] + (gossip.map { [$0] } ?? []) }
     }
 
-    private func standIn(_ configuration: AgentConfiguration, _ group: any EventLoopGroup) async throws -> Task<
-        Void, Never
-    >? {
+    private func standIn() async throws -> Task<Void, Never>? {
         guard let folder, let move, self.migration == nil else { return nil }
         let standIn: GossipStandIn = GossipStandIn(
             replacing: move.member, servers: move.servers, wire: try folder.gossipWire(),
-            now: SystemClock.wallTime() / 1_000_000_000, group: group, logger: self.logger)
-        let port: Int = configuration.ports.gossip
+            now: SystemClock.wallTime() / 1_000_000_000, group: self.node.group, logger: self.node.logger)
+        let port: Int = self.node.configuration.ports.gossip
         do {
-            return try await standIn.start(host: configuration.bindAddress, port: port)
+            return try await standIn.start(host: self.node.configuration.bindAddress, port: port)
         } catch {
             throw AgentFailure(
                 "can't listen for Consul's gossip on port \(port): \(SocketFailure.text(error)). Does Consul still run?"
@@ -114,7 +111,10 @@ final class ConsulSuccession: Sendable {
         }
     }
 
-    func stop() { for task in self.tasks.withLock({ $0 }) { task.cancel() } }
+    func stop(_ stage: StopStage) {
+        guard stage == .serving else { return }
+        for task in self.tasks.withLock({ $0 }) { task.cancel() }
+    }
 }
 
 /// Joins the cluster as the agent with this configuration, and asks for the migration. It registers nothing, and opens no port.

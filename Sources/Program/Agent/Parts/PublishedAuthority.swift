@@ -10,7 +10,7 @@ import Server
 /// so they trust the cluster's nodes.
 enum PublishedAuthority {
     /// Writes the file when the node has its certificate, and again when it trusts other CAs. Runs until cancelled.
-    static func write(_ role: ProcessControl.Role, _ logger: Logger) async {
+    static func write(_ role: NodeRole, _ logger: Logger) async {
         // There may be several folders, separated by colons.
         guard let variable = getenv("RUNTIME_DIRECTORY"),
             let folder = String(cString: variable).split(separator: ":").first, folder.hasPrefix("/")

@@ -1,50 +1,47 @@
-import AccessPolicy
 import AgentConfig
 import AgentLink
 import Authentication
 import ClusterAPI
 import Diagnosis
-import LocalAgent
 import Logging
 import Server
-import Synchronization
-import Transport
 import Units
 
 /// Access control in this process: who the callers are, and the tokens of this node.
-final class AgentAccess: Sendable {
+struct AgentAccess: NodePart {
     let callers: any CallerDirectory
     let slots: AccessTokenSlots
-    private let useReporter: AccessUseReporter?
+    /// Nil if the use of rights is not recorded.
+    let uses: AccessUses?
     /// Nil on a server.
     private let storage: (file: StoredRightsFile, callers: AgentCallers)?
-    private let writing = Mutex<Task<Void, Never>?>(nil)
-    private let run = Mutex<Task<Void, Never>?>(nil)
+    private let writing: BackgroundTask = BackgroundTask()
+    private let working: BackgroundTask = BackgroundTask()
     private let work: @Sendable () async -> Void
 
-    init(_ role: ProcessControl.Role, _ configuration: AgentConfiguration, logger: Logger) throws(AgentFailure) {
+    init(_ node: NodeContext) throws(AgentFailure) {
+        let (configuration, logger): (AgentConfiguration, Logger) = (node.configuration, node.logger)
         let slots = try Self.slots(configuration, logger)
         self.slots = slots
-        let useReporter = configuration.access.recordsUses ? AccessUseReporter(role, configuration, logger) : nil
-        self.useReporter = useReporter
-        switch role {
+        let uses: AccessUses? = configuration.access.recordsUses ? AccessUseReporter.storedUses(node) : nil
+        self.uses = uses
+        switch node.role {
         case .server where !configuration.access.isEnabled:
-            self.callers = NoAccessControl(uses: useReporter?.uses)
+            self.callers = NoAccessControl(uses: uses)
             self.storage = nil
             self.work = {}
         case .server(let server):
             self.callers = ServerCallers(
-                cluster: server, settings: configuration.access, slots: slots, uses: useReporter?.uses,
+                cluster: server, settings: configuration.access, slots: slots, uses: uses,
                 firstSecret: configuration.initialManagementToken, clock: { SystemClock.wallTime() })
             self.storage = nil
-            server.use(self.callers)
             let secret = configuration.initialManagementToken
             self.work = { if !secret.isEmpty { await Self.createFirstToken(secret, server, logger) } }
         case .agent(let link):
             let file = StoredRightsFile(configuration, logger)
             let callers = AgentCallers(
                 forwarder: link, node: link.identity.nodeName, settings: configuration.access, slots: slots,
-                uses: useReporter?.uses, stored: file.read(),
+                uses: uses, stored: file.read(),
                 servers: AccessModeFile.follow(link, configuration, logger),
                 clock: { SystemClock.wallTime() })
             link.observe { callers.handle($0) }
@@ -116,16 +113,15 @@ final class AgentAccess: Sendable {
         }
     }
 
-    func start(_ agent: LocalAgent) {
-        self.run.withLock { $0 = Task { [work = self.work] in await work() } }
-        if let (file, callers) = self.storage { self.writing.withLock { $0 = Task { await file.write(callers) } } }
-        self.useReporter?.start(agent, self.callers)
+    func start() {
+        self.working.start(self.work)
+        if let (file, callers) = self.storage { self.writing.start { await file.write(callers) } }
     }
 
-    func stop() async {
-        self.run.withLock { $0 }?.cancel()
+    func stop(_ stage: StopStage) async {
+        guard stage == .work else { return }
+        self.working.cancel()
         self.storage?.callers.finishStoring()
-        await self.writing.withLock { $0 }?.value
-        await self.useReporter?.stop()
+        await self.writing.wait()
     }
 }

@@ -15,14 +15,16 @@ import Units
 
 /// Collects which rights are used on this node. A client agent reports them to its server. A server keeps the last day
 /// of itself and its agents, also in a file, and tells the other servers when tokens were used.
-final class AccessUseReporter: Sendable {
-    let uses: AccessUses
-    private let role: ProcessControl.Role
+final class AccessUseReporter: NodePart {
+    private let uses: AccessUses
+    private let agent: LocalAgent
+    private let callers: any CallerDirectory
+    private let role: NodeRole
     private let path: String
     private let logger: Logger
     /// Writes the file. Nil on a client agent.
     private let files: BlockingThread?
-    private let run = Mutex<Task<Void, Never>?>(nil)
+    private let task: BackgroundTask = BackgroundTask()
     /// The registrations that were there the last time.
     private let noted = Mutex<Set<[String]>>([])
     /// What no server has taken yet.
@@ -33,50 +35,50 @@ final class AccessUseReporter: Sendable {
     private static let (quiet, saving, rare) = (6, 30, 360)
     private static let mostWaiting = 16_384
 
-    /// Reads the file. This call blocks.
-    init(_ role: ProcessControl.Role, _ configuration: AgentConfiguration, _ logger: Logger) {
-        self.role = role
-        self.logger = logger
-        self.path = "\(configuration.dataDirectory)/used-rights.json"
-        let node = role.cluster.identity.nodeName
-        guard case .server = role else {
-            self.uses = AccessUses(node: node)
-            self.files = nil
-            return
-        }
+    private static func path(_ node: NodeContext) -> String { "\(node.configuration.dataDirectory)/used-rights.json" }
+
+    /// On a server, the record begins with the contents of its file. This call blocks.
+    static func storedUses(_ node: NodeContext) -> AccessUses {
+        let name: String = node.role.cluster.identity.nodeName
+        guard case .server = node.role else { return AccessUses(node: name) }
         let store = AccessUseStore(at: Self.now)
-        if let stored = try? OpenFile(reading: self.path).readToEnd() {
+        if let stored = try? OpenFile(reading: self.path(node)).readToEnd() {
             if let report = AccessUseReport(bytes: stored) {
                 store.restore(report)
             } else {
-                logger.warning(
+                node.logger.warning(
                     "can't read the file with the used rights: starting with an empty one",
-                    metadata: ["file": "\(path)"])
+                    metadata: ["file": "\(self.path(node))"])
             }
         }
-        self.uses = AccessUses(node: node, store: store)
-        self.files = BlockingThread(name: "serai-rights")
+        return AccessUses(node: name, store: store)
+    }
+
+    init(_ node: NodeContext, _ uses: AccessUses, agent: LocalAgent, callers: any CallerDirectory) {
+        self.uses = uses
+        self.agent = agent
+        self.callers = callers
+        self.role = node.role
+        self.logger = node.logger
+        self.path = Self.path(node)
+        self.files = node.role.server.map { _ in BlockingThread(name: "serai-rights") }
     }
 
     private static var now: UInt64 { SystemClock.wallTime() / 1_000_000_000 }
 
-    func start(_ agent: LocalAgent, _ callers: any CallerDirectory) {
-        let task = Task { [weak self] in
-            var round = 0
-            while !Task.isCancelled {
-                await self?.work(in: round, agent, callers)
-                round += 1
+    func start() {
+        self.task.start {
+            for round in 0... {
+                await self.work(in: round)
                 do { try await Task.sleep(nanoseconds: Self.interval.rawValue) } catch { return }
             }
         }
-        self.run.withLock { $0 = task }
     }
 
     /// Reports or saves what was used until now.
-    func stop() async {
-        let task = self.run.withLock { $0 }
-        task?.cancel()
-        await task?.value
+    func stop(_ stage: StopStage) async {
+        guard stage == .work else { return }
+        await self.task.cancelAndWait()
         switch self.role {
         case .server: await self.save()
         case .agent(let link): await self.report(to: link)
@@ -84,7 +86,7 @@ final class AccessUseReporter: Sendable {
         self.files?.close()
     }
 
-    private func work(in round: Int, _ agent: LocalAgent, _ callers: any CallerDirectory) async {
+    private func work(in round: Int) async {
         switch self.role {
         case .server(let server):
             self.uses.enter(at: Self.now)
@@ -93,7 +95,7 @@ final class AccessUseReporter: Sendable {
         case .agent(let link):
             // Servers take a node for silent after ten minutes.
             let isDue: Bool = round.isMultiple(of: Self.quiet * Int(link.intervalFactor))
-            await self.noteRegistrations(of: agent, callers, evenOld: isDue)
+            await self.noteRegistrations(of: self.agent, self.callers, evenOld: isDue)
             self.hold(self.uses.collect(at: Self.now))
             if round.isMultiple(of: Int(link.intervalFactor)) { await self.report(to: link, evenNothing: isDue) }
         }

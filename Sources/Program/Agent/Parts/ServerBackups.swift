@@ -1,12 +1,10 @@
 import AgentConfig
 import Backups
-import ClusterAPI
 import LocalAgent
 import Logging
 import NIOCore
 import NodeParts
 import Raft
-import Registry
 import Server
 import SnapshotArchive
 import Units
@@ -55,16 +53,21 @@ extension Backup {
     }
 }
 
-extension Metrics {
-    /// Nothing without a schedule.
-    static func of(_ backups: BackupScheduler?) -> [Metric] {
-        guard let status = backups?.status, let schedule = status.schedule else { return [] }
-        let values = [
+extension BackupScheduler: NodePart {
+    func prepareReload(to new: AgentConfiguration) -> ReloadStep? { { self.reload(new.backups) } }
+
+    /// Empty without a schedule.
+    func metrics() -> [Metric] {
+        let status: BackupStatus = self.status
+        guard let schedule = status.schedule else { return [] }
+        let values: [(String, UInt64?)] = [
             ("age_seconds", status.ageSeconds), ("interval_seconds", schedule.intervalSeconds),
             ("failures", UInt64(status.failures)),
         ]
-        return values.compactMap { name, value in
-            value.map { Metric(kind: .gauge, name: "serai.backup.\(name)", value: Double($0)) }
-        }
+        return values.compactMap { name, value in value.map { .gauge("serai.backup.\(name)", $0) } }
+    }
+
+    func stop(_ stage: StopStage) {
+        if stage == .work { self.stop() }
     }
 }

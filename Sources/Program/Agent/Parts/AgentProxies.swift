@@ -4,12 +4,9 @@ import Audit
 import Certificates
 import ClusterAPI
 import FoundationEssentials
-import HTTPAPI
 import LocalAgent
-import Logging
 import MeshCA
 import MeshPolicy
-import MeshRoutes
 import NIOPosix
 import Sockets
 import Synchronization
@@ -17,24 +14,23 @@ import Threads
 import Xds
 
 /// Serves this node's Envoy proxies their configuration. It serves nothing when `ports.grpc` and `ports.grpc_tls` are off.
-final class AgentProxies: Sendable {
-    private let xds: Xds
-    private let configuration: AgentConfiguration
+final class AgentProxies: NodePart {
+    let xds: Xds
+    private let node: NodeContext
     private let agent: LocalAgent
-    private let logger: Logger
-    private let connectionChecks = Mutex<Task<Void, Never>?>(nil)
+    private let connectionChecks: BackgroundTask = BackgroundTask()
     /// The certificates of `ports.grpc_tls`.
     private let tls = Mutex<ServerTLS?>(nil)
 
     /// - Parameter fallback: the action for connections between services that match no intention.
     init(
-        _ configuration: AgentConfiguration, cluster: any NodeAPI, agent: LocalAgent,
+        _ node: NodeContext, agent: LocalAgent,
         credentials: any MeshCredentials, fallback: Intention.Action, callers: any CallerDirectory, audit: AuditTrail?,
-        tally: TrafficTally,
-        mesh: MeshParts, logger: Logger
+        tally: TrafficTally
     ) {
+        let configuration: AgentConfiguration = node.configuration
         let xds = Xds(
-            cluster: cluster, agent: agent, credentials: credentials,
+            cluster: node.role.cluster, agent: agent, credentials: credentials,
             store: ProxyDisk(directory: "\(configuration.dataDirectory)/proxies"), domain: configuration.domain,
             fallback: fallback, hasIPv6: configuration.taggedAddresses["lan_ipv6"] != nil,
             authorizer: { token, service, client throws(XdsError) in
@@ -68,40 +64,37 @@ final class AgentProxies: Sendable {
                     throw XdsError(error)
                 }
             }, loadKeys: { [keys = TokenKeys()] in try await keys.load($0) }, tally: tally,
-            isSettled: { await agent.isSettled() }, logger: logger)
+            isSettled: { await agent.isSettled() }, logger: node.logger)
         self.xds = xds
-        self.configuration = configuration
+        self.node = node
         self.agent = agent
-        self.logger = logger
-        mesh.set(proxies: { await xds.status() })
     }
 
-    private func listeners(_ node: @escaping @Sendable () -> NodeCredentials?) throws -> [(key: String, XdsListener)] {
+    private func listeners() throws -> [(key: String, XdsListener)] {
         var listeners: [(key: String, XdsListener)] = []
-        if let port = self.configuration.ports.grpc {
-            listeners += ListeningHosts.of(self.configuration.grpcAddresses).map {
+        if let port = self.node.configuration.ports.grpc {
+            listeners += ListeningHosts.of(self.node.configuration.grpcAddresses).map {
                 ("ports.grpc", XdsListener(address: $0, port: port))
             }
         }
-        if let port = self.configuration.ports.grpcTLS, let settings = self.configuration.xdsTLS {
+        if let port = self.node.configuration.ports.grpcTLS, let settings = self.node.configuration.xdsTLS {
             let tls: ServerTLS
             do {
-                tls = try ServerTLS(settings, node: node)
+                tls = try ServerTLS(settings) { [role = self.node.role] in role.credentials }
             } catch {
                 throw AgentFailure("ports.grpc_tls: xDS can't be served over TLS: \(error)")
             }
             self.tls.withLock { $0 = tls }
-            listeners += ListeningHosts.of(self.configuration.grpcTLSAddresses).map {
+            listeners += ListeningHosts.of(self.node.configuration.grpcTLSAddresses).map {
                 ("ports.grpc_tls", XdsListener(address: $0, port: port) { try tls.addHandlers(to: $0) })
             }
         }
         return listeners
     }
 
-    /// Call this after the node's services are registered. When it returns, all addresses accept connections.
-    /// - Parameter node: returns the node's certificate, for TLS without another one.
-    func start(node: @escaping @Sendable () -> NodeCredentials?) async throws {
-        let listeners = try self.listeners(node)
+    /// The node's services must be registered before. When this returns, all addresses accept connections.
+    func start() async throws {
+        let listeners = try self.listeners()
         if listeners.isEmpty { return }
         await self.xds.start()
         for (key, listener) in listeners {
@@ -111,34 +104,32 @@ final class AgentProxies: Sendable {
                 throw AgentFailure("\(key): listening on \(listener.address):\(listener.port) failed: \(error)")
             }
         }
-        let task = Task { [xds, agent, logger] in
-            await ConnectionChecks.run(agent, logger: logger) { xds.connected }
+        self.connectionChecks.start {
+            await ConnectionChecks.run(self.agent, logger: self.node.logger) { self.xds.connected }
         }
-        self.connectionChecks.withLock { $0 = task }
     }
 
     func metrics() async -> [Metric] {
         let streams = await self.xds.status()
         let troubled = streams.count { !$0.problems.isEmpty || $0.resources.contains { !$0.refusals.isEmpty } }
         return [
-            Metric(kind: .gauge, name: "serai.mesh.proxies", value: Double(streams.count(where: \.isConnected))),
-            Metric(kind: .gauge, name: "serai.mesh.proxies_with_problems", value: Double(troubled)),
+            .gauge("serai.mesh.proxies", streams.count(where: \.isConnected)),
+            .gauge("serai.mesh.proxies_with_problems", troubled),
         ]
     }
 
-    /// New connections get these certificates. Open streams continue.
-    func reload(_ tls: ServerTLS) { self.tls.withLock { $0 }?.reload(tls) }
-
-    /// Stops sending updates, so that Envoy proxies continue with their current configuration. Call this before the
-    /// node leaves the cluster. Otherwise they would be told that its services are gone.
-    func letGo() async {
-        self.connectionChecks.withLock { $0?.cancel() }
-        await self.xds.letGo()
+    /// New connections get the new certificates. Open streams continue.
+    func prepareReload(to new: AgentConfiguration) throws -> ReloadStep? {
+        guard let tls = try new.xdsTLS.map({ try ServerTLS($0) }) else { return nil }
+        return { self.tls.withLock { $0 }?.reload(tls) }
     }
 
-    func stop() async {
-        self.connectionChecks.withLock { $0?.cancel() }
-        await self.xds.stop()
+    /// The updates end before the node leaves the cluster, and Envoy continues with its configuration. Otherwise it would be
+    /// told that the node's services are gone.
+    func stop(_ stage: StopStage) async {
+        self.connectionChecks.cancel()
+        if stage == .work { await self.xds.letGo() }
+        if stage == .resources { await self.xds.stop() }
     }
 }
 

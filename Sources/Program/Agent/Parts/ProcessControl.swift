@@ -15,54 +15,24 @@ import Transport
 import Units
 
 /// Implements the HTTP API's requests that concern the whole process.
-final class ProcessControl: AgentFacilities {
-    enum Role: Sendable {
-        case server(Server)
-        case agent(AgentLink)
-
-        var cluster: any NodeAPI {
-            switch self {
-            case .server(let server): server
-            case .agent(let link): link
-            }
-        }
-
-        /// Nil until the cluster has admitted this node.
-        var credentials: NodeCredentials? {
-            switch self {
-            case .server(let server): server.credentials
-            case .agent(let link): link.credentials
-            }
-        }
-    }
-
-    private let role: Role
+final class ProcessControl: AgentFacilities, NodePart {
+    private let role: NodeRole
     private let configuration: AgentConfiguration
     /// A reload may change it.
     private let nodeMeta: Mutex<[String: String]>
     private let startedAt = SystemClock.now()
-    private let hooks = Mutex(Hooks())
+    private let callers: any CallerDirectory
+    private let requests: NodeRequests
 
-    /// Functions that are set when the whole agent is assembled.
-    struct Hooks {
-        var leave: (@Sendable () async throws(LocalAgentError) -> Void)?
-        var reload: (@Sendable () async throws(LocalAgentError) -> Void)?
-        var metrics: (@Sendable () async -> [Metric])?
-        var outOfSync: (@Sendable () async -> Int)?
-        var callers: (any CallerDirectory)?
+    init(_ node: NodeContext, callers: any CallerDirectory, requests: NodeRequests) {
+        self.role = node.role
+        self.configuration = node.configuration
+        self.nodeMeta = Mutex(node.configuration.nodeMeta)
+        self.callers = callers
+        self.requests = requests
     }
 
-    private var hasAccessControl: Bool { self.hooks.withLock { $0.callers }?.isEnabled ?? false }
-
-    init(_ role: Role, _ configuration: AgentConfiguration) {
-        self.role = role
-        self.configuration = configuration
-        self.nodeMeta = Mutex(configuration.nodeMeta)
-    }
-
-    func set(nodeMeta: [String: String]) { self.nodeMeta.withLock { $0 = nodeMeta } }
-
-    func set(_ hooks: Hooks) { self.hooks.withLock { $0 = hooks } }
+    func prepareReload(to new: AgentConfiguration) -> ReloadStep? { { self.nodeMeta.withLock { $0 = new.nodeMeta } } }
 
     // MARK: - Members
 
@@ -110,7 +80,7 @@ final class ProcessControl: AgentFacilities {
         serverPort: UInt32?, wide: Bool
     ) -> Member {
         var tags: [(name: String, value: String)] = [
-            ("acls", self.hasAccessControl ? "1" : "0"), ("build", "\(ReplicaVersion.reported):serai"),
+            ("acls", self.callers.isEnabled ? "1" : "0"), ("build", "\(ReplicaVersion.reported):serai"),
             ("dc", node.datacenter), ("id", node.id),
         ]
         if let serverPort {
@@ -133,10 +103,8 @@ final class ProcessControl: AgentFacilities {
 
     // MARK: - The agent itself
 
-    func description() async -> AgentDescription {
-        let outOfSync = self.hooks.withLock { $0.outOfSync }
-        let behind = await outOfSync?() ?? 0
-        var agent: [(name: String, value: String)] = [("out_of_sync", "\(behind)")]
+    func description(outOfSync: Int) async -> AgentDescription {
+        var agent: [(name: String, value: String)] = [("out_of_sync", "\(outOfSync)")]
         agent.append(("uptime_s", "\(SystemClock.now().since(self.startedAt).rawValue / 1_000_000_000)"))
         var stats: [(section: String, values: [(name: String, value: String)])] = [("agent", agent)]
         let build: [(name: String, value: String)] = [
@@ -150,7 +118,7 @@ final class ProcessControl: AgentFacilities {
                 (
                     "consul",
                     [
-                        ("acl", self.hasAccessControl ? "enabled" : "disabled"),
+                        ("acl", self.callers.isEnabled ? "enabled" : "disabled"),
                         ("known_servers", "\(link.serverAddresses.count)"), ("server", "false"),
                         ("server_in_use", link.serverInUse),
                     ]
@@ -160,7 +128,7 @@ final class ProcessControl: AgentFacilities {
                 (
                     "consul",
                     [
-                        ("acl", self.hasAccessControl ? "enabled" : "disabled"),
+                        ("acl", self.callers.isEnabled ? "enabled" : "disabled"),
                         ("bootstrap", "\(self.configuration.bootstrapExpect == 1)"),
                         ("known_datacenters", "1"),
                         ("leader", "\(server.isLeader)"), ("leader_addr", await server.leaderAddress()),
@@ -222,10 +190,7 @@ final class ProcessControl: AgentFacilities {
         ]
     }
 
-    func metrics() async -> [Metric] {
-        let metrics = self.hooks.withLock { $0.metrics }
-        return await metrics?() ?? []
-    }
+    func metricsOfNode() async -> [Metric] { await self.requests.metrics.ask() ?? [] }
 
     // MARK: - What changes the agent
 
@@ -255,14 +220,10 @@ final class ProcessControl: AgentFacilities {
         }
     }
 
-    func leave() async throws(LocalAgentError) {
-        guard let leave = self.hooks.withLock({ $0.leave }) else { throw .failed("the agent is still starting") }
-        try await leave()
-    }
+    func leave() async throws(LocalAgentError) { try await self.requests.departure.ask() }
 
     func reload() async throws(LocalAgentError) {
-        guard let reload = self.hooks.withLock({ $0.reload }) else { throw .failed("the agent is still starting") }
-        try await reload()
+        try (await self.requests.reloads.ask() ?? .failure(.failed("the agent is stopping"))).get()
     }
 
     /// Removes a node that will not return: a server from the Raft configuration, and any node from the catalog.
@@ -282,34 +243,4 @@ final class ProcessControl: AgentFacilities {
             throw .failed("\(error)")
         }
     }
-}
-
-/// Formats the addresses and names of members for messages and URLs.
-public enum MemberText {
-    /// Returns `host:port` or `[v6]:port`, for an address with or without a port.
-    public static func withPort(_ address: String, _ port: Int) -> String {
-        if address.hasPrefix("[") { return address.contains("]:") ? address : "\(address):\(port)" }
-        switch address.utf8.count(where: { $0 == UInt8(ascii: ":") }) {
-        case 0: return "\(address):\(port)"
-        case 1: return address
-        default: return "[\(address)]:\(port)"
-        }
-    }
-
-    /// The reason why a join failed, in the wording that Consul's users know.
-    public static func joinFailure(_ error: TransportError, name: String) -> String {
-        switch error {
-        case .invalidAddress: "Failed to parse \(name): it is not host, host:port or [address]:port"
-        case .unknownHost(let host, let reason): "Failed to resolve \(name): lookup \(host): \(reason)"
-        case .unreachable(let place, let reason, _):
-            "Failed to join \(Self.host(place)): dial tcp \(place): connect: \(reason)"
-        case .refused(let place, let reason, _): "Failed to join \(Self.host(place)): \(reason)"
-        case .timedOut: "Failed to join \(name): i/o timeout"
-        case .joinRefused, .thisNode, .invalidSetting, .overloaded, .requestTooLarge, .shutDown, .cancelled,
-            .connectionLost, .tls, .bind:
-            "Failed to join \(name): \(error)"
-        }
-    }
-
-    private static func host(_ place: String) -> String { Replica.split(address: place).host }
 }

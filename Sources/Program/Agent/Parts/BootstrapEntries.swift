@@ -5,16 +5,14 @@ import MeshPolicy
 import MeshRoutes
 import Protocol
 import Registry
-import Synchronization
 import Units
 
 /// Creates the config entries of the setting `config_entries.bootstrap`, unless an entry with the same kind and name
 /// exists. Several servers may have the same setting; the first one creates the entries.
-final class BootstrapEntries: Sendable {
+struct BootstrapEntries: Sendable {
     private let documents: DocumentStore
     private let secrets: TokenSecrets
     private let logger: Logger
-    private let task = Mutex<Task<Void, Never>?>(nil)
 
     init(server: any ServerAPI, logger: Logger) {
         self.documents = DocumentStore(server)
@@ -22,15 +20,9 @@ final class BootstrapEntries: Sendable {
         self.logger = logger
     }
 
-    func write(_ entries: [ConfigEntry]) {
-        if entries.isEmpty { return }
-        let task = Task {
-            for entry in entries { await self.write(entry) }
-        }
-        self.task.withLock { $0 = task }
+    func write(_ entries: [ConfigEntry]) async {
+        for entry in entries { await self.write(entry) }
     }
-
-    func stop() { self.task.withLock { $0 }?.cancel() }
 
     /// Retries until the entry is accepted. It is refused while there is no leader, or while servers of an older
     /// version are in the cluster.

@@ -1,0 +1,70 @@
+import Admission
+import Certificates
+import ClusterAPI
+import Logging
+import Protocol
+import Raft
+import Registry
+import Transport
+import Units
+
+/// The leader removes servers that are shut out, and old records of joins. It works only after the records have changed.
+struct AdmissionKeeper: RepeatedJob {
+    let server: Server
+    let warnings: LogThrottle = LogThrottle()
+    /// The indexes of the shut-outs and of the joins when they were last dealt with.
+    var obeyed: UInt64?
+    var counted: UInt64?
+    var seconds: Int = 0
+
+    mutating func work() async {
+        self.seconds += 1
+        guard self.server.isLeader, let view = self.server.currentView else { return }
+        let (shutOuts, joins): (UInt64, UInt64) = view.reading { registry in
+            (
+                registry.documentIndex(ShutOut.kind),
+                max(registry.documentIndex(Join.kind), registry.documentIndex(KnownToken.kind))
+            )
+        }
+        if shutOuts != self.obeyed, await self.removeShutOutServers(view.registry) { self.obeyed = shutOuts }
+        if joins != self.counted, self.seconds.isMultiple(of: 60) {
+            self.counted = joins
+            await self.removeOldRecords(view.registry)
+        }
+    }
+
+    /// - Returns: true if nothing is left to do.
+    private func removeShutOutServers(_ registry: Registry) async -> Bool {
+        let waiting = Ledger(registry).shutOuts.filter { $0.role == .server && !registry.isRevoked($0.nodeID) }
+        guard let server = waiting.first else { return true }
+        var failure: String?
+        if self.server.currentConfiguration.contains(server.nodeID) {
+            failure = ServerRemoval.obstacle(
+                to: [server.nodeID], among: ServerHealth.all(await self.server.statusHere()))
+            if failure == nil {
+                var request = PeerRaftAdmin()
+                (request.kind, request.nodeID) = (.remove, server.nodeID.rawValue)
+                let response = await self.server.remove(request, by: "operator")
+                if !response.error.isEmpty { failure = response.error }
+            }
+        } else {
+            await self.server.revoke(Member(id: server.nodeID, name: server.node, address: ""), by: "operator")
+        }
+        guard let failure else { return false }
+        if self.server.isLeader, self.warnings.isNew(failure, of: server.id) {
+            self.server.logger.warning(
+                "a server that is shut out is still a member",
+                metadata: ["name": "\(server.node)", "reason": "\(failure)"])
+        }
+        return false
+    }
+
+    private func removeOldRecords(_ registry: Registry) async {
+        for kind in [Join.kind, KnownToken.kind] {
+            let old = Ledger(registry).surplus(of: kind, now: .now()).map { ($0.name, $0.modifyIndex) }
+            if old.isEmpty { continue }
+            let command = DocumentStore.deletion(of: kind, old)
+            _ = try? await self.server.propose(command, identity: self.server.identity.nodeName, timeout: .seconds(10))
+        }
+    }
+}

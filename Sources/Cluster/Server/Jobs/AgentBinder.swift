@@ -1,0 +1,34 @@
+import Admission
+import Certificates
+import ClusterAPI
+import Protocol
+import Registry
+import Synchronization
+import Transport
+import Units
+
+/// Binds the client agents that an older version has admitted to the keys that they connect with.
+struct AgentBinder: RepeatedJob {
+    let server: Server
+    /// The listener's number of greetings when all its agents were bound.
+    var checked: UInt64 = 0
+
+    mutating func work() async {
+        guard let listener = self.server.life.withLock({ $0.listener }), case let count = listener.greetingCount,
+            count != self.checked, let registry = self.server.currentView?.registry, registry.hasDocuments
+        else { return }
+        let ledger: Ledger = Ledger(registry)
+        let unbound: [NodeBinding] = listener.peers.compactMap { peer in
+            let node: NodeIdentity = peer.remote.identity
+            guard node.role == .agent, let key = peer.nodeKey, !ledger.isBound(node.nodeID) else { return nil }
+            return NodeBinding(id: node.nodeID, name: node.name, key: key)
+        }
+        if unbound.isEmpty {
+            self.checked = count
+        } else {
+            // After a failure, the next round finds the same agents.
+            let command: LogCommand = DocumentStore.creation(of: unbound.prefix(1000).map(\.document))
+            _ = try? await self.server.propose(command, identity: self.server.identity.nodeName, timeout: .seconds(10))
+        }
+    }
+}

@@ -1,0 +1,42 @@
+import ClusterAPI
+import Raft
+import RaftRecovery
+import Synchronization
+import Transport
+import Units
+
+/// A lost server usually calls the survivor, and learns of the recovery so. One that was recovered itself calls nobody, so the
+/// leader calls them all.
+struct FormerServerCaller: RepeatedJob {
+    private let server: Server
+    /// The end of the search. It never moves back, because a clock may have been behind at the recovery.
+    private var end: Instant = .start
+    /// True until the first round, if this server is the survivor.
+    private var hasRecovered: Bool
+    var pause: Nanoseconds? { .seconds(5) }
+
+    /// How long after a recovery the leader looks for the lost servers.
+    private static let lookingTime = Nanoseconds.seconds(30 * 24 * 3600)
+
+    init(server: Server) {
+        self.server = server
+        self.hasRecovered = server.generations.own?.survivor.id == server.nodeID
+    }
+
+    mutating func work() async {
+        var returned: [Member] = []
+        defer { self.server.life.withLock { $0.returned = returned } }
+        guard let own = self.server.generations.own else { return }
+        let (wall, last): (UInt64, UInt64) = (SystemClock.wallTime(), own.time &+ Self.lookingTime.rawValue)
+        if wall < last { self.end = max(self.end, SystemClock.now() + min(Nanoseconds(last - wall), Self.lookingTime)) }
+        let members: [Member] = self.server.currentConfiguration.allMembers
+        if exchange(&self.hasRecovered, with: false), members.count == 1 {
+            self.end = SystemClock.now() + Self.lookingTime
+        }
+        guard self.server.isLeader, SystemClock.now() < self.end else { return }
+        let former: [Member] = own.former.filter { old in !members.contains { $0.address == old.address } }
+        let survey: Survey = await Survey(of: former.map(\.address), through: self.server.pool)
+        PeerSearch(self.server).close(Set(former.map(\.address)))
+        returned = survey.outdated.compactMap { address in former.first { $0.address == address } }
+    }
+}

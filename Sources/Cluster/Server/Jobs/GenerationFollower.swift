@@ -1,0 +1,54 @@
+import Logging
+import NodeParts
+import Raft
+import RaftRecovery
+import Transport
+import Units
+
+/// Stores each newer generation that this server hears of, and obeys it.
+struct GenerationFollower: ServerJob {
+    let server: Server
+
+    func run() async {
+        let news = AsyncStream.makeStream(of: Void.self, bufferingPolicy: .bufferingNewest(1))
+        self.server.generations.observe { news.continuation.yield() }
+        news.continuation.yield()
+        var stored: Generation? = self.server.newestGenerationAtStart
+        for await _ in news.stream {
+            let successor = self.server.generations.successor
+            if let successor { self.server.halt(for: successor) }
+            if let newest = self.server.generations.newest, newest != stored {
+                stored = await self.store(newest) ? newest : stored
+            }
+            guard let successor else { continue }
+            if successor.invites(self.server.nodeID), stored == successor, await self.server.secureFiles() == nil,
+                self.server.rejoin()
+            {
+                return
+            }
+            if successor.survivor.id == self.server.nodeID {
+                self.server.logger.error(
+                    """
+                    this server is from before its own recovery, and serves nothing any more. If you have gone back from that \
+                    recovery, stop all nodes, remove DATA/generation on each, and start them
+                    """)
+                continue
+            }
+            self.server.logger.error(
+                """
+                this server is from before \(successor), and serves nothing any more. To join as a new server, run: \
+                \(Shell.line("serai operator raft rejoin -data-dir \(path: self.server.settings.dataDirectory)"))
+                """)
+        }
+    }
+
+    private func store(_ newest: Generation) async -> Bool {
+        do {
+            try await self.server.files.run { try self.server.generationFiles.write(newest, to: .newest) }
+            return true
+        } catch {
+            self.server.logger.error("a restart will forget \(newest)", metadata: ["reason": "\(error)"])
+            return false
+        }
+    }
+}

@@ -1,0 +1,79 @@
+import AccessPolicy
+import AgentConfig
+import AllRoutes
+import Audit
+import ClusterAPI
+import HTTPAPI
+import LocalAgent
+import OperatorRoutes
+import Statsd
+
+/// Puts a node together. Nothing runs yet, and no port is open.
+struct NodeAssembly: Sendable {
+    /// The parts start in this order, and stop in the opposite one.
+    let parts: [any NodePart]
+    let slots: AccessTokenSlots
+    let local: LocalAgent
+
+    init(_ node: NodeContext, requests: NodeRequests) async throws {
+        let (role, configuration): (NodeRole, AgentConfiguration) = (node.role, node.configuration)
+        let store: LocalStore = try await LocalStore.open(
+            directory: configuration.dataDirectory, node: role.cluster.identity.nodeName, node.logger)
+        let succession: ConsulSuccession = try ConsulSuccession(node)
+        // This may replace the stored tokens, so it comes before they are read.
+        let hasTakenOver: Bool = try await succession.takeOver(into: store)
+        let access: AgentAccess = try AgentAccess(node)
+        let callers: any CallerDirectory = access.callers
+        let control: ProcessControl = ProcessControl(node, callers: callers, requests: requests)
+        let local: LocalAgent = try LocalPart.agent(node, store, access.slots, control, hasTakenOver: hasTakenOver)
+        let settings: HTTPAPISettings = RunningAgent.httpSettings(configuration)
+        try settings.validate()
+        let audit: AuditTrail? = try await AuditPart.open(node)
+        let server: ServerFeatures? = role.server.map { ServerFeatures($0, node) }
+        let certificates: AgentMesh = AgentMesh(node, local, callers: callers, readTimeout: settings.readTimeout)
+        let traffic: TrafficReporter = TrafficReporter(node)
+        let proxies: AgentProxies = AgentProxies(
+            node, agent: local, credentials: certificates.manager, fallback: settings.intentionFallback,
+            callers: callers,
+            audit: audit, tally: traffic.tally)
+        let mesh: NodeMesh = NodeMesh(certificates: certificates, sidecars: proxies, traffic: traffic.store)
+        let doctor: AgentDoctor = AgentDoctor(
+            node, local: local, mesh: mesh, callers: callers, backups: server?.backups)
+        let routes: RouteTable = .complete(
+            agent: local, snapshot: server?.snapshots ?? NoSnapshots(), debug: server?.debug ?? NoDebugAPI(),
+            process: ThisProcess(dataDirectory: configuration.dataDirectory),
+            identities: server?.identities ?? NoIdentityProviders(), mesh: mesh, doctor: doctor.gatherer,
+            migration: succession.migration)
+        let http: HTTPAPI = HTTPAPI(
+            cluster: role.cluster, routes: routes, settings: settings, callers: callers, audit: audit,
+            relay: succession.relay, logger: node.logger)
+        let names: DNSListeners = try DNSListeners(node, local: local, access: access, audit: audit)
+        let statsd: StatsdSender = StatsdSender(
+            configuration.telemetry, hostName: AgentConfiguration.Machine.current.hostName, logger: node.logger)
+        let parts: [(any NodePart)?] = [
+            audit.map(AuditPart.init),
+            control,
+            Metrics(node, http: http),
+            succession,
+            server.map { PeerPort(node, $0, callers: callers, audit: audit, http: http, names: names.forAgents) },
+            LocalPart(node, agent: local, store: store),
+            names,
+            HTTPListeners(node, http: http, inherited: succession.sockets),
+            Job(until: .serving) { await PublishedAuthority.write(role, node.logger) },
+            Job(until: .serving) { await statsd.run { await local.metrics() + http.metrics } },
+            ConfiguredServices(agent: local, configuration: configuration),
+            access,
+            access.uses.map { AccessUseReporter(node, $0, agent: local, callers: callers) },
+            certificates,
+            proxies,
+            traffic,
+            Job(doctor.work),
+            server?.backups,
+            Watches(node, http: http),
+            server.map { server in Job { await server.entries.write(configuration.configEntries) } },
+        ]
+        self.parts = parts.compactMap { $0 }
+        self.slots = access.slots
+        self.local = local
+    }
+}

@@ -1,0 +1,58 @@
+import Audit
+import AutoConfig
+import Certificates
+import ClusterAPI
+import DNSServer
+import HTTPAPI
+import NIOCore
+import Protocol
+import Server
+
+/// Starts a server, and answers what other nodes forward to it as if it had arrived here directly.
+struct PeerPort: NodePart, ServerServices {
+    let callers: any CallerDirectory
+    let audit: AuditTrail?
+    private let server: Server
+    private let group: any EventLoopGroup
+    private let http: HTTPAPI
+    private let names: DNSServer
+    private let admission: NodeAdmission
+
+    init(
+        _ node: NodeContext, _ features: ServerFeatures, callers: any CallerDirectory, audit: AuditTrail?,
+        http: HTTPAPI,
+        names: DNSServer
+    ) {
+        self.callers = callers
+        self.audit = audit
+        self.server = features.server
+        self.group = node.group
+        self.http = http
+        self.names = names
+        self.admission = AgentJoining.admission(
+            at: features.server, node, identities: features.identities, audit: audit)
+    }
+
+    func start() async throws { try await self.server.start(with: self, group: self.group) }
+
+    func answer(_ request: PeerHTTPRequest, from node: String) async -> PeerHTTPResponse {
+        await self.http.respond(to: request, origin: node)
+    }
+
+    func answer(
+        _ request: PeerHTTPRequest, from node: String, on loop: any EventLoop,
+        reply: @escaping @Sendable (PeerHTTPResponse) -> Void
+    ) -> Bool {
+        self.http.respondOnLoop(to: request, origin: node, loop, reply)
+    }
+
+    func answer(_ question: PeerDNSRequest, from agent: String, token: String) async -> [UInt8] {
+        await self.names.answer(
+            packet: [UInt8](question.packet), overTCP: question.tcp, client: [UInt8](question.client), from: agent,
+            token: token)
+    }
+
+    func admit(_ request: PeerSignCertificate, with jwt: JoinJWT, from address: String) async -> PeerResponse {
+        await self.admission.answer(request, jwt, from: address)
+    }
+}

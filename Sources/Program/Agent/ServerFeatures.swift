@@ -1,0 +1,28 @@
+import AccessPolicy
+import AgentConfig
+import Backups
+import IdentityProviders
+import OperatorRoutes
+import Server
+
+/// What only a server has. A client agent forwards the requests for these.
+struct ServerFeatures: Sendable {
+    let server: Server
+    let backups: BackupScheduler
+    let snapshots: any SnapshotAPI
+    let debug: any DebugAPI
+    let entries: BootstrapEntries
+    let identities: any IdentityProviders
+
+    init(_ server: Server, _ node: NodeContext) {
+        self.server = server
+        self.backups = ServerBackups.scheduler(server, node.configuration, node.logger)
+        self.snapshots = ServerSnapshots(
+            server: server, scheduler: self.backups,
+            formerStates: FormerStates(server, in: node.configuration.dataDirectory),
+            logger: node.logger)
+        self.debug = ServerDebug(server: server)
+        self.entries = BootstrapEntries(server: server, logger: node.logger)
+        self.identities = IdentityVerifier(sealer: server.sealer, logger: node.logger)
+    }
+}
