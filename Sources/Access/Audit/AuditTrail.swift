@@ -34,8 +34,10 @@ public final class AuditTrail: Sendable {
         self.node = node
         self.waiting = waiting
         self.state = state
-        self.thread = WorkerThread(name: "serai-audit") { [opened = writer] in
-            var writer = opened
+        // The thread takes the writer, because a copy would keep the first file open and locked.
+        let opened: Mutex<AuditWriter?> = Mutex(writer)
+        self.thread = WorkerThread(name: "serai-audit") {
+            guard var writer = opened.withLock({ $0.take() }) else { return }
             while let items = waiting.take(timeout: writer.timeLimit) { writer.write(items) }
             writer.close()
         }

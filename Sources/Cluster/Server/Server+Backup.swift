@@ -6,7 +6,6 @@ import Glibc
 import Logging
 import NodeParts
 import Protocol
-import Raft
 import Registry
 import Storage
 import Synchronization
@@ -46,34 +45,28 @@ public final class Backup: Sendable {
 /// The file of a backup. Its name is already removed, so the data are deleted after the last piece, or with the last
 /// reference. Unchecked: only the thread of its `Backup` uses it.
 final class BackupFile: @unchecked Sendable {
-    private let descriptor: Int32
+    /// Nil after the last piece.
+    private var file: OpenFile?
     let size: Int
     private var hash = SHA256()
-    private var isFinished = false
     private static let pieceBytes = 256 * 1024
 
     /// Opens the file. The caller then removes its name.
     init(path: String) throws(StorageError) {
-        let descriptor = open(path, O_RDONLY | O_CLOEXEC)
-        guard descriptor >= 0 else { throw .fatal("open \(path): \(systemReason())") }
-        self.descriptor = descriptor
-        var status = stat()
-        self.size = fstat(descriptor, &status) == 0 ? Int(status.st_size) : 0
+        do { self.file = try OpenFile(reading: path) } catch { throw .fatal("open \(path): \(error.reason)") }
+        self.size = self.file?.size ?? 0
     }
 
-    deinit { if !self.isFinished { close(self.descriptor) } }
-
     func next() throws(StorageError) -> [UInt8]? {
-        if self.isFinished { return nil }
-        var piece = [UInt8](repeating: 0, count: Self.pieceBytes)
-        let count = piece.withUnsafeMutableBytes { read(self.descriptor, $0.baseAddress, $0.count) }
-        if count < 0 { throw .fatal("reading the backup: \(systemReason())") }
-        if count == 0 {
-            self.isFinished = true
-            close(self.descriptor)
+        guard let file else { return nil }
+        let piece: [UInt8]
+        do { piece = try file.read(upTo: Self.pieceBytes) } catch {
+            throw .fatal("reading the backup: \(error.reason)")
+        }
+        if piece.isEmpty {
+            self.file = nil
             return BackupTrailer.bytes(self.hash)
         }
-        piece.removeLast(piece.count - count)
         self.hash.update(piece)
         return piece
     }

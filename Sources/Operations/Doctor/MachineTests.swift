@@ -30,28 +30,26 @@ final class MachineTests: Sendable {
 
     private func sync() -> Disk {
         var disk: Disk = Disk()
-        func failed() -> Disk {
-            let code: Int32 = errno
-            // A full disk has a finding of its own.
-            if code != ENOSPC, code != EDQUOT { disk.failure = systemReason(code).lowercased() }
-            return disk
-        }
         let (path, began): (String, Instant) = ("\(self.folder)/doctor.tmp", SystemClock.now())
         self.syncing.withLock { $0 = (began, nil) }
         defer { self.syncing.withLock { $0 = nil } }
-        let file: Int32 = open(path, O_WRONLY | O_CREAT | O_CLOEXEC | O_NOFOLLOW, 0o600)
-        if file < 0 { return failed() }
-        defer { close(file) }
-        unlink(path)
         let block: [UInt8] = [UInt8](repeating: 0x55, count: 4_096)
-        repeat {
-            let start: Instant = SystemClock.now()
-            self.syncing.withLock { $0 = (start, disk.fastest) }
-            guard pwrite(file, block, block.count, 0) >= 0, fdatasync(file) == 0 else { return failed() }
-            let time: Nanoseconds = SystemClock.now().since(start)
-            disk.fastest = min(disk.fastest ?? time, time)
-            if time.inMilliseconds < Examination.slowSync { break }
-        } while SystemClock.now().since(began) < .seconds(1)
+        do throws(FileFailure) {
+            let file: OpenFile = try OpenFile(changing: path, [.create, .refuseLinks])
+            unlink(path)
+            repeat {
+                let start: Instant = SystemClock.now()
+                self.syncing.withLock { $0 = (start, disk.fastest) }
+                try file.write(block, at: 0)
+                try file.synchronizeData()
+                let time: Nanoseconds = SystemClock.now().since(start)
+                disk.fastest = min(disk.fastest ?? time, time)
+                if time.inMilliseconds < Examination.slowSync { break }
+            } while SystemClock.now().since(began) < .seconds(1)
+        } catch {
+            // A full disk has a finding of its own.
+            if error.code != ENOSPC, error.code != EDQUOT { disk.failure = error.reason.lowercased() }
+        }
         return disk
     }
 

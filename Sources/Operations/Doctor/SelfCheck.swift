@@ -1,10 +1,10 @@
 import Certificates
 import Diagnosis
+import Files
 import LocalAgent
 import MeshCA
 import NIOPosix
 import Protocol
-import Storage
 
 /// Finds what is wrong on this node, be it a server or a client agent. It asks no other node.
 public struct SelfCheck: Sendable {

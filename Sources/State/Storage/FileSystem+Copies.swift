@@ -1,4 +1,4 @@
-import Glibc
+import Files
 
 extension FileSystem {
     /// Replaces `to`. The copy is not durable before `sync`.
@@ -15,12 +15,7 @@ extension FileSystem {
 
 extension PosixFileSystem {
     /// Makes the next reading of a synced file come from the disk, not from the kernel's copy.
-    public func dropFromCache(_ path: String) {
-        let descriptor: Int32 = Glibc.open(path, O_RDONLY | O_CLOEXEC)
-        if descriptor < 0 { return }
-        posix_fadvise(descriptor, 0, 0, POSIX_FADV_DONTNEED)
-        Glibc.close(descriptor)
-    }
+    public func dropFromCache(_ path: String) { try? OpenFile(reading: path).dropFromCache() }
 
     /// Copies those of the named files of a log that exist.
     /// - Returns: the paths of the copies.

@@ -37,43 +37,18 @@ public struct PosixFileSystem: FileSystem {
     }
 
     public func read(_ path: String, at offset: UInt64, count: Int) throws(StorageError) -> [UInt8] {
-        let file = try Self.open(path, O_RDONLY)
-        defer { close(file) }
-        var bytes = [UInt8](repeating: 0, count: count)
-        var filled = 0
-        while filled < count {
-            let got = bytes.withUnsafeMutableBytes { buffer in
-                pread(file, buffer.baseAddress.map { $0 + filled }, count - filled, off_t(offset) + off_t(filled))
-            }
-            if got < 0 && errno == EINTR { continue }
-            if got < 0 { throw Self.failure("read", path) }
-            if got == 0 { break }
-            filled += got
+        try Self.attempt { () throws(FileFailure) in try OpenFile(reading: path).read(count, at: Int(clamping: offset))
         }
-        if filled < count { bytes.removeLast(count - filled) }
-        return bytes
     }
 
     public func write(_ path: String, at offset: UInt64, _ bytes: [UInt8]) throws(StorageError) {
-        let file = try Self.open(path, O_WRONLY | O_CREAT)
-        defer { close(file) }
-        var written = 0
-        while written < bytes.count {
-            let put = bytes.withUnsafeBytes { buffer in
-                pwrite(
-                    file, buffer.baseAddress.map { $0 + written }, bytes.count - written, off_t(offset) + off_t(written)
-                )
-            }
-            if put < 0 && errno == EINTR { continue }
-            if put < 0 { throw Self.failure("write", path) }
-            written += put
+        try Self.attempt { () throws(FileFailure) in
+            try OpenFile(changing: path, .create).write(bytes, at: Int(clamping: offset))
         }
     }
 
     public func sync(_ path: String) throws(StorageError) {
-        let file = try Self.open(path, O_RDWR)
-        defer { close(file) }
-        if fdatasync(file) != 0 { throw Self.failure("fdatasync", path) }
+        try Self.attempt { () throws(FileFailure) in try OpenFile(changing: path).synchronizeData() }
     }
 
     public func syncDirectory(_ path: String) throws(StorageError) { try self.syncDirectory(path, ifReadable: false) }
@@ -96,39 +71,34 @@ public struct PosixFileSystem: FileSystem {
     }
 
     public func reserve(_ path: String, bytes: UInt64) throws(StorageError) {
-        let file = try Self.open(path, O_WRONLY | O_CREAT)
-        defer { close(file) }
-        let status = posix_fallocate(file, 0, off_t(bytes))
-        if status != 0 { throw Self.failure("fallocate", path, status) }
+        try Self.attempt { () throws(FileFailure) in
+            try OpenFile(changing: path, .create).allocate(Int(clamping: bytes))
+        }
     }
 
     public func lock(_ path: String) throws(StorageError) -> any FileLock {
-        let file = try Self.open(path, O_RDWR | O_CREAT | O_NOFOLLOW)
-        if flock(file, LOCK_EX | LOCK_NB) != 0 {
-            let reason = errno
-            close(file)
-            guard reason == EWOULDBLOCK else { throw Self.failure("flock", path, reason) }
-            let holder = String(decoding: try self.read(path, at: 0, count: 256), as: UTF8.self)
-            let line = holder.split(separator: "\n").first.map(String.init) ?? "another process"
-            throw .locked(directory: parentDirectory(path), owner: line)
+        let held: OpenFile? = try Self.attempt { () throws(FileFailure) in
+            let file: OpenFile = try OpenFile(changing: path, [.create, .refuseLinks])
+            guard try file.tryLock() else { return nil }
+            // The text only informs the next process. The lock itself belongs to the kernel and ends with the process.
+            let text: [UInt8] = Array("pid \(getpid())\n".utf8)
+            do throws(FileFailure) {
+                try file.write(text, at: 0)
+                try file.truncate(to: text.count)
+            } catch {
+                // A full disk must not prevent the start, because the server may need to compact its log.
+                if !NoRoom.says(error.code) { throw error }
+            }
+            return file
         }
-        let held = PosixFileLock(descriptor: file)
-        // The text only informs the next process. The lock itself belongs to the kernel and ends with the process.
-        let text = Array("pid \(getpid())\n".utf8)
-        let put = text.withUnsafeBytes { pwrite(file, $0.baseAddress, $0.count, 0) }
-        if put != text.count || ftruncate(file, off_t(text.count)) != 0 {
-            // A full disk must not prevent the start, because the server may need to compact its log.
-            if !NoRoom.says(errno) { throw Self.failure("write", path) }
-        }
-        return held
+        if let held { return held }
+        let holder: String = String(decoding: try self.read(path, at: 0, count: 256), as: UTF8.self)
+        let line: String = holder.split(separator: "\n").first.map(String.init) ?? "another process"
+        throw .locked(directory: parentDirectory(path), owner: line)
     }
 
-    private static func open(_ path: String, _ flags: CInt) throws(StorageError) -> CInt {
-        while true {
-            let file = Glibc.open(path, flags | O_CLOEXEC, 0o600)
-            if file >= 0 { return file }
-            if errno != EINTR { throw Self.failure("open", path) }
-        }
+    private static func attempt<Value>(_ body: () throws(FileFailure) -> Value) throws(StorageError) -> Value {
+        do { return try body() } catch { throw Self.failure(error.call, error.path, error.code) }
     }
 
     private static func failure(_ call: String, _ path: String, _ number: CInt = errno) -> StorageError {
@@ -143,8 +113,4 @@ enum NoRoom {
     static func says(_ number: CInt) -> Bool { number == ENOSPC || number == EDQUOT || number == EFBIG }
 }
 
-final class PosixFileLock: FileLock {
-    private let descriptor: CInt
-    init(descriptor: CInt) { self.descriptor = descriptor }
-    deinit { close(self.descriptor) }
-}
+extension OpenFile: FileLock {}

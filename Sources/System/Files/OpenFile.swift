@@ -5,12 +5,12 @@ import SystemPackage
 public final class OpenFile: Sendable {
     public static let standardInput: OpenFile = OpenFile(.standardInput, path: "/dev/stdin")
 
-    private let file: FileDescriptor
-    private let path: String
+    let file: FileDescriptor
+    let path: String
 
     private init(_ file: FileDescriptor, path: String) { (self.file, self.path) = (file, path) }
 
-    private convenience init(
+    convenience init(
         _ path: String, _ access: FileDescriptor.AccessMode, _ options: FileDescriptor.OpenOptions, mode: mode_t = 0
     ) throws(FileFailure) {
         let file: FileDescriptor = try attempt("open", path) {

@@ -69,6 +69,26 @@ import Units
         #expect(mode == 0o600)
     }
 
+    @Test func onlyTheCurrentFileIsOpen() throws {
+        var settings = self.folder.settings
+        settings.rotateBytes = 1
+        func openFiles() throws -> [String] {
+            try FileManager.default.contentsOfDirectory(atPath: "/proc/self/fd")
+                .compactMap { try? FileManager.default.destinationOfSymbolicLink(atPath: "/proc/self/fd/\($0)") }
+                .filter { $0.hasPrefix((settings.path as NSString).deletingLastPathComponent + "/") }
+        }
+        let trail = try self.trail(settings)
+        for number in 0..<4 {
+            let isWritten = DispatchSemaphore(value: 0)
+            trail.write(Self.event(number)) { _ in isWritten.signal() }
+            #expect(isWritten.wait(timeout: .now() + 40) == .success)
+        }
+        // The next file may be prepared at this moment.
+        #expect(try !openFiles().contains(self.folder.files[0]))
+        trail.close()
+        #expect(try openFiles() == [])
+    }
+
     @Test func onlySoManyOldFilesAreKept() throws {
         var settings = self.folder.settings
         (settings.rotateBytes, settings.maximumFiles) = (1, 2)

@@ -12,6 +12,10 @@ public struct DiskSpace: Sendable, Equatable {
     public init?(of directory: String) {
         var facts = statvfs()
         guard statvfs(directory, &facts) == 0, facts.f_blocks > 0 else { return nil }
+        self.init(facts)
+    }
+
+    init(_ facts: statvfs) {
         // Some network or FUSE file systems report numbers that overflow.
         func bytes(_ blocks: UInt64) -> UInt64 {
             let (product, overflow) = blocks.multipliedReportingOverflow(by: UInt64(facts.f_frsize))
