@@ -118,7 +118,7 @@ final class FleetAgent: Sendable {
             }
             var response: PeerResponse = try await self.link.call(
                 request, at: self.link.serverInUse, timeout: .seconds(610))
-            guard response.error.isEmpty else { throw ClusterError.refused(status: 500, text: response.error) }
+            guard response.error.isEmpty else { throw ClusterError.refused(.failed, response.error) }
             if response.view.difference.isEmpty { return known }
             response.view.difference = .init()
             return response.view
@@ -150,7 +150,7 @@ final class FleetAgent: Sendable {
         request.headers = token.isEmpty ? [] : [PeerHeader("X-Consul-Token", token)]
         let answer: PeerHTTPResponse = try await self.link.forward(request, retry: .numbered, timeout: .seconds(60))
         guard answer.status == 200 else {
-            throw ClusterError.refused(status: Int(answer.status), text: String(decoding: answer.body, as: UTF8.self))
+            throw ClusterError.refused(FailureKind(status: answer.status), String(decoding: answer.body, as: UTF8.self))
         }
         return Array(answer.body)
     }

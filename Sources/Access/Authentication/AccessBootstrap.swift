@@ -49,14 +49,14 @@ public struct AccessBootstrap: Sendable {
             guard let reset else { throw Self.over(existing.modifyIndex) }
             if reset != existing.modifyIndex {
                 throw .refused(
-                    status: 500,
-                    text: "Invalid bootstrap reset index (specified \(reset), reset index: \(existing.modifyIndex))")
+                    .failed,
+                    "Invalid bootstrap reset index (specified \(reset), reset index: \(existing.modifyIndex))")
             }
         }
         // The token comes first. If this server stops in between, nobody knows the secret, and the bootstrap is still open.
         let token = try self.token(accessor, description, at: now).sealed(secret, self.cluster.tokenSecrets)
         if case .refused(let failure) = try await self.first.put(token.document, ifModifiedAt: 0) {
-            throw .refused(status: 500, text: failure.text)
+            throw .refused(.failed, failure.text)
         }
         let state = Self.document(by: accessor)
         guard try await self.further.put(state, ifModifiedAt: existing?.modifyIndex ?? 0) == .done else {
@@ -89,6 +89,6 @@ public struct AccessBootstrap: Sendable {
     }
 
     private static func over(_ index: UInt64) -> ClusterError {
-        .refused(status: 403, text: "Permission denied: ACL bootstrap no longer allowed (reset index: \(index))")
+        .refused(.denied, "Permission denied: ACL bootstrap no longer allowed (reset index: \(index))")
     }
 }

@@ -174,8 +174,8 @@ public final class AgentCallers: CallerDirectory {
         do throws(ClusterError) {
             let reply: PeerHTTPResponse = try await self.forwarder.forward(request, timeout: KnownCallers.askingTime)
             return .success(try CallerQuestions.caller(in: reply))
-        } catch .refused(let status, let text) {
-            return .failure(.refused(status: status, text: text))
+        } catch .refused(let kind, let text) {
+            return .failure(.refused(kind, text))
         } catch {
             if repeats > 0, !Task.isCancelled, self.state.withLock({ $0.awaitsOtherServer }) {
                 return await self.ask(question, about: secret, client: client, repeats: repeats - 1)

@@ -119,7 +119,7 @@ extension KnownCallers {
     public mutating func checked(_ inquiry: Inquiry, _ answer: PeerHTTPResponse) -> Bool {
         guard inquiry.history == self.changes.history, let check = self.changes.check else { return true }
         // The server has no access control, or an older version without this question.
-        if [401, 404].contains(answer.status) {
+        if [.noAccessControl, .notFound].contains(FailureKind(status: answer.status)) {
             (self.changes.checked.epoch, self.changes.check) = (check.epoch, nil)
             return true
         }

@@ -258,9 +258,9 @@ public struct KnownCallers: Sendable {
         switch answer {
         case .success(let caller): result = .success(caller)
         // The servers don't use access control yet. This agent asks again after the token's time.
-        case .failure(.refused(status: 401, _)): result = .success(.everybody)
-        case .failure(.refused(let status, let text))
-        where status == 403 || text == AccessRefusal.tooManyUnknownTokens.text:
+        case .failure(.refused(.noAccessControl, _)): result = .success(.everybody)
+        case .failure(.refused(let kind, let text))
+        where kind == .denied || text == AccessRefusal.tooManyUnknownTokens.text:
             result = .failure(.refused(AccessRefusal(text)))
         case .failure(let error):
             self.loss = (moment.now, error)

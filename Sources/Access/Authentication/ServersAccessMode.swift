@@ -81,7 +81,7 @@ public final class ServersAccessMode: Sendable {
     private static func ask(_ forwarder: any RequestForwarder) async throws(ClusterError) -> AccessMode {
         let answer = try await forwarder.forward(CallerQuestions.rights(of: "", since: 0), timeout: .seconds(3))
         // The oldest have no access control at all.
-        if answer.status == 401 || answer.status == 404 { return .off }
+        if [.noAccessControl, .notFound].contains(FailureKind(status: answer.status)) { return .off }
         return AccessMode(try CallerQuestions.caller(in: answer).rights.defaultPolicy)
     }
 }

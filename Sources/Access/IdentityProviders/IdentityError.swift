@@ -1,4 +1,5 @@
 import AccessPolicy
+import Units
 
 /// Why a login was refused. No text contains a part of a credential or a secret.
 public enum IdentityError: Error, Sendable, Equatable {
@@ -30,19 +31,19 @@ extension IdentityError {
     /// The texts are Consul's where it has one, because clients compare them.
     var failure: LoginFailure {
         switch self {
-        case .malformed(let what): LoginFailure(500, "error parsing token: \(what)")
+        case .malformed(let what): LoginFailure(.failed, "error parsing token: \(what)")
         case .unknownKey(let renewal):
             LoginFailure(
-                500,
+                .failed,
                 "no known key successfully validated the token signature"
                     + (renewal.map { "; the provider's newest keys are not known: \($0)" } ?? ""))
-        case .refusedClaim(let what): LoginFailure(500, "error validating claims: \(what)")
-        case .unusableClaim(let what), .settings(let what): LoginFailure(500, what)
-        case .provider(let what): LoginFailure(500, "the identity provider can't be used: \(what)")
-        case .refusedByProvider(let what): LoginFailure(500, "lookup failed: \(what)")
-        case .unknownLogin(let what): LoginFailure(403, "Provider login failed: \(what)")
-        case .request(let what): LoginFailure(400, what)
-        case .busy: LoginFailure(503, "too many logins are waiting for identity providers; try again later")
+        case .refusedClaim(let what): LoginFailure(.failed, "error validating claims: \(what)")
+        case .unusableClaim(let what), .settings(let what): LoginFailure(.failed, what)
+        case .provider(let what): LoginFailure(.failed, "the identity provider can't be used: \(what)")
+        case .refusedByProvider(let what): LoginFailure(.failed, "lookup failed: \(what)")
+        case .unknownLogin(let what): LoginFailure(.denied, "Provider login failed: \(what)")
+        case .request(let what): LoginFailure(.invalid, what)
+        case .busy: LoginFailure(.unavailable, "too many logins are waiting for identity providers; try again later")
         }
     }
 }

@@ -46,7 +46,7 @@ public struct AdmissionChanges: Sendable {
 
     private func put(_ document: Document) async throws(ClusterError) {
         guard case .refused(let failure) = try await self.documents.put(document) else { return }
-        throw .refused(status: 500, text: failure.text)
+        throw .refused(.failed, failure.text)
     }
 
     // MARK: - Tokens
@@ -63,7 +63,7 @@ public struct AdmissionChanges: Sendable {
         do throws(CertificatesError) {
             token = try JoinToken(role: role, secret: secret, lifetime: lifetime, limits: limits, madeAt: time)
         } catch {
-            throw .refused(status: 400, text: "\(error)")
+            throw .refused(.invalid, "\(error)")
         }
         try await self.put(KnownToken(terms: JoinTerms(token), isFromAPI: true).document)
         return ListedToken(new: token)
@@ -78,16 +78,16 @@ public struct AdmissionChanges: Sendable {
             JoinToken.isID(text + String(repeating: "0", count: 32 - text.utf8.count))
         else {
             throw .refused(
-                status: 400,
-                text: "the id of a join token has 32 hexadecimal digits: serai cluster list-tokens shows them")
+                .invalid,
+                "the id of a join token has 32 hexadecimal digits: serai cluster list-tokens shows them")
         }
         let ledger = try await self.ledger()
         let ids = JoinToken.isID(text) ? [text] : ledger.tokens(withPrefix: text, now: .now()).tokens.map(\.id)
         guard let id = ids.first, ids.count == 1 else {
             let count = ids.isEmpty ? "no" : "more than one"
             throw .refused(
-                status: ids.isEmpty ? 404 : 400,
-                text: "the id of \(count) known join token begins with \(text): name the whole id")
+                ids.isEmpty ? .notFound : .invalid,
+                "the id of \(count) known join token begins with \(text): name the whole id")
         }
         try await self.prepareServers()
         let earlier = ledger.document(Revocation.self, id)
@@ -116,11 +116,11 @@ public struct AdmissionChanges: Sendable {
         let (ledger, status) = (try await self.ledger(), try await self.cluster.raftStatus())
         let servers = ServerHealth.all(status)
         let found = ledger.candidates(for: text, servers: servers.map(\.member), at: self.now, namesMax: Self.namesMax)
-        if found.isEmpty { throw .refused(status: 404, text: Self.unknown(text, in: ledger)) }
+        if found.isEmpty { throw .refused(.notFound, Self.unknown(text, in: ledger)) }
         let new = found.filter { ledger.shutOut($0.nodeID) == nil }
         if new.isEmpty { return ledger.listed(found.compactMap { ledger.shutOut($0.nodeID) }, now: .now()) }
         if let text = ServerRemoval.obstacle(to: new.map(\.nodeID), among: servers) {
-            throw .refused(status: 409, text: text)
+            throw .refused(.conflict, text)
         }
         try await self.prepareServers()
         try await self.documents.putAll(new.map(\.document))
@@ -155,7 +155,7 @@ public struct AdmissionChanges: Sendable {
         let ledger = try await self.ledger()
         let named = ledger.shutOuts.filter { [$0.id, $0.node.asciiLowercased].contains(text.asciiLowercased) }
         guard let latest = named.map(\.time).max() else {
-            throw .refused(status: 404, text: "no such node is shut out: serai cluster shut-out -list shows them")
+            throw .refused(.notFound, "no such node is shut out: serai cluster shut-out -list shows them")
         }
         var lifted = named.filter { $0.time == latest }
         for position in lifted.indices { lifted[position].isLifted = true }
@@ -165,7 +165,7 @@ public struct AdmissionChanges: Sendable {
         }
         if let server = returning.first(where: { server in members.contains { $0.name == server.node } }) {
             throw .refused(
-                status: 409, text: "another server has the name \(server.node) now, so the old one can't return")
+                .conflict, "another server has the name \(server.node) now, so the old one can't return")
         }
         // The server is added first. If that fails, the operator can repeat the command.
         for server in returning {

@@ -6,12 +6,12 @@ import Units
 
 /// Why a node may not join.
 public struct JoinRefusal: Error, Sendable, Equatable {
-    /// 403 if it is final. 503 if the node should ask again; the text then begins with `this server`.
-    public var status: UInt32
+    /// `.denied` if it is final. `.unavailable` if the node should ask again; the text then begins with `this server`.
+    public var kind: FailureKind
     public var text: String
 
-    public init(status: UInt32 = 403, _ text: String) {
-        self.status = status
+    public init(kind: FailureKind = .denied, _ text: String) {
+        self.kind = kind
         self.text = text
     }
 }
@@ -102,7 +102,7 @@ public struct Gate: Sendable {
             case .write: continue
             }
         }
-        throw JoinRefusal(status: 503, "this server could not record the join")
+        throw JoinRefusal(kind: .unavailable, "this server could not record the join")
     }
 
     /// A new cluster can store records a moment after its first election. One of version 0.1.0 may never.
@@ -122,7 +122,7 @@ public struct Gate: Sendable {
 
     private static func refusal(_ error: ClusterError) -> JoinRefusal {
         JoinRefusal(
-            status: 503,
+            kind: .unavailable,
             error == .noLeader ? "this server has no leader" : "this server can't admit a node now: \(error)")
     }
 }

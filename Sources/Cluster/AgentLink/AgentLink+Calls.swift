@@ -141,7 +141,7 @@ extension AgentLink: NodeAPI, RequestForwarder {
 
     private static func http(_ response: PeerResponse) throws(ClusterError) -> PeerHTTPResponse {
         guard case .http(let answer) = response.kind else {
-            throw .refused(status: 500, text: "the server's answer can't be read")
+            throw .refused(.failed, "the server's answer can't be read")
         }
         return answer
     }
@@ -157,7 +157,7 @@ extension AgentLink: NodeAPI, RequestForwarder {
         // Resolvers give up after a few seconds, so a later answer would be useless.
         let response = try await self.exchange(call, timeout: .seconds(4), mayRepeat: true)
         guard case .dns(let answer) = response.kind else {
-            throw .refused(status: 500, text: "the server's answer can't be read")
+            throw .refused(.failed, "the server's answer can't be read")
         }
         return [UInt8](answer.packet)
     }
@@ -202,9 +202,9 @@ extension AgentLink: NodeAPI, RequestForwarder {
                 guard attempts.isFinal(response) else { break }
                 if response.error.isEmpty { return response }
                 // A server that is still starting can't answer these requests yet.
-                if response.errorCode == 429 { throw .overloaded(leaderOnly: false) }
-                if response.errorCode != 503 {
-                    throw .refused(status: max(400, Int(response.errorCode)), text: response.error)
+                if response.failureKind == .tooMany { throw .overloaded(leaderOnly: false) }
+                if response.failureKind != .unavailable {
+                    throw RefusalWire.refusal(response)
                 }
             case nil: break
             }
@@ -271,7 +271,7 @@ extension AgentLink: NodeAPI, RequestForwarder {
         (call.nodeCatalog.node, call.nodeCatalog.digest) = (name, known.digest)
         let response = try await self.exchange(call, timeout: .seconds(10), mayRepeat: true)
         guard case .nodeCatalog(let answer) = response.kind else {
-            throw .refused(status: 500, text: "the server's answer can't be read")
+            throw .refused(.failed, "the server's answer can't be read")
         }
         if !answer.digest.isEmpty, answer.digest == known.digest { return known }
         self.state.withLock { $0.catalog = answer }
@@ -284,8 +284,10 @@ extension AgentLink: NodeAPI, RequestForwarder {
         call.outputs.outputs = outputs
         let response = try await self.ask(call, timeout: .seconds(5))
         if case .outputs(let noted) = response.kind, response.error.isEmpty { return noted }
-        if response.errorCode == 429 || response.errorCode == 503 { throw .overloaded(leaderOnly: false) }
-        throw .refused(status: max(400, Int(response.errorCode)), text: response.error)
+        if response.failureKind == .tooMany || response.failureKind == .unavailable {
+            throw .overloaded(leaderOnly: false)
+        }
+        throw RefusalWire.refusal(response)
     }
 
     /// Removes this node and everything on it from the catalog.

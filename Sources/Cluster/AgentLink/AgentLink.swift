@@ -275,7 +275,7 @@ public final class AgentLink: Sendable {
             request.signCertificate.role = NodeRole.agent.rawValue
             request.signCertificate.trustsSeveral = true
             let response = try await connections.pool.call(request, to: server, timeout: .seconds(5))
-            if response.errorCode == 503 {
+            if response.failureKind == .unavailable {
                 throw TransportError.unreachable(address: server, reason: response.error, reached: .node)
             }
             guard case .certificate(let signed) = response.kind else {

@@ -139,7 +139,7 @@ public final class AgentViews: Sendable {
             // With access control, servers answer all reads of keys themselves.
             var isUsual: Bool = topic.isOfKeys
             // Older servers don't know this topic, and answer the reads themselves.
-            if case .meshService = topic, case .refused(status: 400, _) = error { isUsual = true }
+            if case .meshService = topic, case .refused(.invalid, _) = error { isUsual = true }
             self.logger.log(
                 level: isUsual ? .debug : .warning,
                 "a server refuses to send a view: reads go to the servers, and proxies that need it get no changes",

@@ -175,7 +175,7 @@ public struct LinkCore: Sendable {
             if !call.isOfSearch { self.drop(call.address, reason: "\(error)", at: now) }
         case .success(let response) where !response.error.isEmpty:
             self.lastFailure = "\(call.address): \(response.error)"
-            self.note(refusal: response.errorCode == 403 ? response.error : nil, of: call.address)
+            self.note(refusal: response.failureKind == .denied ? response.error : nil, of: call.address)
             self.search?.hasHeardServer = true
             if call.isOfSearch {
                 self.noteLeaderless(call.address, response)

@@ -3,6 +3,8 @@ import NodeParts
 import Protocol
 import Raft
 import Registry
+import Transport
+import Units
 import Views
 
 extension ViewQuestion {
@@ -17,7 +19,7 @@ extension ViewQuestion {
 
     private func state(in response: PeerResponse) -> Reply.Content {
         guard case .view(let answer) = response.kind else {
-            return .refused(.refused(status: 500, text: "the server's answer can't be read"), isUnknownTopic: false)
+            return .refused(.refused(.failed, "the server's answer can't be read"), isUnknownTopic: false)
         }
         if answer.difference.isEmpty { return self.request.view.digest.isEmpty ? .mismatch : .state(answer, nil) }
         var rows: PartialRegistry = self.rows
@@ -28,11 +30,11 @@ extension ViewQuestion {
     }
 
     private static func failure(_ response: PeerResponse) -> Reply.Content {
+        // Older servers say this only in words.
         if response.error == "this server's state is too old" { return .tooOld }
         switch RefusalWire.reason(of: response) {
-        case .invalid(let text), .forbidden(let text):
-            let status: Int = max(400, Int(response.errorCode))
-            return .refused(.refused(status: status, text: text), isUnknownTopic: response.errorCode == 400)
+        case .invalid, .forbidden:
+            return .refused(RefusalWire.refusal(response), isUnknownTopic: response.failureKind == .invalid)
         // A server that has no leader, is behind or is about to stop may answer soon, or another server will.
         case .overloaded: return .failed(.overloaded(leaderOnly: false))
         case .notLeader: return .failed(.noLeader)

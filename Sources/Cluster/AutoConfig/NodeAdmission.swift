@@ -37,7 +37,7 @@ public final class NodeAdmission: Sendable {
     }
 
     private struct Refusal: Error {
-        var status: UInt32 = 403
+        var kind: FailureKind = .denied
         var text: String
     }
 
@@ -91,7 +91,8 @@ public final class NodeAdmission: Sendable {
 
     private func check(_ introduction: JoinJWT, of node: NodeIdentity) async throws(Refusal) {
         guard let rules else {
-            throw Refusal(status: 501, text: "this server takes no JWT: set auto_config.authorization on all servers")
+            throw Refusal(
+                kind: .unsupported, text: "this server takes no JWT: set auto_config.authorization on all servers")
         }
         let identity: ProvenIdentity
         do throws(LoginFailure) {
@@ -117,9 +118,9 @@ public final class NodeAdmission: Sendable {
         do throws(JoinRefusal) {
             try await self.signer.admit(node, key, .jwt(fingerprint: introduction.fingerprint))
         } catch {
-            throw Refusal(status: error.status, text: error.text)
+            throw Refusal(kind: error.kind, text: error.text)
         }
-        if let text = await self.audit?.record(beforeAnswering: event) { throw Refusal(status: 503, text: text) }
+        if let text = await self.audit?.record(beforeAnswering: event) { throw Refusal(kind: .unavailable, text: text) }
         return response
     }
 
@@ -131,12 +132,12 @@ public final class NodeAdmission: Sendable {
         // The audit file counts equal events in one line.
         if isFlood { event.resource = "" }
         self.audit?.write(event)
-        if isFlood { return .failure(429, "too many JWTs from this address were refused: see the server's log") }
+        if isFlood { return .failure(.tooMany, "too many JWTs from this address were refused: see the server's log") }
         if self.logged.isNew(refusal.text, of: "\(event.address) \(event.resource)") {
             self.logger.warning(
                 "refused a client agent with a JWT",
                 metadata: ["name": "\(event.resource)", "address": "\(event.address)", "reason": "\(refusal.text)"])
         }
-        return .failure(refusal.status, refusal.text)
+        return .failure(refusal.kind, refusal.text)
     }
 }

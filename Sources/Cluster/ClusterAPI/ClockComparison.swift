@@ -1,3 +1,5 @@
+import Units
+
 /// How the wall clocks of the servers compare. Work that lasts, or can't be undone, must not follow a wrong clock.
 public struct ClockComparison: Sendable, Equatable {
     /// Names the clocks that differ from most others. Nil if all agree.
@@ -13,7 +15,7 @@ public struct ClockComparison: Sendable, Equatable {
     /// For what all servers must be able to use.
     public func demandAgreement() throws(ClusterError) {
         guard let difference else { return }
-        throw .refused(status: 409, text: "the clocks differ: \(difference). Let all servers take their time from NTP")
+        throw .refused(.conflict, "the clocks differ: \(difference). Let all servers take their time from NTP")
     }
 
     /// For what only this server dates. One other wrong clock does not stop it.

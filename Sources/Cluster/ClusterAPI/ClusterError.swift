@@ -1,3 +1,5 @@
+import Units
+
 public enum ClusterError: Error, Sendable, Equatable {
     /// No leader was found within the hold time of 7 s, or this server is stopping: HTTP 500 `No cluster leader`.
     case noLeader
@@ -13,7 +15,7 @@ public enum ClusterError: Error, Sendable, Equatable {
     /// cluster leader: …`.
     case diskFull(String)
     /// The state machine or a server refused the request, with a text that Consul's clients expect.
-    case refused(status: Int, text: String)
+    case refused(FailureKind, String)
     /// A client agent was asked for something that only a server has.
     case notAServer
     case shuttingDown
@@ -34,18 +36,22 @@ extension ClusterError: CustomStringConvertible {
 }
 
 extension ClusterError {
-    /// The status and text for an HTTP client. The text is Consul's if Consul has the same error.
-    public var httpAnswer: (status: Int, text: String) {
+    /// The kind and the text for a client. The text is Consul's if Consul has the same error.
+    public var answer: (kind: FailureKind, text: String) {
         switch self {
-        case .noLeader, .noServers, .notAccepted: (500, self.description)
-        case .outcomeUnknown(let text): (500, "outcome unknown: \(text)")
-        case .overloaded(leaderOnly: false): (429, "rate limit exceeded, try again later or against a different server")
+        case .noLeader, .noServers, .notAccepted: (.failed, self.description)
+        case .outcomeUnknown(let text): (.failed, "outcome unknown: \(text)")
+        case .overloaded(leaderOnly: false):
+            (.tooMany, "rate limit exceeded, try again later or against a different server")
         case .overloaded(leaderOnly: true):
-            (503, "rate limit exceeded for operation that can only be performed by the leader, try again later")
-        case .diskFull(let text): (500, "No cluster leader: \(text)")
-        case .refused(let status, let text): (status, text)
-        case .notAServer: (500, "this node is a client agent: send the request to a server")
-        case .shuttingDown: (503, "shutting down")
+            (
+                .unavailable,
+                "rate limit exceeded for operation that can only be performed by the leader, try again later"
+            )
+        case .diskFull(let text): (.failed, "No cluster leader: \(text)")
+        case .refused(let kind, let text): (kind, text)
+        case .notAServer: (.failed, "this node is a client agent: send the request to a server")
+        case .shuttingDown: (.unavailable, "shutting down")
         }
     }
 }

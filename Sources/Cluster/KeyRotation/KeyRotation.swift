@@ -159,7 +159,7 @@ public struct KeyRotation: Sendable {
         if sending { request.file = secret.fileText }
         guard let response = await self.ports.ask(request, of: server, timeout: Self.answerTime) else { return .silent }
         guard case .keys(let answer) = response.kind else {
-            return response.errorCode == 400 ? .tooOld : .failed(response.error)
+            return response.failureKind == .invalid ? .tooOld : .failed(response.error)
         }
         if answer.file.isEmpty || sending { return .answered(answer) }
         do {
@@ -177,8 +177,7 @@ public struct KeyRotation: Sendable {
         // A certificate alone is not enough: the old key can make one.
         guard request.receiver == self.ports.nodeID.rawValue, self.ports.keyServers.contains(where: { $0.id == server })
         else {
-            (response.errorCode, response.error) = (503, "it does not know the sender as a member yet")
-            return response
+            return .failure(.unavailable, "it does not know the sender as a member yet")
         }
         do {
             if request.hasOrder {
@@ -191,10 +190,10 @@ public struct KeyRotation: Sendable {
             let secret = self.secret
             response.keys = self.report(secret)
             if response.keys.digest != request.digest { response.keys.file = secret.fileText }
-        } catch ClusterError.refused(let status, let text) {
-            (response.errorCode, response.error) = (Self.refusal + UInt32(status), text)
+        } catch ClusterError.refused(let kind, let text) {
+            (response.errorCode, response.error) = (Self.refusal + UInt32(kind.status), text)
         } catch {
-            (response.errorCode, response.error) = (503, "\(error)")
+            response = .failure(.unavailable, "\(error)")
         }
         return response
     }
@@ -236,9 +235,9 @@ public struct KeyRotation: Sendable {
         var request = PeerKeyRequest()
         (request.receiver, request.order) = (leader.rawValue, order)
         guard let response = await self.ports.ask(request, of: leader, timeout: .seconds(15)) else { return nil }
-        if response.errorCode == 400 { throw .refused(status: 503, text: DocumentStore.olderServers) }
+        if response.failureKind == .invalid { throw .refused(.unavailable, DocumentStore.olderServers) }
         if response.errorCode > Self.refusal {
-            throw .refused(status: Int(response.errorCode - Self.refusal), text: response.error)
+            throw .refused(FailureKind(status: response.errorCode - Self.refusal), response.error)
         }
         return try? JSONDecoder().decode(KeyStatus.self, from: response.keys.status)
     }
@@ -264,10 +263,10 @@ public struct KeyRotation: Sendable {
     private func begin(_ order: PeerKeyOrder, from secret: ClusterSecret) async throws(ClusterError) {
         let highest = secret.step == nil ? secret.number + 1 : secret.finalNumber
         guard order.number <= highest else {
-            throw .refused(status: 409, text: "Number: the next key of the cluster is \(highest), not \(order.number)")
+            throw .refused(.conflict, "Number: the next key of the cluster is \(highest), not \(order.number)")
         }
         guard order.without.count <= Self.withoutMax else {
-            throw .refused(status: 400, text: "Without: more than \(Self.withoutMax) names")
+            throw .refused(.invalid, "Without: more than \(Self.withoutMax) names")
         }
         let isNew = order.number > secret.finalNumber
         if isNew {
@@ -286,7 +285,7 @@ public struct KeyRotation: Sendable {
                 try await self.ports.adopt(secret.advanced())
             }
         } catch {
-            throw .refused(status: 500, text: "the leader can't store the new key: \(error)")
+            throw .refused(.failed, "the leader can't store the new key: \(error)")
         }
         let present = self.secret
         self.memory.values.withLock { memory in

@@ -41,7 +41,7 @@ public struct Resealing {
             count += round.written
             if round.written == round.found { return count }
         }
-        throw .refused(status: 500, text: "some documents change all the time, or can't be written")
+        throw .refused(.failed, "some documents change all the time, or can't be written")
     }
 
     private func round(on cluster: any ServerAPI) async throws(ClusterError) -> (found: Int, written: Int) {

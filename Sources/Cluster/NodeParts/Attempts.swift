@@ -28,8 +28,8 @@ public struct Attempts: Sendable {
             if mayApply { self.mayApply = true }
             switch reason {
             case .overloaded where !self.mayApply: throw .overloaded(leaderOnly: true)
-            case .invalid(let text): throw .refused(status: 400, text: text)
-            case .forbidden(let text): throw .refused(status: 403, text: text)
+            case .invalid(let text): throw .refused(.invalid, text)
+            case .forbidden(let text): throw .refused(.denied, text)
             case .timedOut: throw .outcomeUnknown("the write was not confirmed in time")
             default: return nil
             }

@@ -7,12 +7,12 @@ import Units
 /// Encodes the result of a forwarded write: either the write's result, or a reason that tells the requester whether to retry.
 public enum RefusalWire {
     // The values of `Response.error_code`, which are below the HTTP statuses.
-    private static let notLeader: UInt32 = 1
-    private static let overloaded: UInt32 = 2
-    private static let diskFull: UInt32 = 3
-    private static let timedOut: UInt32 = 4
-    private static let invalid: UInt32 = 5
-    private static let other: UInt32 = 6
+    private static let notLeader: FailureKind = FailureKind(status: 1)
+    private static let overloaded: FailureKind = FailureKind(status: 2)
+    private static let diskFull: FailureKind = FailureKind(status: 3)
+    private static let timedOut: FailureKind = FailureKind(status: 4)
+    private static let invalid: FailureKind = FailureKind(status: 5)
+    private static let other: FailureKind = FailureKind(status: 6)
 
     public static func response(to outcome: ProposeOutcome) -> PeerResponse {
         switch outcome {
@@ -25,7 +25,7 @@ public enum RefusalWire {
     }
 
     public static func response(to reason: RefusalReason, mayApply: Bool) -> PeerResponse {
-        let code: UInt32
+        let code: FailureKind
         var text = "\(reason)"
         switch reason {
         case .notLeader, .lostLeadership: code = Self.notLeader
@@ -36,7 +36,7 @@ public enum RefusalWire {
             code = Self.invalid
             text = why
         case .forbidden(let why):
-            code = 403
+            code = .denied
             text = why
         case .quarantined, .membershipChangeInProgress, .termNotCommitted: code = Self.other
         }
@@ -51,7 +51,7 @@ public enum RefusalWire {
         case .outcomeUnknown: Self.response(to: .timedOut, mayApply: true)
         case .overloaded: Self.response(to: .overloaded, mayApply: false)
         case .diskFull(let text): .failure(Self.diskFull, text, notProposed: true)
-        case .refused(403, let text): Self.response(to: .forbidden(text), mayApply: false)
+        case .refused(.denied, let text): Self.response(to: .forbidden(text), mayApply: false)
         case .refused(_, let text): Self.response(to: .invalid(text), mayApply: false)
         }
     }
@@ -64,15 +64,20 @@ public enum RefusalWire {
         return .refused(Self.reason(of: response), mayApply: !response.notProposed)
     }
 
+    /// The error for a failure that is not tried again. The codes for writes are no statuses, so they count as `.invalid`.
+    public static func refusal(_ response: PeerResponse) -> ClusterError {
+        .refused(response.errorCode < 400 ? .invalid : response.failureKind, response.error)
+    }
+
     public static func reason(of response: PeerResponse) -> RefusalReason {
-        switch response.errorCode {
+        switch response.failureKind {
         case Self.notLeader: .notLeader(nil)
-        case Self.overloaded, 429: .overloaded
+        case Self.overloaded, .tooMany: .overloaded
         case Self.diskFull: .diskFull
         case Self.timedOut: .timedOut
-        case 403: .forbidden(response.error)
-        case Self.invalid, 400..<429: .invalid(response.error)
-        default: .lostLeadership
+        case .denied: .forbidden(response.error)
+        case Self.invalid: .invalid(response.error)
+        default: (400..<429).contains(response.errorCode) ? .invalid(response.error) : .lostLeadership
         }
     }
 }

@@ -121,7 +121,7 @@ final class Bootstrapper: Sendable {
             return response
         } catch {
             self.settings.fatal("can't save this server's agreement to the creation of the cluster: \(error)")
-            return .failure(500, "the server could not save its agreement to the creation of the cluster")
+            return .failure(.failed, "the server could not save its agreement to the creation of the cluster")
         }
     }
 
@@ -291,7 +291,7 @@ final class Bootstrapper: Sendable {
                 }
             }
             let response = try await self.pool.call(request, to: address, timeout: .seconds(12))
-            if response.errorCode == 403 {
+            if response.failureKind == .denied {
                 self.settings.fatal("the cluster refuses this server: \(response.error)")
                 return false
             }

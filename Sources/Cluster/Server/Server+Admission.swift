@@ -18,7 +18,7 @@ extension Server: JoinTokenIssuer {
         do {
             return try await self.files.run { try ClusterSecret.load(from: path) }
         } catch {
-            throw .refused(status: 500, text: "this server can't read the cluster's key: \(error)")
+            throw .refused(.failed, "this server can't read the cluster's key: \(error)")
         }
     }
 
@@ -31,7 +31,7 @@ extension Server: JoinTokenIssuer {
     func renewCertificate(_ request: PeerSignCertificate, of peer: NodeIdentity) -> PeerResponse {
         let ledger: Ledger = Ledger(self.registry)
         let refusal: String? = KeyHash(inRequest: Array(request.csrDer)).flatMap { ledger.refusal(of: $0, for: peer) }
-        return refusal.map { .failure(403, $0) } ?? self.sign(request, for: peer)
+        return refusal.map { .failure(.denied, $0) } ?? self.sign(request, for: peer)
     }
 
     /// Client agents must not follow a recovery of these. Each answer replaces an agent's list, so even the first must be right.

@@ -17,7 +17,7 @@ extension Server {
             try await callers.admit(command, token: token, to: self, ofServer: true)
         } catch {
             switch error {
-            case .refused(let refusal): throw .refused(status: 403, text: refusal.text)
+            case .refused(let refusal): throw .refused(.denied, refusal.text)
             case .unreachable(let error): throw error
             }
         }

@@ -101,11 +101,11 @@ extension Server {
             }
             return Backup(of: registry, file: file, thread: thread)
         } catch StorageError.diskFull {
-            throw .refused(status: 500, text: "no space left on this server's disk for the backup")
+            throw .refused(.failed, "no space left on this server's disk for the backup")
         } catch let error as ClusterError {
             throw error
         } catch {
-            throw .refused(status: 500, text: "the backup could not be made: \(error)")
+            throw .refused(.failed, "the backup could not be made: \(error)")
         }
     }
 
@@ -187,7 +187,7 @@ extension Server {
     ) async throws(ClusterError) {
         let found = try await self.receive(next, on: thread) { try $0.restorableHash(ofArchive: $1) }
         if found != hash {
-            throw .refused(status: 400, text: "the backup has another state than the one that was saved")
+            throw .refused(.invalid, "the backup has another state than the one that was saved")
         }
     }
 
@@ -218,12 +218,12 @@ extension Server {
                 size += UInt64(piece.count)
                 guard size <= Registry.largestRestore else {
                     throw ClusterError.refused(
-                        status: 413, text: "the backup is larger than \(Registry.largestRestore) bytes")
+                        .tooLarge, "the backup is larger than \(Registry.largestRestore) bytes")
                 }
                 try await thread.run { try PosixFileSystem().write(path, at: offset, piece) }
             }
             let total = size
-            guard total > 0 else { throw ClusterError.refused(status: 400, text: "the backup is empty") }
+            guard total > 0 else { throw ClusterError.refused(.invalid, "the backup is empty") }
             return try await thread.run {
                 defer { Self.removeDirectory(directory) }
                 try Self.checkTrailer(path, size: total)
@@ -232,16 +232,16 @@ extension Server {
         } catch let error as ClusterError {
             throw error
         } catch StorageError.corrupt(let text) {
-            throw .refused(status: 400, text: "the backup can't be used: \(text)")
+            throw .refused(.invalid, "the backup can't be used: \(text)")
         } catch StorageError.newerFormat(_, let found, let supported) {
             throw .refused(
-                status: 400, text: "the backup has format \(found), this version knows up to \(supported)")
+                .invalid, "the backup has format \(found), this version knows up to \(supported)")
         } catch StorageError.diskFull {
-            throw .refused(status: 500, text: "no space left on this server's disk for the backup")
+            throw .refused(.failed, "no space left on this server's disk for the backup")
         } catch is CancellationError {
             throw .shuttingDown
         } catch {
-            throw .refused(status: 500, text: "the backup could not be read: \(error)")
+            throw .refused(.failed, "the backup could not be read: \(error)")
         }
     }
 
@@ -298,6 +298,6 @@ extension Server {
 
     private func proposeRestore(_ command: LogCommand) async throws(ClusterError) {
         let result = try await self.propose(command, identity: "operator", timeout: .seconds(30))
-        if case .failure(let failure)? = result.kind { throw .refused(status: 500, text: failure.text) }
+        if case .failure(let failure)? = result.kind { throw .refused(.failed, failure.text) }
     }
 }

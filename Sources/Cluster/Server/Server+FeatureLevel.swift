@@ -48,7 +48,7 @@ extension Server {
             }
             do { try await Task.sleep(nanoseconds: 20_000_000) } catch { break }
         } while SystemClock.now() < end && self.isLeader
-        return .failure(503, DocumentStore.olderServers)
+        return .failure(.unavailable, DocumentStore.olderServers)
     }
 
     /// Nil until all members have introduced themselves.

@@ -44,14 +44,14 @@ extension Server {
     public func logSummary(from: LogIndex?, count: Int) async throws(ClusterError) -> LogSummary {
         let isThere = self.life.withLock { $0.threads != nil }
         guard isThere else {
-            throw .refused(status: 503, text: "this server has no log yet, because it is looking for a cluster")
+            throw .refused(.unavailable, "this server has no log yet, because it is looking for a cluster")
         }
         let storage = self.storageLoop.inbox
         let wanted = min(max(count, 1), LogSummary.entriesMax)
         let answer = await Self.answer(within: .seconds(10)) { reply in
             storage.post(.overview(from: from, count: wanted, maxBytes: Self.lookBytesMax, reply: reply))
         }
-        guard let log = answer else { throw .refused(status: 503, text: "reading this server's log took too long") }
+        guard let log = answer else { throw .refused(.unavailable, "reading this server's log took too long") }
         let status = await self.statusHere()
         var look = LogSummary(log)
         look.commitIndex = LogIndex(status.commit)
@@ -69,7 +69,7 @@ extension Server {
         } catch let error as ClusterError {
             throw error
         } catch {
-            throw .refused(status: 500, text: "the snapshots can't be read: \(error)")
+            throw .refused(.failed, "the snapshots can't be read: \(error)")
         }
     }
 

@@ -27,8 +27,8 @@ extension Server: KeyRotationPorts, KeyAPI {
             let ledger = Ledger(try await self.view(.default, timeout: Attempts.holdTime).registry)
             if let stolen = ledger.shutOuts.first(where: { self.currentConfiguration.contains($0.nodeID) }) {
                 throw .refused(
-                    status: 409,
-                    text: "the server \(stolen.node) is shut out, but still a member, so it would get the new key: "
+                    .conflict,
+                    "the server \(stolen.node) is shut out, but still a member, so it would get the new key: "
                         + "wait until serai operator raft list-peers no longer shows it. The leader's log says why it stays"
                 )
             }

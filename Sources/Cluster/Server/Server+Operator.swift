@@ -50,7 +50,7 @@ extension Server {
                 // The change in progress may be this very one, which a new leader has inherited.
                 let mustWait = isLeaving && response?.error == Self.changeInProgress
                 if let response, response.errorCode >= 400, !mustWait {
-                    throw .refused(status: Int(response.errorCode), text: response.error)
+                    throw RefusalWire.refusal(response)
                 }
             }
             if isLeaving, await self.isGrantedByAnotherVoter(request) { return }
@@ -96,7 +96,7 @@ extension Server {
             _ = self.loop.ask(.input(.snapshotNow))
             return Self.acknowledged
         case .raiseFeatureLevel: return await self.raiseFeatureLevel(within: .seconds(5))
-        case .UNRECOGNIZED: return .failure(400, "unknown request")
+        case .UNRECOGNIZED: return .failure(.invalid, "unknown request")
         }
     }
 
@@ -122,7 +122,7 @@ extension Server {
             })
         else {
             let what = admin.nodeID != 0 ? "id \"\(NodeID(admin.nodeID).uuid)\"" : "address \"\(admin.address)\""
-            return .failure(500, "\(what) was not found in the Raft configuration")
+            return .failure(.failed, "\(what) was not found in the Raft configuration")
         }
         if member.id == self.nodeID {
             // The next leader removes this server, because a removed server could not revoke its own certificate.
@@ -154,10 +154,11 @@ extension Server {
     private func response(to reason: RefusalReason?) -> PeerResponse {
         switch reason {
         case nil: return Self.acknowledged
-        case .invalid(let text): return .failure(500, text)
-        case .membershipChangeInProgress: return .failure(500, Self.changeInProgress)
+        case .invalid(let text): return .failure(.failed, text)
+        case .membershipChangeInProgress: return .failure(.failed, Self.changeInProgress)
         case .timedOut:
-            return .failure(500, "the change was not confirmed in time: check it with serai operator raft list-peers")
+            return .failure(
+                .failed, "the change was not confirmed in time: check it with serai operator raft list-peers")
         case .some(let reason): return RefusalWire.response(to: reason, mayApply: false)
         }
     }

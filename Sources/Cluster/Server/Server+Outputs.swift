@@ -28,7 +28,7 @@ extension Server {
             return response
         }
         guard Self.concernsOwnNode(report, of: peer, in: registry) else {
-            return .failure(403, "an agent may report only the outputs of its own node's checks")
+            return .failure(.denied, "an agent may report only the outputs of its own node's checks")
         }
         response.outputs.behind = self.outputStore.store(report.outputs, ofNode: peer.name, in: registry)
         return response

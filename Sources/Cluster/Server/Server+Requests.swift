@@ -72,7 +72,7 @@ extension Server {
         OwnNodeRule.onlyClaimsName(command) ? nil : .agentWithoutToken
     }
 
-    private static var onlyOwnNode: PeerResponse { .failure(403, OwnNodeRule.refusal, notProposed: true) }
+    private static var onlyOwnNode: PeerResponse { .failure(.denied, OwnNodeRule.refusal, notProposed: true) }
 
     private func mayWrite(_ command: LogCommand, _ peer: NodeIdentity) -> Bool {
         Self.mayWrite(command, peer, in: self.registry)
@@ -112,7 +112,7 @@ extension Server {
         do throws(ClusterError) {
             registry = try await self.view(.default, timeout: .seconds(5)).registry
         } catch {
-            return .failure(503, "this server has no leader")
+            return .failure(.unavailable, "this server has no leader")
         }
         var response = PeerResponse()
         response.nodeCatalog.digest = .init(registry.part(.node(named: request.node)).digest)
@@ -127,7 +127,7 @@ extension Server {
 
     func answer(_ prepare: PeerPrepare, from peer: NodeIdentity) async -> PeerResponse {
         guard prepare.founder == peer.nodeID.rawValue else {
-            return .failure(403, "a server may send this request only for itself")
+            return .failure(.denied, "a server may send this request only for itself")
         }
         if let bootstrapper = self.life.withLock({ $0.bootstrapper }) { return await bootstrapper.answer(prepare) }
         // A running server's log is not empty, so it can't promise anything to a founder.
@@ -140,7 +140,7 @@ extension Server {
     public func sign(_ request: PeerSignCertificate, for peer: NodeIdentity?) -> PeerResponse {
         let ledger = Ledger(self.registry)
         if let text = ledger.refusal(ofNode: String(request.name.prefix(128)), id: NodeID(request.nodeID)) {
-            return .failure(403, text)
+            return .failure(.denied, text)
         }
         do throws(CertificatesError) {
             var response = PeerResponse()
@@ -150,7 +150,7 @@ extension Server {
         } catch {
             self.logger.warning(
                 "refused a request for a certificate", metadata: ["name": "\(request.name)", "reason": "\(error)"])
-            return .failure(403, "\(error)")
+            return .failure(.denied, "\(error)")
         }
     }
 
@@ -174,13 +174,15 @@ extension Server {
         var envelope = envelope
         guard self.mayWrite(envelope.command, peer) else { return Self.onlyOwnNode }
         // The agent's key was checked against an old state. A restore in the rest of the log may give its id to another key.
-        guard self.currentView != nil else { return .failure(503, "this server is starting", notProposed: true) }
+        guard self.currentView != nil else {
+            return .failure(.unavailable, "this server is starting", notProposed: true)
+        }
         do throws(CallerFailure) {
             try await callers?.admit(envelope.command, token: token, to: self)
         } catch .refused(let refusal) {
-            return .failure(403, refusal.text, notProposed: true)
+            return .failure(.denied, refusal.text, notProposed: true)
         } catch {
-            return .failure(503, "this server has no leader", notProposed: true)
+            return .failure(.unavailable, "this server has no leader", notProposed: true)
         }
         Self.sign(&envelope, as: peer)
         do throws(ClusterError) {
@@ -220,7 +222,7 @@ extension Server {
     }
 
     func keepLease(_ keep: PeerLeaseKeep, from peer: NodeIdentity) async -> PeerResponse {
-        guard keep.node == peer.name else { return .failure(403, "a node may renew only its own lease") }
+        guard keep.node == peer.name else { return .failure(.denied, "a node may renew only its own lease") }
         return self.completed(lease: await self.agentService.answer(keep, from: peer.nodeID))
     }
 

@@ -310,7 +310,7 @@ final class AcceptorHandler: ChannelInboundHandler {
         self.start(frame.call, context) {
             let response = await handler.sign(signing, from: address)
             // An agent ends at any error in the answer to its join token. It tries again if it is turned away.
-            if response.errorCode == 503, !isJWT {
+            if response.failureKind == .unavailable, !isJWT {
                 _ = try? await loop.submit { bound.value.putOff(response.error) }.get()
             }
             return response
@@ -333,7 +333,7 @@ final class AcceptorHandler: ChannelInboundHandler {
         case .response: self.turnAway("an answer arrived, but no request was sent", context)
         case nil:
             // The frame comes from a newer version. Ignore one-way frames, but answer calls.
-            if frame.call != 0 { self.replies?.refuse(frame.call, .failure(501, "unknown kind of frame")) }
+            if frame.call != 0 { self.replies?.refuse(frame.call, .failure(.unsupported, "unknown kind of frame")) }
         }
     }
 
@@ -396,7 +396,7 @@ final class AcceptorHandler: ChannelInboundHandler {
             return false
         case .full:
             let limit = self.surroundings.settings.inboundCallsMax
-            replies.refuse(call, .failure(429, "more than \(limit) calls at the same time", notProposed: true))
+            replies.refuse(call, .failure(.tooMany, "more than \(limit) calls at the same time", notProposed: true))
             return false
         }
     }
@@ -439,7 +439,7 @@ final class AcceptorHandler: ChannelInboundHandler {
         let limit = self.surroundings.settings.frameBytes.rawValue - FrameWriter.overhead
         if let bytes = response.wireBytes, bytes.count <= limit { return bytes }
         let text = "the answer is larger than the \(limit) bytes that a frame can carry"
-        return PeerResponse.failure(500, text).wireBytes ?? []
+        return PeerResponse.failure(.failed, text).wireBytes ?? []
     }
 
     private func echoKeepAlive(_ context: ChannelHandlerContext) {

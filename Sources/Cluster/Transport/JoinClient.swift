@@ -149,7 +149,8 @@ public enum JoinClient {
             return .refused(address: address, reason: reason, code: .unable)
         }
         guard request.proof.isIntroduction else { return .joinRefused(response.error) }
-        return .refused(address: address, reason: response.error, code: response.errorCode >= 500 ? .unable : .other)
+        return .refused(
+            address: address, reason: response.error, code: response.failureKind.blamesRequest ? .other : .unable)
     }
 
     private static func joined(

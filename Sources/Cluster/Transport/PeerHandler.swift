@@ -100,14 +100,3 @@ public enum PeerEvent: Sendable, Equatable {
     /// address any more. Follows the `down` of this attempt.
     case ended(RemotePeer)
 }
-
-extension PeerResponse {
-    /// An answer that reports a failure. `notProposed` is true when the write is certainly not in the log.
-    public static func failure(_ status: UInt32, _ text: String, notProposed: Bool = false) -> PeerResponse {
-        var response = PeerResponse()
-        response.error = text
-        response.errorCode = status
-        response.notProposed = notProposed
-        return response
-    }
-}

@@ -184,7 +184,7 @@ public struct KnownViews: Sendable {
             self.show(answer, rows, sent: open.sent, in: &view, of: topic, at: now)
         case .mismatch where view.mismatches == 0: (view.digest, view.mismatches) = ([], 1)
         case .mismatch:
-            let error: ClusterError = .refused(status: 500, text: "the rows from the server don't match its checksum")
+            let error: ClusterError = .refused(.failed, "the rows from the server don't match its checksum")
             pause = self.refuse(&view, of: topic, error, at: now)
         case .refused(let error, let isUnknownTopic):
             if isUnknownTopic, view.asked == topic, let substitute = topic.olderSubstitute {

@@ -4,6 +4,7 @@ import HTTPAPI
 import Logging
 import Registry
 import TextFiles
+import Units
 
 extension AccessRecordError {
     /// Terraform sends the rules of a file as they are, also with spaces that only look like plain ones.
@@ -53,7 +54,7 @@ extension HTTPAPI {
                     return .put(try body(registry))
                 } catch {
                     request.auditNote?.keep()
-                    throw .refused(status: 500, text: error.shown)
+                    throw .refused(.failed, error.shown)
                 }
             }
         }

@@ -19,6 +19,6 @@ extension DNSServer {
             case .refused: continue
             }
         }
-        throw .refused(status: 500, text: "no virtual address is free for \(service)")
+        throw .refused(.failed, "no virtual address is free for \(service)")
     }
 }

@@ -47,7 +47,7 @@ public struct APIError: Error, Sendable, Equatable {
 // of Consul's HTTP API.
 extension APIError {
     public init(_ error: ClusterError) {
-        let (status, text) = error.httpAnswer
+        let (status, text): (Int, String) = (error.answer.kind.status, error.answer.text)
         switch error {
         case .overloaded, .shuttingDown: self.init(status, text, retryAfter: 1)
         case .noLeader, .noServers, .notAccepted, .outcomeUnknown, .diskFull, .refused, .notAServer:

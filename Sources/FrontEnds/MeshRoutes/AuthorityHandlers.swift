@@ -116,12 +116,12 @@ struct AuthorityHandlers {
             let wish: VaultAuthority.Wish
             do throws(JSONError) { wish = try VaultAuthority.Wish(config, hidesSecrets: config != wanted.config) } catch
             {
-                throw .refused(status: 400, text: error.text)
+                throw .refused(.invalid, error.text)
             }
             if let unknown {
                 throw .refused(
-                    status: 400,
-                    text: "\(unknown): 'hidden' means the stored one, and none is stored for this Address, Namespace, "
+                    .invalid,
+                    "\(unknown): 'hidden' means the stored one, and none is stored for this Address, Namespace, "
                         + "MountPath and TLS: send the secret itself")
             }
             try await vault.configure(wanted.settings, wish, withoutCrossSigning: wanted.withoutCrossSigning)

@@ -224,7 +224,7 @@ enum IntentionHandlers {
                 do throws(ConfigEntryError) {
                     return try registry.document(after: change)
                 } catch {
-                    throw .refused(status: 500, text: error.text)
+                    throw .refused(.failed, error.text)
                 }
             }
         }

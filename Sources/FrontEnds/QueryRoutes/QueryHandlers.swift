@@ -125,7 +125,7 @@ enum QueryHandlers {
                 do throws(ClusterError) {
                     if query.hasReadableToken { try await documents.prepareServers(for: Registry.boundedLevel) }
                     stored = try query.sealed(secrets)
-                } catch .refused(status: 503, _) {
+                } catch .refused(.unavailable, _) {
                     // Older servers must be able to execute it. The leader seals the token after their upgrade.
                 }
                 return try await documents.put(stored.document)

@@ -53,8 +53,8 @@ extension VaultAuthority {
                 seconds = 1 << min(watch.failures, 8)
                 watch.failures += 1
                 // An answer of no use stays so, and Vault stores each certificate that it has signed for it.
-                let awaitsUpgrade = error.httpAnswer.text == DocumentStore.olderServers
-                if error.httpAnswer.status != 400, !awaitsUpgrade { seconds = min(seconds, 10) }
+                let awaitsUpgrade = error.answer.text == DocumentStore.olderServers
+                if error.answer.kind != .invalid, !awaitsUpgrade { seconds = min(seconds, 10) }
                 if awaitsUpgrade {
                     await self.note(nil, &watch)
                     if !watch.awaitsUpgrade {

@@ -54,7 +54,7 @@ public final class VaultAuthority: Sendable {
     public func configure(
         _ settings: MeshAuthoritySettings, _ wish: Wish, withoutCrossSigning: Bool
     ) async throws(ClusterError) {
-        if let complaint = settings.complaint { throw .refused(status: 400, text: complaint) }
+        if let complaint = settings.complaint { throw .refused(.invalid, complaint) }
         // The operator may have mended the role in Vault.
         self.sessions.withLock { $0.removeAll { $0.settings.login == wish.settings.login && $0.refused != nil } }
         try await self.repeating { stored throws(ClusterError) in
@@ -100,7 +100,7 @@ public final class VaultAuthority: Sendable {
             let stored = try await self.stored()
             if try await self.store(change(stored), after: stored) { return }
         }
-        throw .refused(status: 500, text: "the mesh's CA was changed by other requests at the same time: try again")
+        throw .refused(.failed, "the mesh's CA was changed by other requests at the same time: try again")
     }
 
     /// The request also names the receiver of these files. Without this check, it could fetch any file of a server.
@@ -115,8 +115,8 @@ public final class VaultAuthority: Sendable {
             }
         guard hasOwnPair else {
             throw .refused(
-                status: 400,
-                text: "CertFile: a request can't choose files of the servers: "
+                .invalid,
+                "CertFile: a request can't choose files of the servers: "
                     + "name it and KeyFile with this Address in connect.ca_config")
         }
         // Each file must keep its part in the login. Vault repeats some parts in its errors.
@@ -126,8 +126,8 @@ public final class VaultAuthority: Sendable {
         }
         guard isKnown else {
             throw .refused(
-                status: 400,
-                text: "AuthMethod: a request can't choose files of the servers, or who gets them: name them with this "
+                .invalid,
+                "AuthMethod: a request can't choose files of the servers, or who gets them: name them with this "
                     + "Address, Namespace, MountPath and TLS in connect.ca_config, or send their content")
         }
     }
@@ -268,7 +268,7 @@ public final class VaultAuthority: Sendable {
         }
         if let reason = self.distrust(of: next, by: next.activeRoot) {
             throw .refused(
-                status: 400, text: "RootPKIPath: services would not accept certificates under its CA: \(reason)")
+                .invalid, "RootPKIPath: services would not accept certificates under its CA: \(reason)")
         }
         if let stored {
             next = try await self.linked(next, to: stored.authority, also: other, isOptional: withoutCrossSigning)
@@ -302,7 +302,7 @@ public final class VaultAuthority: Sendable {
             reason = error.description
         }
         if isOptional { return next }
-        throw .refused(status: 400, text: MeshAuthority.withoutCrossCertificate("\(reason). "))
+        throw .refused(.invalid, MeshAuthority.withoutCrossCertificate("\(reason). "))
     }
 
     /// Why a service that knows only this root would reject a new leaf, for example for a name constraint. Nil if it would not.

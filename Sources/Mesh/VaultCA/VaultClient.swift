@@ -183,5 +183,5 @@ struct VaultClient: Sendable {
 }
 
 extension ClusterError {
-    static func vault(_ text: String) -> ClusterError { .refused(status: 500, text: text) }
+    static func vault(_ text: String) -> ClusterError { .refused(.failed, text) }
 }

@@ -221,7 +221,7 @@ public final class Journal: @unchecked Sendable {
 
     private func answer(_ query: JournalQuery) -> Result<[JournalRow], ClusterError> {
         guard let storage else {
-            return .failure(.refused(status: 500, text: "the journal can't be read: \(self.lastProblem)"))
+            return .failure(.refused(.failed, "the journal can't be read: \(self.lastProblem)"))
         }
         do throws(StorageError) {
             var rows = try storage.rows(query)
@@ -233,7 +233,7 @@ public final class Journal: @unchecked Sendable {
             }
             return .success(rows)
         } catch {
-            return .failure(.refused(status: 500, text: "the journal can't be read: \(error)"))
+            return .failure(.refused(.failed, "the journal can't be read: \(error)"))
         }
     }
 

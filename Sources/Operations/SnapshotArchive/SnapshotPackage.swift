@@ -49,7 +49,7 @@ public enum SnapshotPackage {
     }
 
     public static func refusal(_ text: String) -> ClusterError {
-        .refused(status: 400, text: "the backup can't be used: \(text)")
+        .refused(.invalid, "the backup can't be used: \(text)")
     }
 }
 
@@ -94,7 +94,7 @@ private actor Packer {
             return output.write(bytes)
         }
         guard self.seen == self.size else {
-            throw ClusterError.refused(status: 500, text: "the backup has \(self.seen) bytes instead of \(self.size)")
+            throw ClusterError.refused(.failed, "the backup has \(self.seen) bytes instead of \(self.size)")
         }
         self.isAtEnd = true
         let sums = [("meta.json", SHA256.hash(self.meta)), (SnapshotPackage.state, self.hash.finalize())]

@@ -45,7 +45,7 @@ struct FormerStates: Sendable {
             // The first restore after a restart removes it otherwise.
             try? await Self.call { try $0.remove(unfinished) }
             if let error = error as? ClusterError { throw error }
-            throw .refused(status: 500, text: "nothing was restored, because the present state can't be kept: \(error)")
+            throw .refused(.failed, "nothing was restored, because the present state can't be kept: \(error)")
         }
     }
 

@@ -56,7 +56,7 @@ struct ServerSnapshots: SnapshotAPI {
             throw error
         } catch {
             throw Task.isCancelled
-                ? .shuttingDown : .refused(status: 500, text: "the backup could not be read: \(error)")
+                ? .shuttingDown : .refused(.failed, "the backup could not be read: \(error)")
         }
         switch content {
         case .serai(let pieces):

@@ -20,7 +20,7 @@ extension FakeNode {
     public func observeHistory(_ observer: @escaping @Sendable () -> Void) {}
 
     public func report(outputs: [PeerCheckOutput]) async throws(ClusterError) -> PeerOutputsNoted {
-        throw .refused(status: 400, text: "this node does not accept outputs of checks")
+        throw .refused(.invalid, "this node does not accept outputs of checks")
     }
 }
 

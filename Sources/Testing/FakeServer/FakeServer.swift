@@ -45,7 +45,7 @@ extension FakeServer {
     ) async -> PeerHTTPResponse? { nil }
 
     public func journal(_ query: JournalQuery) async throws(ClusterError) -> [JournalRow] {
-        throw .refused(status: 500, text: "this process keeps no journal")
+        throw .refused(.failed, "this process keeps no journal")
     }
 
     public var tokenSecrets: TokenSecrets { sharedSecrets }

@@ -1,6 +1,7 @@
 import AccessPolicy
 import Registry
 import Testing
+import Units
 
 @Suite struct LoginTests {
     private var shelf = Shelf()
@@ -94,14 +95,14 @@ import Testing
         let own = [self.rule("service", "web")]
         #expect(try self.grants(rules + own) == self.grants(own))
         for rule in rules {
-            #expect(throws: LoginFailure(403, "Permission denied")) { try self.grants([rule]) }
+            #expect(throws: LoginFailure(.denied, "Permission denied")) { try self.grants([rule]) }
             #expect(try self.grants([rule], of: ProvenIdentity(values: ["a": ""])) != LoginGrants())
         }
     }
 
     @Test("Roles and policies that don't exist give nothing, and a login with no right at all is refused")
     func nothing() {
-        let refusal = LoginFailure(403, "Permission denied")
+        let refusal = LoginFailure(.denied, "Permission denied")
         #expect(throws: refusal) { try self.grants([]) }
         #expect(throws: refusal) { try self.grants([self.rule("role", "none"), self.rule("policy", "none")]) }
         #expect(throws: refusal) { try self.grants([self.rule("moon", "x")]) }
@@ -112,17 +113,17 @@ import Testing
         let other = self.rule("service", "web")
         let odd = ProvenIdentity(values: ["a": "Big"])
         let invalid = #"computed "service" bind name for bind target is invalid: "Big" (binding rule b1)"#
-        #expect(throws: LoginFailure(500, invalid)) {
+        #expect(throws: LoginFailure(.failed, invalid)) {
             try self.grants([other, self.rule("service", "${value.a}")], of: odd)
         }
         let empty =
             #"computed "node" bind name for bind target is invalid: "" "#
             + #"(binding rule b1: the login lacks the claim "b" for value.b)"#
-        #expect(throws: LoginFailure(500, empty)) {
+        #expect(throws: LoginFailure(.failed, empty)) {
             try self.grants([other, self.rule("node", "${value.b}")], of: odd)
         }
         let missing = "cannot compute \"role\" bind name for bind target: 1:5: unknown variable accessed: value.c"
-        #expect(throws: LoginFailure(500, missing + " (binding rule b1)")) {
+        #expect(throws: LoginFailure(.failed, missing + " (binding rule b1)")) {
             try self.grants([other, self.rule("role", "x-${value.c}")], of: odd)
         }
     }

@@ -105,7 +105,7 @@ private func rights(_ accessor: String, label: String = "", expiration: UInt64? 
     return .success(Caller(.token, accessor: accessor, label: label, expiration: expiration, rights: none))
 }
 
-private let deleted: Result<Caller, ClusterError> = .failure(.refused(status: 403, text: "ACL not found"))
+private let deleted: Result<Caller, ClusterError> = .failure(.refused(.denied, "ACL not found"))
 private let silence: Result<Caller, ClusterError> = .failure(.noServers)
 
 @Suite struct KnownCallersTests {
@@ -240,7 +240,7 @@ private let silence: Result<Caller, ClusterError> = .failure(.noServers)
     }
 
     @Test func theOpenAnswerOfAServerWithoutAccessControlIsNotStored() throws {
-        try self.agent.learn("s", .failure(.refused(status: 401, text: "ACL support disabled")))
+        try self.agent.learn("s", .failure(.refused(.noAccessControl, "ACL support disabled")))
         #expect(self.agent.use() == "all" && self.agent.restarted().use() == "waits")
     }
 

@@ -156,7 +156,7 @@ import Units
                 #expect(isAllowed, "\(url)")
             } catch {
                 #expect(!isAllowed, "\(url)")
-                #expect(error == LoginFailure(400, "unauthorized redirect_uri: \(url)"))
+                #expect(error == LoginFailure(.invalid, "unauthorized redirect_uri: \(url)"))
             }
         }
     }

@@ -67,18 +67,18 @@ private final class Source: Sendable {
         let end = SystemClock.now() + .milliseconds(UInt64(view.waitMs))
         guard let topic = ViewTopic(kind: view.kind, key: Array(view.key)),
             view.kind < self.state.withLock({ $0.firstUnknownKind })
-        else { return .failure(400, "unknown") }
+        else { return .failure(.invalid, "unknown") }
         while true {
             let (registry, refusal, isCutOff) = self.state.withLock { ($0.registry, $0.refusal, $0.isCutOff) }
             if isCutOff { throw .noServers }
-            if let refusal { return .failure(refusal.code, refusal.text) }
+            if let refusal { return .failure(FailureKind(status: refusal.code), refusal.text) }
             let version = await self.cache.version(of: topic, in: registry)
             var response = PeerResponse()
             response.view.applied = registry.appliedIndex.rawValue
             response.view.knownLeader = true
             if version.digest != Array(view.digest) || version.part.index != view.index {
                 let bytes = await self.cache.difference(to: version, of: topic, from: Array(view.digest))
-                guard let bytes else { return .failure(413, "too large") }
+                guard let bytes else { return .failure(.tooLarge, "too large") }
                 let isLying = self.state.withLock { state in
                     state.whole += view.digest.isEmpty ? 1 : 0
                     return state.isLying
@@ -189,7 +189,7 @@ extension PeerResponse {
         let views = self.views(of: source)
         defer { views.stop() }
         for _ in 0..<2 {
-            await #expect(throws: ClusterError.refused(status: 400, text: "unknown request")) {
+            await #expect(throws: ClusterError.refused(.invalid, "unknown request")) {
                 try await views.view(of: self.topic, timeout: .seconds(60))
             }
         }
@@ -201,7 +201,7 @@ extension PeerResponse {
         source.state.withLock { $0.refusal = (403, "not for agents") }
         let views = self.views(of: source)
         defer { views.stop() }
-        await #expect(throws: ClusterError.refused(status: 403, text: "not for agents")) {
+        await #expect(throws: ClusterError.refused(.denied, "not for agents")) {
             try await views.view(of: self.topic, timeout: .seconds(60))
         }
         source.state.withLock { $0.refusal = nil }

@@ -16,17 +16,17 @@ private struct Issuer: IdentityProviders {
     func identity(
         of credential: String, by settings: AuthMethodSettings, method: String
     ) async throws(LoginFailure) -> ProvenIdentity {
-        guard credential.hasPrefix("for:") else { throw LoginFailure(500, "wrong signature") }
+        guard credential.hasPrefix("for:") else { throw LoginFailure(.failed, "wrong signature") }
         return ProvenIdentity(values: ["name": String(credential.dropFirst(4))])
     }
 
     func authorizationURL(
         for settings: AuthMethodSettings, method: String, redirectURL: String, clientNonce: String, meta: String
-    ) async throws(LoginFailure) -> String { throw LoginFailure(500, "no browser") }
+    ) async throws(LoginFailure) -> String { throw LoginFailure(.failed, "no browser") }
 
     func identity(
         code: String, state: String, clientNonce: String, by settings: AuthMethodSettings, method: String
-    ) async throws(LoginFailure) -> ProvenIdentity { throw LoginFailure(500, "no browser") }
+    ) async throws(LoginFailure) -> ProvenIdentity { throw LoginFailure(.failed, "no browser") }
 }
 
 /// The cluster has the server `server-1` with key 1, the living node `Alive` (2), and the failed node `failed` (3).
@@ -58,7 +58,7 @@ private struct Issuer: IdentityProviders {
                 return response
             },
             admit: { node, key, proof throws(JoinRefusal) in
-                guard hasLeader else { throw JoinRefusal(status: 503, "this server has no leader") }
+                guard hasLeader else { throw JoinRefusal(kind: .unavailable, "this server has no leader") }
                 if case .refuse(let text) = ledger.step(forAgent: node, key: key, with: proof, at: 1) {
                     throw JoinRefusal(text)
                 }

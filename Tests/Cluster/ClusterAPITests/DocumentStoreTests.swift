@@ -42,7 +42,7 @@ import Units
         self.cluster.level(is: 1)
         self.cluster.refusesLevel = true
         let store = DocumentStore(self.cluster)
-        let refusal = ClusterError.refused(status: 503, text: "upgrade first")
+        let refusal = ClusterError.refused(.unavailable, "upgrade first")
         await #expect(throws: refusal) { try await store.put(self.document("1")) }
         await #expect(throws: refusal) { try await store.delete("note", "a") }
         await #expect(throws: refusal) { try await store.change("note", "a") { _, _ in .put(self.document("1")) } }
@@ -116,8 +116,8 @@ import Units
         _ = try await store.put(self.document("1"))
         #expect(try await store.change("note", "a") { _, _ in .delete } == .done)
         #expect(try await self.text() == nil)
-        await #expect(throws: ClusterError.refused(status: 400, text: "no")) {
-            try await store.change("note", "a") { _, _ throws(ClusterError) in throw .refused(status: 400, text: "no") }
+        await #expect(throws: ClusterError.refused(.invalid, "no")) {
+            try await store.change("note", "a") { _, _ throws(ClusterError) in throw .refused(.invalid, "no") }
         }
     }
 }
@@ -140,7 +140,7 @@ private final class DocumentCluster: FakeServer {
             do {
                 return try self.registry.apply(envelope, at: self.registry.appliedIndex.next, term: Term(1)).result
             } catch {
-                throw .refused(status: 500, text: "\(error)")
+                throw .refused(.failed, "\(error)")
             }
         }
     }
@@ -210,7 +210,7 @@ private final class DocumentCluster: FakeServer {
         #expect(request.kind == .raiseFeatureLevel)
         try self.state.withLock { state throws(ClusterError) in
             state.steps.append("raise")
-            if state.refusesLevel { throw .refused(status: 503, text: "upgrade first") }
+            if state.refusesLevel { throw .refused(.unavailable, "upgrade first") }
             _ = try state.apply { $0.setFeatureLevel.level = Registry.documentsLevel }
         }
     }

@@ -79,8 +79,8 @@ import Units
 
     @Test func anAnswerWithoutRootsIsAnError() async {
         let errors: [UInt32: ClusterError] = [
-            200: .refused(status: 500, text: "the server's answer can't be read"),
-            403: .refused(status: 403, text: "no"), 429: .overloaded(leaderOnly: false),
+            200: .refused(.failed, "the server's answer can't be read"),
+            403: .refused(.denied, "no"), 429: .overloaded(leaderOnly: false),
         ]
         for (status, error) in errors {
             await #expect(throws: error) { _ = try await Server(status: status).mesh.roots(after: nil) }

@@ -31,7 +31,7 @@ import Units
         refusal.http.headers = [mark]
         var answer = PeerResponse()
         answer.http.status = 500
-        let busy = PeerResponse.failure(429, "too many calls")
+        let busy = PeerResponse.failure(.tooMany, "too many calls")
 
         var attempts = Attempts(now: self.time(0), timeout: .seconds(20))
         #expect([refusal, answer, busy].allSatisfy { attempts.isFinal($0) })

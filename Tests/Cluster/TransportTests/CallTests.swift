@@ -66,7 +66,7 @@ import Units
                     response.errorCode = UInt32(envelope.sequence)
                     reply(response)
                     // Only the first answer counts.
-                    reply(.failure(500, "late"))
+                    reply(.failure(.failed, "late"))
                 }
             }
             return true
@@ -92,7 +92,8 @@ import Units
 
     @Test func aProposalThatTheShortWayDeclinesIsHandledLikeAnyRequest() async throws {
         let cluster = try TestCluster()
-        let handler = Recorder(proposals: { _, _ in false }, answer: { _, _ in .failure(307, "elsewhere") })
+        let handler = Recorder(
+            proposals: { _, _ in false }, answer: { _, _ in .failure(FailureKind(status: 307), "elsewhere") })
         let server = try await TestServer(cluster, handler: handler)
         let client = try TestClient(cluster)
         let response = try await client.pool.connection(to: server.address).call(proposal(1), timeout: .seconds(30))
@@ -151,7 +152,7 @@ import Units
 
     @Test func aRequestTellsTheHandlerHowLongItsSenderWaits() async throws {
         let cluster = try TestCluster()
-        let handler = Recorder(answer: { request, _ in .failure(request.timeoutMs, "timeout") })
+        let handler = Recorder(answer: { request, _ in .failure(FailureKind(status: request.timeoutMs), "timeout") })
         let server = try await TestServer(cluster, handler: handler)
         let client = try TestClient(cluster)
         let connection = try client.pool.connection(to: server.address)
@@ -184,7 +185,7 @@ import Units
         var settings = patient
         settings.inboundCallsMax = 1
         let handler = Recorder(proposals: { envelope, reply in
-            if envelope.sequence == 2 { reply(.failure(299, "done")) }
+            if envelope.sequence == 2 { reply(.failure(FailureKind(status: 299), "done")) }
             return true
         })
         let server = try await TestServer(cluster, handler: handler, settings: settings)

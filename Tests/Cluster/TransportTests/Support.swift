@@ -168,7 +168,7 @@ final class Recorder: PeerHandler {
 
     func sign(_ request: PeerSignCertificate, from address: String) async -> PeerResponse {
         self.box.withLockedValue { $0.signings += 1 }
-        guard let authority = self.authority else { return .failure(403, "not here") }
+        guard let authority = self.authority else { return .failure(.denied, "not here") }
         do {
             var response = PeerResponse()
             var answer = try authority.answer(request, from: nil)
@@ -176,7 +176,7 @@ final class Recorder: PeerHandler {
             response.certificate = answer
             return response
         } catch {
-            return .failure(403, "\(error)")
+            return .failure(.denied, "\(error)")
         }
     }
 
@@ -187,7 +187,7 @@ final class Recorder: PeerHandler {
 /// Does not answer before it is cancelled.
 @Sendable func waitForCancellation(_ request: PeerRequest, _ peer: NodeIdentity) async -> PeerResponse {
     try? await Task.sleep(for: .seconds(600))
-    return .failure(499, "cancelled")
+    return .failure(FailureKind(status: 499), "cancelled")
 }
 
 /// A listener with everything that it needs.

@@ -223,9 +223,9 @@ final class FakeSnapshot: SnapshotAPI {
         do {
             while let piece = try await archive.next() { bytes += Array(piece.readableBytesView) }
         } catch {
-            throw .refused(status: 400, text: "broken off")
+            throw .refused(.invalid, "broken off")
         }
-        if bytes == Array("junk".utf8) { throw .refused(status: 400, text: "not a snapshot") }
+        if bytes == Array("junk".utf8) { throw .refused(.invalid, "not a snapshot") }
         self.kept.withLock { $0 = bytes }
         return "/data/before-restore/1.snap"
     }

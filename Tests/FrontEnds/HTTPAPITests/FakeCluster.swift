@@ -182,7 +182,7 @@ final class FakeCluster: FakeServer, FakeForwarder {
             envelope.command = command
             if let text = author?.refusal(of: envelope, in: self.committed) {
                 self.state.withLock { $0.lateRefusals += 1 }
-                return completion(.failure(.refused(status: 403, text: text)))
+                return completion(.failure(.refused(.denied, text)))
             }
             do throws(ClusterError) { try self.check() } catch { return completion(.failure(error)) }
             completion(.success(self.apply(command, by: identity, number: number)))

@@ -3,6 +3,7 @@ import ClusterAPI
 import Foundation
 import TestSupport
 import Testing
+import Units
 
 /// A server answers its own questions without the HTTP API. It must get what a client agent gets.
 @Suite(.inOneRole("each test asks both as a server and as a client agent")) struct LocalMeshQuestionsTests {
@@ -13,8 +14,8 @@ import Testing
         for questions in [mesh.local, mesh.forwarded] {
             do {
                 answers.append(try await question(questions))
-            } catch ClusterError.refused(let status, let text) {
-                answers.append("\(status) \(text)")
+            } catch ClusterError.refused(let kind, let text) {
+                answers.append("\(kind.status) \(text)")
             } catch {
                 answers.append("\(error)")
             }

@@ -15,13 +15,14 @@ final class TrustingProviders: IdentityProviders {
     var proofs: Int { self.count.withLock { $0 } }
 
     func check(_ settings: AuthMethodSettings) throws(LoginFailure) {
-        if settings.authorities == "cut off" { throw LoginFailure(500, "no CA") }
+        if settings.authorities == "cut off" { throw LoginFailure(.failed, "no CA") }
     }
 
     private func identity(_ credential: String) throws(LoginFailure) -> ProvenIdentity {
         self.count.withLock { $0 += 1 }
         guard let json = try? JSONValue.parse(credential) else {
-            throw LoginFailure(500, "error parsing token: go-jose/go-jose: compact JWS format must have three parts")
+            throw LoginFailure(
+                .failed, "error parsing token: go-jose/go-jose: compact JWS format must have three parts")
         }
         return ProvenIdentity(
             values: json.fields.compactMapValues(\.text),
@@ -42,7 +43,7 @@ final class TrustingProviders: IdentityProviders {
     func identity(
         code: String, state: String, clientNonce: String, by settings: AuthMethodSettings, method: String
     ) async throws(LoginFailure) -> ProvenIdentity {
-        guard settings.clientSecret == "sssh", state == clientNonce else { throw LoginFailure(403, "wrong state") }
+        guard settings.clientSecret == "sssh", state == clientNonce else { throw LoginFailure(.denied, "wrong state") }
         var identity = try self.identity(code)
         identity.meta = #"{"pod":"x"}"#
         return identity

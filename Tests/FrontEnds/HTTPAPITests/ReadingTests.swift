@@ -147,7 +147,7 @@ import Units
                 "503 rate limit exceeded for operation that can only be performed by the leader, try again later"
             ),
             (.outcomeUnknown("timed out"), "500 outcome unknown: timed out"),
-            (.refused(status: 418, text: "teapot"), "418 teapot"),
+            (.refused(FailureKind(status: 418), "teapot"), "418 teapot"),
             (.shuttingDown, "503 shutting down"),
         ] as [(ClusterError, String)])
     func whatTheClusterSaysBecomesStatusAndText(_ error: ClusterError, _ expected: String) async {

@@ -104,16 +104,16 @@ private final class MeshWorld: MeshStore {
         }
         let result: Result<[UInt8], ClusterError> = self.state.withLock { state in
             if state.isDown { return .failure(.noServers) }
-            if let refusal = state.refusal { return .failure(.refused(status: 403, text: refusal)) }
+            if let refusal = state.refusal { return .failure(.refused(.denied, refusal)) }
             guard let wanted = MeshWire.decode(MeshSignRequest.self, request.body) else {
-                return .failure(.refused(status: 400, text: "no request"))
+                return .failure(.refused(.invalid, "no request"))
             }
             let uri = "spiffe://\(state.authority.state.trustDomain)/ns/default/dc/dc1/svc/\(wanted.service)"
             guard
                 let leaf = try? state.authority.issuer().sign(
                     csrDER: [UInt8](wanted.request), uri: uri, service: wanted.service, dnsNames: state.hosts,
                     now: state.now.adding(seconds: state.ahead))
-            else { return .failure(.refused(status: 500, text: "not signed")) }
+            else { return .failure(.refused(.failed, "not signed")) }
             state.signed.append(wanted.service)
             state.tokens += request.headers.filter { $0.name == "X-Consul-Token" }.map(\.value)
             return .success(MeshWire.encode(MeshSignAnswer(leaf: leaf, identity: uri, index: state.index)))
@@ -290,7 +290,7 @@ private final class MeshWorld: MeshStore {
         world.refuse("no service \"web\" is registered on node \"n1\"")
         let manager = world.manager()
         await #expect(
-            throws: ClusterError.refused(status: 403, text: "no service \"web\" is registered on node \"n1\"")
+            throws: ClusterError.refused(.denied, "no service \"web\" is registered on node \"n1\"")
         ) {
             try await manager.leaf(of: "web", after: 0, timeout: self.long)
         }
@@ -304,7 +304,7 @@ private final class MeshWorld: MeshStore {
         let world = try MeshWorld()
         world.refuse("not yet")
         let manager = world.manager()
-        await #expect(throws: ClusterError.refused(status: 403, text: "not yet")) {
+        await #expect(throws: ClusterError.refused(.denied, "not yet")) {
             try await manager.leaf(of: "web", after: 0, timeout: self.long)
         }
         // The refusal removes the only entry, so the renewal task ends.
@@ -362,8 +362,8 @@ private final class MeshWorld: MeshStore {
         let error = await #expect(throws: ClusterError.self) {
             try await manager.leaf(of: "stranger6", token: "t", after: 0, timeout: self.long)
         }
-        guard case .refused(let status, _)? = error else { throw CancellationError() }
-        #expect(status == 429)
+        guard case .refused(let kind, _)? = error else { throw CancellationError() }
+        #expect(kind.status == 429)
         #expect(await manager.certificates().filter { $0.kind == .leaf }.map(\.name) == ["a", "b", "c", "d"])
         await manager.stop()
     }
@@ -373,7 +373,7 @@ private final class MeshWorld: MeshStore {
         world.refuse("ACL not found")
         let manager = world.manager()
         for _ in 0..<2 {
-            await #expect(throws: ClusterError.refused(status: 403, text: "ACL not found")) {
+            await #expect(throws: ClusterError.refused(.denied, "ACL not found")) {
                 try await manager.leaf(of: "stranger", token: "t", after: 0, timeout: self.long)
             }
         }

@@ -82,7 +82,7 @@ final class MemoryCluster: FakeServer, CatalogReader {
             }
             return noted
         }
-        guard let noted else { throw .refused(status: 400, text: "unknown request") }
+        guard let noted else { throw .refused(.invalid, "unknown request") }
         return noted
     }
 
@@ -142,7 +142,7 @@ final class MemoryCluster: FakeServer, CatalogReader {
         _ command: LogCommand, identity: String, token: String, timeout: Nanoseconds
     ) async throws(ClusterError) -> LogResult {
         let hasEnded = self.state.withLock { !$0.isDown && $0.endedToken == token }
-        if hasEnded, !command.needsNoToken(in: self.registry) { throw .refused(status: 403, text: "ACL not found") }
+        if hasEnded, !command.needsNoToken(in: self.registry) { throw .refused(.denied, "ACL not found") }
         return try await self.propose(command, identity: identity, timeout: timeout)
     }
 

@@ -68,11 +68,11 @@ public struct ProvenIdentity: Sendable, Equatable {
 
 /// Why a login was refused. The texts are Consul's, because clients compare them.
 public struct LoginFailure: Error, Sendable, Equatable {
-    public var status: Int
+    public var kind: FailureKind
     public var text: String
 
-    public init(_ status: Int, _ text: String) {
-        self.status = status
+    public init(_ kind: FailureKind, _ text: String) {
+        self.kind = kind
         self.text = text
     }
 }

@@ -1,4 +1,5 @@
 import Registry
+import Units
 
 /// The rights of a login.
 public struct LoginGrants: Sendable, Equatable {
@@ -29,7 +30,7 @@ public struct LoginGrants: Sendable, Equatable {
                 }
             } catch {
                 let text = "cannot compute \"\(rule.type)\" bind name for bind target: \(error.text)"
-                throw LoginFailure(500, "\(text) (binding rule \(rule.id))")
+                throw LoginFailure(.failed, "\(text) (binding rule \(rule.id))")
             }
             if !bound.isValid {
                 let name = target == .template ? bound.templateName : bound.name
@@ -38,12 +39,12 @@ public struct LoginGrants: Sendable, Equatable {
                     let claim = method.claims.first { "value." + $0.value == variable }?.key ?? variable
                     return ": the login lacks the claim \"\(claim)\" for \(variable)"
                 }
-                throw LoginFailure(500, "\(text) (binding rule \(rule.id)\(reason ?? ""))")
+                throw LoginFailure(.failed, "\(text) (binding rule \(rule.id)\(reason ?? ""))")
             }
             // Without the claim, `admin${value.team}` would name the role `admin`.
             if missing == nil { self.add(target, bound, registry, datacenter) }
         }
-        if self == LoginGrants() { throw LoginFailure(403, "Permission denied") }
+        if self == LoginGrants() { throw LoginFailure(.denied, "Permission denied") }
     }
 
     private mutating func add(

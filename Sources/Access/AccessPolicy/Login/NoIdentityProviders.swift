@@ -1,6 +1,9 @@
+import Units
+
 /// Refuses all logins, for processes that can't check credentials.
 public struct NoIdentityProviders: IdentityProviders {
-    private static let refusal = LoginFailure(501, "this server can't check credentials: use a server that can")
+    private static let refusal = LoginFailure(
+        .unsupported, "this server can't check credentials: use a server that can")
 
     public init() {}
 

@@ -2,6 +2,7 @@ import AccessPolicy
 import Certificates
 import Cryptography
 import Registry
+import Units
 
 /// Protects the secrets of tokens with the cluster's key, which every server has. The replicated state contains only
 /// sealed secrets, and keyed hashes to find them by.
@@ -51,19 +52,19 @@ public struct TokenSecrets: Sendable {
         do throws(CertificatesError) {
             return Hex.encode(try self.sealer.seal(Array(secret.utf8), context: context))
         } catch {
-            throw .refused(status: 500, text: "\(what) can't be sealed: \(error)")
+            throw .refused(.failed, "\(what) can't be sealed: \(error)")
         }
     }
 
     public func open(_ sealed: String, _ what: String, context: String) throws(ClusterError) -> String {
         guard let bytes = Hex.decode(sealed) else {
-            throw .refused(status: 500, text: "\(what) is damaged in the stored state")
+            throw .refused(.failed, "\(what) is damaged in the stored state")
         }
         do throws(CertificatesError) {
             return String(decoding: try self.sealer.open(bytes, context: context), as: UTF8.self)
         } catch {
             throw .refused(
-                status: 500, text: "\(what) can't be read, because it was sealed by another cluster")
+                .failed, "\(what) can't be read, because it was sealed by another cluster")
         }
     }
 

@@ -213,7 +213,7 @@ public struct DocumentStore: Sendable {
         // The leader raises the level as far as all servers can go, and each success includes documents.
         if level <= Registry.documentsLevel { return }
         guard try await self.registry().featureLevel >= level else {
-            throw .refused(status: 503, text: Self.olderServers)
+            throw .refused(.unavailable, Self.olderServers)
         }
     }
 }

@@ -17,10 +17,10 @@ public enum CallerQuestions {
 
     public static func caller(in answer: PeerHTTPResponse) throws(ClusterError) -> Caller {
         guard answer.status == 200 else {
-            throw .refused(status: Int(answer.status), text: String(decoding: answer.body, as: UTF8.self))
+            throw .refused(FailureKind(status: answer.status), String(decoding: answer.body, as: UTF8.self))
         }
         guard let caller = Caller(wire: [UInt8](answer.body)) else {
-            throw .refused(status: 500, text: "the server's answer about a token can't be read")
+            throw .refused(.failed, "the server's answer about a token can't be read")
         }
         return caller
     }

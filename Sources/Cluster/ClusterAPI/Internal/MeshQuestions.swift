@@ -3,7 +3,7 @@ import Protocol
 import Units
 
 /// A node's requests to the mesh's CA. A server answers them itself, and a client agent sends them to its server.
-/// If the CA has no answer, both throw what `ClusterError.init(meshStatus:text:)` makes of its reason.
+/// If the CA has no answer, both throw what `ClusterError.init(mesh:text:)` makes of its reason.
 public protocol MeshQuestions: Sendable {
     /// - Parameter token: nil if only the registration entitles this node to the leaf.
     func sign(_ wanted: MeshSignRequest, token: String?) async throws(ClusterError) -> MeshSignAnswer
@@ -15,8 +15,8 @@ public protocol MeshQuestions: Sendable {
 }
 
 extension ClusterError {
-    public init(meshStatus status: Int, text: String) {
-        self = status == 429 ? .overloaded(leaderOnly: false) : .refused(status: status, text: text)
+    public init(mesh kind: FailureKind, text: String) {
+        self = kind == .tooMany ? .overloaded(leaderOnly: false) : .refused(kind, text)
     }
 }
 
@@ -53,10 +53,11 @@ public struct ForwardedMeshQuestions: MeshQuestions {
     ) async throws(ClusterError) -> Value {
         let response = try await self.ask(request, timeout)
         guard response.status == 200 else {
-            throw ClusterError(meshStatus: Int(response.status), text: String(decoding: response.body, as: UTF8.self))
+            throw ClusterError(
+                mesh: FailureKind(status: response.status), text: String(decoding: response.body, as: UTF8.self))
         }
         guard let value = MeshWire.decode(Value.self, response.body) else {
-            throw .refused(status: 500, text: "the server's answer can't be read")
+            throw .refused(.failed, "the server's answer can't be read")
         }
         return value
     }

@@ -24,7 +24,7 @@ extension RequestForwarder {
     ///   that records nothing has no use for the report.
     public func send(_ report: NodeReport) async -> Bool {
         guard let answer = try? await self.forward(report.request, timeout: NodeReport.timeout) else { return false }
-        return answer.status != 503 && answer.status != 429
+        return ![.unavailable, .tooMany].contains(FailureKind(status: answer.status))
     }
 }
 

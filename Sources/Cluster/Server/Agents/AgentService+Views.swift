@@ -48,19 +48,19 @@ extension AgentService {
     public func answer(_ request: PeerViewRequest, reply: @escaping @Sendable (PeerResponse) -> Void)
         -> @Sendable () -> Void
     {
-        func refuse(_ status: UInt32, _ text: String) -> @Sendable () -> Void {
-            reply(.failure(status, text))
+        func refuse(_ kind: FailureKind, _ text: String) -> @Sendable () -> Void {
+            reply(.failure(kind, text))
             return {}
         }
         guard let topic = ViewTopic(kind: request.kind, key: Array(request.key)) else {
-            return refuse(400, "this server does not know this kind of data: upgrade it to the agent's version")
+            return refuse(.invalid, "this server does not know this kind of data: upgrade it to the agent's version")
         }
         // The keys are sealed, but only servers need them.
         if case .documents(let kinds) = topic, kinds.contains(MeshAuthorityState.kind) {
-            return refuse(403, "agents may not read the keys of the mesh")
+            return refuse(.denied, "agents may not read the keys of the mesh")
         }
         if self.ports.guardsViews, !topic.isOpenToAgents {
-            return refuse(403, "an agent may follow only the catalog and configuration entries")
+            return refuse(.denied, "an agent may follow only the catalog and configuration entries")
         }
         var time: Nanoseconds = min(.milliseconds(UInt64(request.waitMs)), Self.longestWait)
         let now: Instant = self.ports.surroundings.now()
@@ -83,7 +83,7 @@ extension AgentService {
         return Self.stopping
     }
 
-    private static var stopping: PeerResponse { .failure(503, "this server is stopping") }
+    private static var stopping: PeerResponse { .failure(.unavailable, "this server is stopping") }
 
     private func goOn(_ held: Held) {
         let (isCancelled, number): (Bool, Int) = held.state.withLock { state in
@@ -169,7 +169,7 @@ extension AgentService {
         let now: Instant = self.ports.surroundings.now()
         guard let difference = await self.ports.viewCache.difference(to: version, of: topic, from: digest, at: now)
         else {
-            return .failure(413, "there are too many rows to send to an agent")
+            return .failure(.tooLarge, "there are too many rows to send to an agent")
         }
         response.view.difference = .init(difference)
         response.view.digest = .init(version.digest)

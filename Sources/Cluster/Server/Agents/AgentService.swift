@@ -45,7 +45,7 @@ public struct AgentService<Ports: AgentPorts>: Sendable {
     func renew(_ keep: PeerLeaseKeep, from agent: NodeID, isCaughtUp: Bool = true) -> PeerResponse {
         let now: Instant = self.ports.surroundings.now()
         guard self.ports.isRunning, let view = self.ports.view(mustBeReady: false) else {
-            return .failure(503, "this server has no leader")
+            return .failure(.unavailable, "this server has no leader")
         }
         var response: PeerResponse = PeerResponse()
         let owner: String = view.reading { registry in
@@ -71,10 +71,10 @@ public struct AgentService<Ports: AgentPorts>: Sendable {
             }
             return nil
         }
-        if let refusal { return .failure(503, refusal) }
+        if let refusal { return .failure(.unavailable, refusal) }
         if isCaughtUp, view.lastContact < Self.greatestAge { return response }
         var failure: PeerResponse = .failure(
-            503, leader == nil ? "this server has no leader" : "this server lags behind the leader")
+            .unavailable, leader == nil ? "this server has no leader" : "this server lags behind the leader")
         // If the agent finds no better server, this one can still answer stale reads.
         if self.ports.view(mustBeReady: true) != nil { failure.ack = response.ack }
         return failure

@@ -54,7 +54,7 @@ struct SecretSealer: RepeatedJob {
             command, identity: self.server.identity.nodeName, timeout: .seconds(10))
         let results = result.batch.results.dropLast()
         if let refused = results.first(where: { !$0.failure.text.isEmpty }) {
-            throw .refused(status: 500, text: refused.failure.text)
+            throw .refused(.failed, refused.failure.text)
         }
         let count = results.count { $0.ok }
         self.server.logger.notice("the tokens of prepared queries were sealed", metadata: ["queries": "\(count)"])

@@ -58,7 +58,7 @@ struct ServerPeerHandler: PeerHandler {
 
     func sign(_ request: PeerSignCertificate, from address: String) async -> PeerResponse {
         if let successor = self.server.generations.successor {
-            return .failure(503, "this server is from before \(successor)")
+            return .failure(.unavailable, "this server is from before \(successor)")
         }
         guard let jwt = JoinJWT(request.token) else { return await self.joins.admit(request, from: address) }
         return await self.services.admit(request, with: jwt, from: address)
@@ -80,19 +80,19 @@ struct ServerPeerHandler: PeerHandler {
         case .leaseKeep(let keep): await self.server.keepLease(keep, from: peer)
         case .status: await self.server.answerStatus()
         // Before its first leader, a server may not know yet that the node is shut out.
-        case .signCertificate where self.server.currentView == nil: .failure(503, "this server has no leader")
+        case .signCertificate where self.server.currentView == nil: .failure(.unavailable, "this server has no leader")
         case .signCertificate(let request): self.server.renewCertificate(request, of: peer)
         case .keys(let keys):
             peer.role == .server
                 ? await self.server.keyRotation.answer(keys, from: peer.nodeID)
-                : .failure(403, "only servers may send this request")
+                : .failure(.denied, "only servers may send this request")
         case .nodeCatalog(let request): await self.server.answer(request)
         case .view(let request): await self.server.agentService.answer(request)
         case .outputs(let report): self.server.note(report, from: peer)
         case .sessionRenew, .leaseReport, .joinCluster, .raftAdmin, .probe, .prepare:
             peer.role == .server
-                ? await self.handleFromServer(request, peer) : .failure(403, "only servers may send this request")
-        case nil: .failure(400, Self.unknownRequest)
+                ? await self.handleFromServer(request, peer) : .failure(.denied, "only servers may send this request")
+        case nil: .failure(.invalid, Self.unknownRequest)
         }
     }
 
@@ -113,19 +113,19 @@ struct ServerPeerHandler: PeerHandler {
         case .sessionRenew(let renew): return await self.server.router.answerRenewal(of: renew.id)
         case .leaseReport(let report):
             return self.server.agentService.answer(report)
-        case .keys: return .failure(400, Self.unknownRequest)
+        case .keys: return .failure(.invalid, Self.unknownRequest)
         case .joinCluster(let join): return await self.admit(join, from: peer)
         case .raftAdmin(let admin): return await self.server.administer(admin, askedBy: peer.nodeID, named: peer.name)
         case .propose, .http, .dns, .leaseKeep, .status, .signCertificate, .nodeCatalog, .view, .outputs, .probe,
             .prepare, nil:
-            return .failure(400, Self.unknownRequest)
+            return .failure(.invalid, Self.unknownRequest)
         }
     }
 
     private func admit(_ join: PeerJoinCluster, from peer: NodeIdentity) async -> PeerResponse {
         let member = join.member.member
         guard member.id == peer.nodeID, member.name == peer.name else {
-            return .failure(403, "a server may send this request only for itself")
+            return .failure(.denied, "a server may send this request only for itself")
         }
         if let refusal = await self.joins.refusal(of: join) { return refusal }
         if let reason = await self.server.administerHere(.join(member), timeout: .seconds(10)) {

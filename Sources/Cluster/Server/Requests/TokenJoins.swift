@@ -19,7 +19,7 @@ struct TokenJoins: Sendable {
         guard let token = try? JoinToken.decode(request.token), let key = KeyHash(inRequest: Array(request.csrDer)),
             let agent = try? NodeIdentity(
                 clusterID: self.server.clusterID, role: .agent, name: request.name, nodeID: NodeID(request.nodeID))
-        else { return .failure(403, "malformed join token") }
+        else { return .failure(.denied, "malformed join token") }
         let terms: JoinTerms = JoinTerms(token)
         let isCertified: Bool = self.server.authority.hasIssued(
             Array(request.formerCertificateDer), for: agent.nodeID, key: key)
@@ -32,7 +32,9 @@ struct TokenJoins: Sendable {
     /// that has left and returns may have no token any more.
     func refusal(of join: PeerJoinCluster) async -> PeerResponse? {
         if join.tokenTerms.isEmpty { return nil }
-        guard let terms = JoinTerms(bytes: Array(join.tokenTerms)) else { return .failure(400, "malformed join token") }
+        guard let terms = JoinTerms(bytes: Array(join.tokenTerms)) else {
+            return .failure(.invalid, "malformed join token")
+        }
         let node = Newcomer(name: join.member.name, id: NodeID(join.member.id), role: .server)
         let address: String = (try? PeerAddress(join.member.address))?.host ?? ""
         return await self.refusal(of: node.name, with: terms, from: address) { () throws(JoinRefusal) in
@@ -48,7 +50,7 @@ struct TokenJoins: Sendable {
         do throws(JoinRefusal) {
             try await admit()
         } catch {
-            guard error.status == 403 else { return .failure(error.status, error.text) }
+            guard error.kind == .denied else { return .failure(error.kind, error.text) }
             let isNews = self.refusedJoins.isNew("\(terms.id) \(name)", of: address)
             // The file counts equal events in one line, and the sender chooses the name.
             (event.outcome, event.resource) = (.refused, isNews ? name : "")
@@ -56,10 +58,10 @@ struct TokenJoins: Sendable {
             self.server.logger.log(
                 level: isNews ? .warning : .debug, "refused a node with a join token",
                 metadata: ["name": "\(name)", "address": "\(address)", "reason": "\(error.text)"])
-            return .failure(error.status, error.text)
+            return .failure(error.kind, error.text)
         }
         return await self.audit?.record(beforeAnswering: event).map {
-            .failure(503, "this server can't admit a node now: \($0)")
+            .failure(.unavailable, "this server can't admit a node now: \($0)")
         }
     }
 }

@@ -54,11 +54,11 @@ struct AuthMethodHandlers {
                     method = try draft.complete(replacing: registry.authMethod(draft.name).value)
                 } catch {
                     request.auditNote?.keep()
-                    throw .refused(status: 500, text: error.text)
+                    throw .refused(.failed, error.text)
                 }
                 do throws(LoginFailure) { try self.logins.identities.check(method.settings) } catch {
                     request.auditNote?.keep()
-                    throw .refused(status: 500, text: "Invalid Auth Method: \(error.text)")
+                    throw .refused(.failed, "Invalid Auth Method: \(error.text)")
                 }
                 return .put(try method.sealed(secrets).document)
             }

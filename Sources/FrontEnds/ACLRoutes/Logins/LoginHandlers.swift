@@ -249,6 +249,6 @@ private struct Login {
 
 extension APIError {
     fileprivate init(_ failure: LoginFailure) {
-        self.init(failure.status, failure.text, retryAfter: failure.status == 503 ? 5 : nil)
+        self.init(failure.kind.status, failure.text, retryAfter: failure.kind == .unavailable ? 5 : nil)
     }
 }

@@ -2,6 +2,7 @@ import AccessPolicy
 import Authentication
 import ClusterAPI
 import NIOCore
+import Units
 
 // Every wait and every stream ends with its token. All handlers run through `handle`, so they need no code for that. They
 // must only stop waiting when their task is cancelled.
@@ -65,7 +66,7 @@ extension HTTPAPI {
             }
             // The error closes the connection. So the client can't take a part of a backup for the whole.
             guard let piece else {
-                throw ClusterError.refused(status: 403, text: "the token has ended, or has lost its right")
+                throw ClusterError.refused(.denied, "the token has ended, or has lost its right")
             }
             return try piece.get()
         }

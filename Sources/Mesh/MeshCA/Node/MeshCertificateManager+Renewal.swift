@@ -67,7 +67,7 @@ extension MeshCertificateManager {
         let time: UnixSeconds = self.clock()
         if !cached.isValid(at: time), self.entries[name]?.cached?.isValid(at: time, leaving: 0.05) == true {
             let text: String = "the new one is not valid now: check the clocks of this machine and of the servers"
-            return self.fail(name, .refused(status: 503, text: text))
+            return self.fail(name, .refused(.unavailable, text))
         }
         // While the clocks differ, each new leaf is due at once.
         if cached.isDueByDates(at: time) { self.entries[name]?.nextAttempt = self.surroundings.now() + .seconds(20) }
@@ -116,10 +116,10 @@ extension MeshCertificateManager {
     private func request(_ name: String, token: String?) async throws(ClusterError) -> CachedLeaf {
         let key = MeshKey()
         let csr: [UInt8]
-        do throws(CertificatesError) { csr = try key.request() } catch { throw .refused(status: 500, text: "\(error)") }
+        do throws(CertificatesError) { csr = try key.request() } catch { throw .refused(.failed, "\(error)") }
         let answer = try await self.servers.sign(MeshSignRequest(service: name, request: csr), token: token)
         guard key.fits(certificateChain: answer.leaf.certificateChain, uri: answer.identity) else {
-            throw .refused(status: 500, text: "the server's certificate is not for this request")
+            throw .refused(.failed, "the server's certificate is not for this request")
         }
         let now = self.clock()
         // The server's index may not change between two leaves, but each leaf needs a new index.

@@ -171,8 +171,8 @@ public actor MeshCertificateManager: MeshCredentials {
         while true {
             guard self.use(name, isRegistered: isRegistered) else {
                 throw .refused(
-                    status: 429,
-                    text: "this agent has no room for more certificates of services that are not registered with it: "
+                    .tooMany,
+                    "this agent has no room for more certificates of services that are not registered with it: "
                         + "register \"\(name)\", or try again later")
             }
             if let token {
@@ -196,7 +196,7 @@ public actor MeshCertificateManager: MeshCredentials {
     }
 
     private static func unknown(_ service: String) -> ClusterError {
-        .refused(status: 404, text: "no service \"\(service)\" is registered with this agent")
+        .refused(.notFound, "no service \"\(service)\" is registered with this agent")
     }
 
     public func roots(after index: UInt64, timeout: Nanoseconds) async throws(ClusterError) -> MeshRoots {
@@ -272,8 +272,8 @@ public actor MeshCertificateManager: MeshCredentials {
     /// True if the servers have refused the request for several seconds. Even a service that was registered just now
     /// would be in the catalog by then.
     private func isHopeless(_ name: String) -> Bool {
-        guard let entry = self.entries[name], case .refused(let status, _)? = entry.error else { return false }
-        return status < 500 && entry.failures >= Self.timeLimit
+        guard let entry = self.entries[name], case .refused(let kind, _)? = entry.error else { return false }
+        return kind.blamesRequest && entry.failures >= Self.timeLimit
     }
 
     // MARK: - Waiting

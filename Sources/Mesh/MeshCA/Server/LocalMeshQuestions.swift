@@ -59,6 +59,6 @@ public struct LocalMeshQuestions: MeshQuestions {
 extension ClusterError {
     /// The error that a client agent makes of the server's answer.
     fileprivate var forAgent: ClusterError {
-        ClusterError(meshStatus: self.httpAnswer.status, text: self.httpAnswer.text)
+        ClusterError(mesh: self.answer.kind, text: self.answer.text)
     }
 }

@@ -74,7 +74,7 @@ public final class MeshAuthorityService: Sendable {
         do throws(CertificatesError) {
             return (try MeshAuthorityState(json: document.body), document)
         } catch {
-            throw .refused(status: 500, text: "\(error)")
+            throw .refused(.failed, "\(error)")
         }
     }
 
@@ -88,7 +88,7 @@ public final class MeshAuthorityService: Sendable {
             open.roots = try state.roots(at: document.modifyIndex)
             open.issuer = try MeshAuthority(state, sealer: self.sealer).issuer()
         } catch {
-            throw .refused(status: 500, text: "the mesh's CA can't be used: \(error)")
+            throw .refused(.failed, "the mesh's CA can't be used: \(error)")
         }
         self.open.withLock { $0 = open }
         return open
@@ -142,9 +142,9 @@ public final class MeshAuthorityService: Sendable {
                 csrDER: csrDER, uri: uri, service: service, dnsNames: names, now: self.clock())
             return (leaf, uri)
         } catch .signingRefused(let reason) {
-            throw .refused(status: 400, text: "certificate request refused: \(reason)")
+            throw .refused(.invalid, "certificate request refused: \(reason)")
         } catch {
-            throw .refused(status: 500, text: "\(error)")
+            throw .refused(.failed, "\(error)")
         }
     }
 
@@ -193,7 +193,7 @@ public final class MeshAuthorityService: Sendable {
             }
             do { try await self.surroundings.pause(.milliseconds(200)) } catch { throw .shuttingDown }
         }
-        throw .refused(status: 500, text: "the mesh has no CA yet: \(reason)")
+        throw .refused(.failed, "the mesh has no CA yet: \(reason)")
     }
 
     /// The leader creates the CA in the first seconds of a cluster. This creates it immediately if a request comes earlier.
@@ -270,12 +270,12 @@ public final class MeshAuthorityService: Sendable {
                 Document(kind: MeshAuthorityState.kind, name: MeshAuthorityState.name, body: changed.state.json))
         }
         if let unchanged { return unchanged }
-        if case .refused(let failure) = outcome { throw .refused(status: 500, text: failure.text) }
+        if case .refused(let failure) = outcome { throw .refused(.failed, failure.text) }
         // This read makes sure that later reads at this server see the change, even without asking the leader.
         guard outcome == .done,
             let document = try await documents.read(MeshAuthorityState.kind, MeshAuthorityState.name)
         else {
-            throw .refused(status: 500, text: "the mesh's CA was changed by other requests at the same time: try again")
+            throw .refused(.failed, "the mesh's CA was changed by other requests at the same time: try again")
         }
         return document
     }
@@ -369,9 +369,9 @@ public final class MeshAuthorityService: Sendable {
 extension ClusterError {
     public init(changingAuthority error: CertificatesError) {
         if case .invalidSetting(let text) = error {
-            self = .refused(status: 400, text: text)
+            self = .refused(.invalid, text)
         } else {
-            self = .refused(status: 500, text: "the mesh's CA can't be changed: \(error)")
+            self = .refused(.failed, "the mesh's CA can't be changed: \(error)")
         }
     }
 }

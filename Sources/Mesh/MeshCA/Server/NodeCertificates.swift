@@ -40,7 +40,7 @@ public struct NodeCertificates: Sendable {
         }
         let registry = try await self.newestState()
         let unknown = ClusterError.refused(
-            status: 403, text: "no service \"\(service)\" is registered on node \"\(self.node)\"")
+            .denied, "no service \"\(service)\" is registered on node \"\(self.node)\"")
         guard let services = self.services(in: registry) else { throw unknown }
         if !Self.speaks(services, for: service, registry) {
             guard let token else { throw unknown }
@@ -65,12 +65,12 @@ public struct NodeCertificates: Sendable {
                 .contains(ConfigEntry.documentName(wanted.name)) == true
         else {
             throw .refused(
-                status: 403,
-                text: "no gateway \"\(wanted.gateway)\" with the certificate \"\(wanted.name)\" "
+                .denied,
+                "no gateway \"\(wanted.gateway)\" with the certificate \"\(wanted.name)\" "
                     + "is registered on node \"\(self.node)\"")
         }
         guard let entry = registry.configEntry(.inlineCertificate, wanted.name).value, !entry.privateKey.isEmpty else {
-            throw .refused(status: 404, text: "there is no inline-certificate \"\(wanted.name)\" with a PrivateKey")
+            throw .refused(.notFound, "there is no inline-certificate \"\(wanted.name)\" with a PrivateKey")
         }
         let key = try self.server.tokenSecrets.openKey(entry.privateKey, ofCertificate: entry.documentName)
         return GatewayCertificate(chain: entry.certificateChain, key: key)
@@ -87,7 +87,7 @@ public struct NodeCertificates: Sendable {
     }
 
     private static func invalidName(_ service: String) -> ClusterError {
-        .refused(status: 400, text: "\"\(service.prefix(256))\" can't be the name of a service in the mesh")
+        .refused(.invalid, "\"\(service.prefix(256))\" can't be the name of a service in the mesh")
     }
 
     private func require(_ token: String, from sender: TokenSender, for service: String) async throws(ClusterError) {
@@ -101,14 +101,14 @@ public struct NodeCertificates: Sendable {
         } catch {
             switch error {
             case .refused(.tooManyUnknownTokens): throw .overloaded(leaderOnly: false)
-            case .refused(let refusal): throw .refused(status: 403, text: refusal.text)
+            case .refused(let refusal): throw .refused(.denied, refusal.text)
             case .unreachable(let error): throw error
             }
         }
         do throws(AccessRefusal) {
             try caller.require(.write(.service, service))
         } catch {
-            throw .refused(status: 403, text: error.text)
+            throw .refused(.denied, error.text)
         }
     }
 

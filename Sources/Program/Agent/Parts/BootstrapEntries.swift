@@ -63,8 +63,8 @@ struct BootstrapEntries: Sendable {
                 isReadable = ConfigEntry(existing)?.privateKey.contains("-----BEGIN") == true
             }
             if isThere { return .keep }
-            if let fault { throw .refused(status: 500, text: fault) }
-            if let conflict = registry.conflict(writing: entry) { throw .refused(status: 500, text: conflict) }
+            if let fault { throw .refused(.failed, fault) }
+            if let conflict = registry.conflict(writing: entry) { throw .refused(.failed, conflict) }
             return .put(document)
         }
         if isReadable {
@@ -74,8 +74,8 @@ struct BootstrapEntries: Sendable {
         }
         switch outcome {
         case .done: return !isThere
-        case .outdated: throw .refused(status: 503, text: "other requests change it at the same time")
-        case .refused(let failure): throw .refused(status: 500, text: failure.text)
+        case .outdated: throw .refused(.unavailable, "other requests change it at the same time")
+        case .refused(let failure): throw .refused(.failed, failure.text)
         }
     }
 

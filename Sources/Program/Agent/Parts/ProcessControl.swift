@@ -231,7 +231,7 @@ final class ProcessControl: AgentFacilities, NodePart {
         do throws(ClusterError) {
             switch self.role {
             // A client agent forwards such requests to a server before they get here.
-            case .agent: throw .refused(status: 500, text: "only a server can do this")
+            case .agent: throw .refused(.failed, "only a server can do this")
             case .server(let server):
                 guard try await server.forget(name) else { throw .notAServer }
             }

@@ -92,8 +92,8 @@ extension AgentCore {
                 self.report(report.rest)
                 return self.settle(at: now)
             }
-        case .failure(.refused(let status, let text)):
-            self.trace(.outputsRefused(status: status, reason: text))
+        case .failure(.refused(let kind, let text)):
+            self.trace(.outputsRefused(status: kind.status, reason: text))
             self.outputs.outbox.failed(report.checks + report.rest, rest: Outputs.roundsAfterRefusal)
             self.writeOutputsLater(at: now)
         case .failure: self.outputs.outbox.failed(report.checks + report.rest, rest: 0)

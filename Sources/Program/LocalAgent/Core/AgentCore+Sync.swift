@@ -225,10 +225,10 @@ extension AgentCore {
         case .success(let result):
             self.confirmations.answered()
             refusals = self.handle(result, of: write.batch)
-        case .failure(.refused(let status, let text)):
+        case .failure(.refused(let kind, let text)):
             self.confirmations.answered()
-            if status == 403 { self.sync.hasMetAccessControl = true }
-            refusals = write.batch.map { Refusal(command: $0, reason: text, isDenied: status == 403) }
+            if kind == .denied { self.sync.hasMetAccessControl = true }
+            refusals = write.batch.map { Refusal(command: $0, reason: text, isDenied: kind == .denied) }
         case .failure(let error):
             self.writeFailed("\(error)", at: now)
             self.endExchange(isFullSync: write.isFullSync, succeeded: false, at: now)

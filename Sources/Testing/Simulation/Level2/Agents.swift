@@ -106,7 +106,7 @@ final class Agents: @unchecked Sendable {
             self.tell(agent) { $0.stored(at: $1) }
         case .reported(let agent, let life):
             guard self.isAlive(agent, life) else { return }
-            self.tell(agent) { $0.reported(.failure(.refused(status: 400, text: "unknown request")), at: $1) }
+            self.tell(agent) { $0.reported(.failure(.refused(.invalid, "unknown request")), at: $1) }
         case .send(let question): self.send(question)
         case .arrives(let question, let slot, let attempt):
             if !self.world.waits(for: slot, .agents(number)) { self.arrive(question, slot, attempt) }

@@ -60,7 +60,7 @@ struct AgentFixture {
             do throws(CallerFailure) {
                 try await self.callers.admit(command, token: token, to: self.cluster, ofServer: self.isServer)
             } catch {
-                throw .refused(status: 403, text: "\(error)")
+                throw .refused(.denied, "\(error)")
             }
             let before = self.registry
             let result = self.cluster.apply(command)

@@ -144,7 +144,7 @@ struct AgentWorld {
             }
         case .propose(let command): self.obey(self.core.proposed(self.propose(command), at: self.now))
         case .report:
-            self.obey(self.core.reported(.failure(.refused(status: 400, text: "unknown request")), at: self.now))
+            self.obey(self.core.reported(.failure(.refused(.invalid, "unknown request")), at: self.now))
         case .lateWrite(let command):
             guard self.owner == testNodeUUID else { return }
             self.counts.lateWrites += 1
@@ -174,7 +174,7 @@ struct AgentWorld {
         if self.hasFaults, self.chance(3) { return .failure(.overloaded(leaderOnly: true)) }
         if command.onlyRemoves, let owner = self.owner, owner != testNodeUUID {
             self.answeredAt = self.now
-            return .failure(.refused(status: 403, text: "an agent may write only its own node's registrations"))
+            return .failure(.refused(.denied, "an agent may write only its own node's registrations"))
         }
         let result = self.apply(command)
         if self.owner == testNodeUUID { self.judge(alive: true) }

@@ -431,7 +431,7 @@ import Units
         var agent = self.passing()
         _ = agent.update("c", "passing", output: "two", token: 3)
         #expect(agent.pass(.seconds(1)) == ["report c=two"])
-        let refusal = Result<PeerOutputsNoted, ClusterError>.failure(.refused(status: 400, text: "unknown request"))
+        let refusal = Result<PeerOutputsNoted, ClusterError>.failure(.refused(.invalid, "unknown request"))
         #expect(agent.tell { $0.reported(refusal, at: $1) } == [])
         // The next attempt is a minute later.
         #expect(agent.pass(.seconds(60)) == [])

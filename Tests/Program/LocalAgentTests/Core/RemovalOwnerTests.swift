@@ -31,7 +31,7 @@ struct RemovalOwnerTests {
         }
 
         mutating func deny() {
-            _ = self.agent.failed(.refused(status: 403, text: "denied"))
+            _ = self.agent.failed(.refused(.denied, "denied"))
             _ = self.agent.read(RemovalOwnerTests.catalog("web"))
         }
 
