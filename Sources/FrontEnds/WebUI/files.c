@@ -29,9 +29,6 @@ static const unsigned char access_js[] = {
 static const unsigned char api_js[] = {
 #embed "files/api.js"
 };
-static const unsigned char calm_js[] = {
-#embed "files/calm.js"
-};
 static const unsigned char cluster_js[] = {
 #embed "files/cluster.js"
 };
@@ -71,6 +68,12 @@ static const unsigned char keys_js[] = {
 static const unsigned char keytree_js[] = {
 #embed "files/keytree.js"
 };
+static const unsigned char lastday_js[] = {
+#embed "files/lastday.js"
+};
+static const unsigned char lasthour_js[] = {
+#embed "files/lasthour.js"
+};
 static const unsigned char lines_js[] = {
 #embed "files/lines.js"
 };
@@ -94,9 +97,6 @@ static const unsigned char nodes_js[] = {
 };
 static const unsigned char now_js[] = {
 #embed "files/now.js"
-};
-static const unsigned char past_js[] = {
-#embed "files/past.js"
 };
 static const unsigned char places_js[] = {
 #embed "files/places.js"
@@ -134,7 +134,6 @@ static const struct web_ui_file files[] = {
     {"routing.css", CSS, routing_css, sizeof routing_css},
     {"access.js", JS, access_js, sizeof access_js},
     {"api.js", JS, api_js, sizeof api_js},
-    {"calm.js", JS, calm_js, sizeof calm_js},
     {"cluster.js", JS, cluster_js, sizeof cluster_js},
     {"dialog.js", JS, dialog_js, sizeof dialog_js},
     {"doctor.js", JS, doctor_js, sizeof doctor_js},
@@ -148,6 +147,8 @@ static const struct web_ui_file files[] = {
     {"jump.js", JS, jump_js, sizeof jump_js},
     {"keys.js", JS, keys_js, sizeof keys_js},
     {"keytree.js", JS, keytree_js, sizeof keytree_js},
+    {"lastday.js", JS, lastday_js, sizeof lastday_js},
+    {"lasthour.js", JS, lasthour_js, sizeof lasthour_js},
     {"lines.js", JS, lines_js, sizeof lines_js},
     {"login.js", JS, login_js, sizeof login_js},
     {"main.js", JS, main_js, sizeof main_js},
@@ -156,7 +157,6 @@ static const struct web_ui_file files[] = {
     {"node.js", JS, node_js, sizeof node_js},
     {"nodes.js", JS, nodes_js, sizeof nodes_js},
     {"now.js", JS, now_js, sizeof now_js},
-    {"past.js", JS, past_js, sizeof past_js},
     {"places.js", JS, places_js, sizeof places_js},
     {"routing.js", JS, routing_js, sizeof routing_js},
     {"rows.js", JS, rows_js, sizeof rows_js},

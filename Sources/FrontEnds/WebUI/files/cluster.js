@@ -6,7 +6,7 @@ import { diagnosis, examine, findings } from './doctor.js'
 import { count, h, list, many, patch, sign } from './dom.js'
 import { moment } from './history.js'
 import { size } from './keytree.js'
-import { absences } from './past.js'
+import { absences } from './lasthour.js'
 import { to, toNode } from './places.js'
 
 /**

@@ -5,7 +5,7 @@ import { notice } from './doctor.js'
 import { cut, h, patch } from './dom.js'
 import { causes, stateOf, troubled } from './health.js'
 import { actions, copy, hasLetters, help, jump, nameIn } from './jump.js'
-import { arrivals, forget, remember, roots } from './past.js'
+import { arrivals, forget, remember, roots } from './lasthour.js'
 import { datacenter, read } from './places.js'
 import { clock, goOn, isUnsure, note, pause } from './since.js'
 

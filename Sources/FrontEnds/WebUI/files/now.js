@@ -3,7 +3,7 @@
 import { diagnosis, examine, findings, hasLooked } from './doctor.js'
 import { count, h, many, patch, sign, skyline } from './dom.js'
 import { headline, sky, stateOf, troubled, words } from './health.js'
-import { axis, birth, past, prior, roots } from './past.js'
+import { axis, birth, past, prior, roots } from './lasthour.js'
 import { to, toNode, toService } from './places.js'
 import { age, clock, complete, seen } from './since.js'
 
@@ -20,7 +20,7 @@ export function open(main, signal) {
   let counting
   async function askDay(page) {
     isAsked = true
-    const { calm } = await import('./calm.js')
+    const { calm } = await import('./lastday.js')
     if (!signal.aborted) day = calm(signal, () => { if (!signal.aborted && page.state) page.draw(page.state) })
   }
   examine(signal, () => { if (page.state) page.draw(page.state) })

@@ -4,7 +4,7 @@ import { followJournal, get } from './api.js'
 import { mayRead } from './doctor.js'
 import { h } from './dom.js'
 import { moment } from './history.js'
-import { absences } from './past.js'
+import { absences } from './lasthour.js'
 import { to, toNode, toService } from './places.js'
 import { clock, span } from './since.js'
 
