@@ -41,7 +41,7 @@ extension AccessRights {
         var finding: AccessExplanation.Finding
         /// What the rule means for the resource of the question.
         var level: AccessLevel
-        /// As the rule spells the name.
+        /// The match as the rule spells the name.
         var spelled: AccessRules.Match { self.finding.rule.match }
         var match: AccessRules.Match { self.spelled.folded(for: self.finding.rule.resource) }
     }

@@ -41,17 +41,17 @@ public struct AccessRights: Sendable {
     struct Names: Sendable {
         var single: AccessLevel?
         var exact: [ByteKey: AccessLevel] = [:]
-        /// In bytewise order.
+        /// The prefixes, in bytewise order.
         var prefixes: [Prefix] = []
         /// `exact` if no rule has a name, because then no spelling can change a decision.
         var nameCase = NameCase.exact
     }
 
-    /// For explanations.
+    /// The parts are kept for explanations.
     public let parts: [Part]
     /// What applies where no rule does.
     public let defaultPolicy: DefaultPolicy
-    /// By the raw values of `AccessResource`.
+    /// The names of each resource, by the raw values of `AccessResource`.
     private let names: [Names]
 
     public enum DefaultPolicy: String, Sendable { case allow, deny }
@@ -87,7 +87,7 @@ public struct AccessRights: Sendable {
         }
     }
 
-    /// All that decides the questions about one resource. No result begins with another one.
+    /// The encoding of everything that decides the questions about one resource. No result begins with another one.
     func encoded(_ resource: AccessResource) -> [UInt8] {
         let names: Names = self.names[resource.rawValue]
         var bytes: [UInt8] = [

@@ -3,7 +3,7 @@ import Units
 
 /// Why the text of a policy's rules is refused.
 public struct AccessRulesError: Error, Sendable, Equatable, CustomStringConvertible {
-    /// Begins as Consul's error does, so that clients recognise it.
+    /// The text begins as Consul's error does, so that clients recognise it.
     public var text: String
     public init(_ text: String) { self.text = text }
     public var description: String { self.text }
@@ -96,7 +96,7 @@ private struct RulesReader {
     private static let keywords =
         AccessResource.allCases.filter(\.isSingle).map(\.name) + Self.named.flatMap { [$0.name, "\($0.name)_prefix"] }
 
-    /// In the order of the text. The parser joins blocks with the same keyword.
+    /// The rules, in the order of the text. The parser joins blocks with the same keyword.
     var ordered: [(scope: RuleScope, rule: AccessRules.Rule)] {
         self.rules.enumerated()
             .sorted {
@@ -216,7 +216,7 @@ private struct RulesReader {
         self.rules.append((position, self.scope, rule))
     }
 
-    /// One object, or a list of them.
+    /// Returns the objects of a value that is one object or a list of them.
     private func objects(_ value: HCLValue, of what: String) throws(AccessRulesError) -> [HCLValue] {
         if value.fields != nil { return [value] }
         if case .list(let items) = value.content, let wrong = items.first(where: { $0.fields == nil }) {

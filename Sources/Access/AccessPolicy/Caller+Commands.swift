@@ -18,7 +18,7 @@ extension Caller {
         }
     }
 
-    /// For each operation, why the caller may not do it; nil if they may.
+    /// Returns for each operation why the caller may not do it; nil if they may.
     public func refusals(of txn: LogTxn, in registry: Registry) -> [AccessRefusal?] {
         CommandNeeds.of(txn, in: registry).map { self.refusal(of: $0) }
     }

@@ -9,7 +9,8 @@ public enum WriterRole: Sendable {
     case client
     /// Writes its own node with the node's checks, reports the results of all checks there, and removes everything there.
     case agent
-    /// The same, and registers its own services. The token counts only for the rows of others that these replace.
+    /// A server does what an agent does, and registers its own services. The token counts only for the rows of others
+    /// that these replace.
     case server
 }
 
@@ -48,7 +49,7 @@ struct CommandNeeds {
         return walk.needs
     }
 
-    /// For the leader, when a server has accepted the command already.
+    /// The needs that the leader checks when a server has accepted the command already.
     static func finally(of command: LogCommand, in registry: Registry, from standing: WriterRole) -> [Need] {
         var walk = CommandNeeds(registry, standing)
         walk.isFinal = true
@@ -56,7 +57,7 @@ struct CommandNeeds {
         return walk.needs
     }
 
-    /// One list for each operation.
+    /// The needs of a transaction: one list for each operation.
     static func of(_ txn: LogTxn, in registry: Registry) -> [[Need]] {
         var walk = CommandNeeds(registry, .client)
         return txn.ops.map { operation in
@@ -251,7 +252,7 @@ extension HealthCheck {
 }
 
 extension LogCheck {
-    /// For the check of a service that is not there.
+    /// The right that is needed for the check of a service that is not there.
     fileprivate var needByItsWords: AccessQuestion {
         .write(.service, self.serviceName.isEmpty ? self.serviceID : self.serviceName)
     }

@@ -3,7 +3,7 @@ import Units
 /// Which spellings of a name mean the same row. Rights compare names as the rows do. Otherwise `VAULT` would be a way around the
 /// rules for `vault`.
 enum NameCase: Sendable {
-    /// Only the same bytes.
+    /// Names match only if they have the same bytes.
     case exact
     /// A to Z count as a to z.
     case ascii
@@ -49,7 +49,7 @@ extension AccessRules.Match {
 }
 
 extension AccessQuestion {
-    /// The same for all spellings of the name.
+    /// The question in a form that is the same for all spellings of the name.
     var folded: AccessQuestion {
         switch self.scope {
         case .single, .any, .all: self

@@ -19,8 +19,8 @@ extension Registry {
         return Answer(value: Shown(index), index: index, watch: Self.accessWatch)
     }
 
-    /// The same for somebody who knows only these tokens. The index stays at `known` while their rights are unchanged, so the
-    /// logins and policies of others wake nobody.
+    /// Like `accessChanges`, for somebody who knows only these tokens. The index stays at `known` while their rights
+    /// are unchanged, so the logins and policies of others wake nobody.
     public func accessChanges(ofTokens accessors: [String], after known: UInt64) -> Answer<Shown<UInt64>> {
         guard known > 0, known <= self.accessIndex else { return self.accessChanges }
         var sources: RightsSources = RightsSources(self)

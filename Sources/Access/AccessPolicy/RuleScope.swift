@@ -2,11 +2,12 @@ import Units
 
 /// The `partition` and `namespace` blocks around a rule. Everything here is in the partition and the namespace `default`.
 enum RuleScope: Hashable {
-    /// In no block.
+    /// The rule is in no block.
     case plain
-    /// In blocks that include `default`. The closeness is the length of a prefix. A missing block counts as an exact name.
+    /// The rule is in blocks that include `default`. The closeness is the length of a prefix. A missing block counts as
+    /// an exact name.
     case included(partition: Int, namespace: Int)
-    /// In a block for other partitions or namespaces. The rule has no effect.
+    /// The rule is in a block for other partitions or namespaces. It has no effect.
     case elsewhere
 
     enum Block: String, CaseIterable { case partition, namespace }
@@ -58,7 +59,7 @@ extension AccessRules {
             guard case .included(let partition, let namespace) = entry.scope else { continue }
             groups[[partition, namespace], default: []].append(place)
         }
-        /// The same for all rules about one name.
+        /// The subject is the same for all rules about one name.
         func subject(_ rule: Rule) -> Rule { Rule(rule.resource, rule.match.folded(for: rule.resource), .deny) }
         var overruled: Set<Int> = []
         var closer: Set<Rule> = []

@@ -14,9 +14,9 @@ public struct AccessBootstrap: Sendable {
     private struct Body: Codable { var accessor: String }
 
     private let cluster: any ServerAPI
-    /// For the token.
+    /// The store for writing the token.
     private let first: DocumentStore
-    /// For everything after it.
+    /// The store for everything after the token.
     private let further: DocumentStore
 
     /// - Parameter documents: the store for the first write, with the number of the request that asks for it.

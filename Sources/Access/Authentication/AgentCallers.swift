@@ -17,7 +17,7 @@ public final class AgentCallers: CallerDirectory {
     private let state: Mutex<KnownCallers>
     private let recovery: Caller
     private let storeNotice: AsyncStream<Void>.Continuation
-    /// Has an element when `stored` must be written again.
+    /// This stream has an element when `stored` must be written again.
     public let storeChanges: AsyncStream<Void>
     private let checkNotice: AsyncStream<Void>.Continuation
     private let checks: AsyncStream<Void>

@@ -19,7 +19,7 @@ public final class CallerWatches: Sendable {
     }
 
     private struct State {
-        /// By the token as the request has sent it. Entries that have ended are removed.
+        /// The entries, by the token as the request has sent it. Entries that have ended are removed.
         var entries: [String: [UInt64: Entry]] = [:]
         var lastID: UInt64 = 0
         var isRunning = false

@@ -22,7 +22,7 @@ extension KnownCallers {
 
         /// The wait for the next change that a server holds, and whether the lease was renewed since it began.
         var wait: (tokens: Followed, hasSeenRenewal: Bool)?
-        /// Until then, a server would have reported a change of these tokens.
+        /// A server would have reported a change of these tokens until this time.
         var quiet: (tokens: Followed, until: Instant)?
         var needsNewWait: Bool = false
 

@@ -43,9 +43,9 @@ public struct KnownCallers: Sendable {
         /// When a server was asked, and the epoch whose changes the answer includes. Nil for rights from the disk or by the
         /// down policy.
         var confirmed: (asked: Instant, epoch: UInt64)?
-        /// Until then, the rights can count while no server answers.
+        /// The time until which the rights can count while no server answers.
         var extendsUntil: Instant
-        /// Until then and within this epoch, requests use the rights without a further look.
+        /// Requests use the rights without a further look until this time and within this epoch.
         var good: (until: Instant, epoch: UInt64)
         /// Renewals of the lease confirm the rights up to this time. Then a server is asked, which renews those on the disk, too.
         var renewableUntil: Instant = .start
@@ -87,7 +87,7 @@ public struct KnownCallers: Sendable {
     /// In a large cluster, the search for another server can outlast a question. That is no outage, so the down policy must wait.
     var awaitsOtherServer: Bool { self.reach == .searching && self.isInLargeCluster }
 
-    /// Increases whenever rights may have changed.
+    /// The epoch increases whenever rights may have changed.
     public var epoch: UInt64 { self.changes.epoch }
 
     public mutating func handle(_ event: LinkEvent) {
@@ -244,7 +244,7 @@ public struct KnownCallers: Sendable {
         }
     }
 
-    /// The same for a question in the background.
+    /// Like `answered`, for a question in the background.
     public mutating func refreshed(_ question: Question, _ answer: Result<Caller, ClusterError>, at moment: Moment) {
         self.open[question.token]?.isRefreshing = false
         _ = self.learn(question, answer, at: moment)

@@ -50,7 +50,8 @@ public struct ReadableQueryTokens: Sendable {
 
     public init() {}
 
-    /// For each query whose sealed token can't be opened, the reason. `sealing` finds them when they are new or restored.
+    /// Removes and returns the reason for each query whose sealed token can't be opened. `sealing` finds these queries
+    /// when they are new or restored.
     public mutating func takeUnusable() -> [String] {
         defer { self.unusable = [] }
         return self.unusable

@@ -26,7 +26,7 @@ public struct RefusedSenders {
         self.refusals[key] = ((self.refusals[key]?.count ?? 0) + 1, now)
     }
 
-    /// In the order of their addresses.
+    /// The refused senders, in the order of their addresses.
     public func all(at now: Instant) -> [(sender: TokenSender, count: Int)] {
         self.refusals.filter { $0.value.count >= Self.fewest && now.since($0.value.last) < Self.memory }
             .sorted { $0.key.address < $1.key.address }

@@ -115,7 +115,7 @@ public final class ServerCallers: CallerDirectory {
         return self.cluster.currentView?.registry.appliedIndex.rawValue ?? version
     }
 
-    /// Those of an agent's beliefs that are wrong in this state.
+    /// Returns the agent's proofs that are wrong in this state.
     /// - Parameter index: all were right after the change with this index; 0 if that is unknown.
     public func outdated(_ proofs: [TokenProof], rightAt index: UInt64, in view: ReadView) -> [TokenProof] {
         let registry = view.registry

@@ -26,7 +26,7 @@ public struct StoredCallers: Sendable {
     private let lifetime: Nanoseconds
     private var entries: [String: Entry] = [:]
     private var proofsByHash: [String: TokenProof] = [:]
-    /// Increases whenever `bytes` must be written again.
+    /// The version increases whenever `bytes` must be written again.
     public private(set) var version: UInt64 = 0
 
     /// - Parameter lifetime: how long rights count after a server has confirmed them.
@@ -112,7 +112,7 @@ public struct StoredCallers: Sendable {
         Self.age(of: entry, at: now) >= self.lifetime.rawValue / Self.renewals
     }
 
-    /// It counts in both directions, so that a clock that was set far back does not keep rights alive.
+    /// Time counts in both directions, so that a clock that was set far back does not keep rights alive.
     private static func age(of entry: Entry, at now: UInt64) -> UInt64 {
         max(now, entry.confirmed) - min(now, entry.confirmed)
     }

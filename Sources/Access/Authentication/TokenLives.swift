@@ -5,12 +5,12 @@ import Registry
 public struct TokenLives: Sendable {
     struct Life {
         var modifyIndex: UInt64
-        /// Nanoseconds since 1970; nil for no end.
+        /// The token's end in nanoseconds since 1970; nil for no end.
         var end: UInt64?
         /// The create index of the auth method; nil for a token that was not made by a login.
         var method: UInt64?
 
-        /// Without decoding the whole body, which takes 50 times as long.
+        /// Reads the fields without decoding the whole body, which takes 50 times as long.
         init(_ document: Document) {
             self.modifyIndex = document.modifyIndex
             self.end = number(after: AccessToken.expirationField, in: document.body)
@@ -18,7 +18,7 @@ public struct TokenLives: Sendable {
         }
     }
 
-    /// By accessor. Tokens that can't end by themselves are missing.
+    /// The lives of the tokens, by accessor. Tokens that can't end by themselves are missing.
     private(set) var lives: [String: Life] = [:]
     private var changes: DocumentChanges = DocumentChanges(kind: AccessToken.kind)
     private(set) var methods: Set<UInt64> = []
@@ -40,7 +40,7 @@ public struct TokenLives: Sendable {
 /// some seconds old, and add their own tokens to it.
 public struct LoginCounts {
     private var lives = TokenLives()
-    /// By the create index of the method.
+    /// The numbers of tokens, by the create index of the method.
     private var counts: [UInt64: Int] = [:]
     /// Nanoseconds since 1970.
     private var countedAt: UInt64 = 0

@@ -3,7 +3,7 @@ import Units
 
 /// Counts the unknown tokens of each address. It never sees a valid token, so it can't lock out anybody.
 public struct WrongTokens {
-    /// So many unknown tokens at once are answered normally, and then one more in each pause.
+    /// This many unknown tokens at once are answered normally, and then one more in each pause.
     public static let most: UInt64 = 100
     public static let pause = Nanoseconds.seconds(1)
 

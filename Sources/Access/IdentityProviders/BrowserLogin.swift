@@ -67,7 +67,7 @@ struct BrowserLogin {
 
     struct Tokens {
         var identity: String
-        /// For the provider's information about the user. "" when there is none.
+        /// The access token, for the provider's information about the user. "" when there is none.
         var access: String
     }
 

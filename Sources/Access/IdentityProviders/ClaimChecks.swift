@@ -78,7 +78,7 @@ extension [String: JSONValue] {
         return seconds == 0 ? nil : seconds
     }
 
-    /// One text or a list of texts.
+    /// Returns the texts of a member that is one text or a list of texts.
     func texts(_ name: String) -> [String] {
         guard let value = self[name] else { return [] }
         return value.text.map { [$0] } ?? value.elements.compactMap(\.text)

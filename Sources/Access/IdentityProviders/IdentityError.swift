@@ -25,7 +25,7 @@ public enum IdentityError: Error, Sendable, Equatable {
 }
 
 extension IdentityError {
-    /// For texts that already say that the provider has failed.
+    /// The reason alone, for texts that already say that the provider has failed.
     public var reason: String { if case .provider(let what) = self { what } else { self.failure.text } }
 
     /// The texts are Consul's where it has one, because clients compare them.

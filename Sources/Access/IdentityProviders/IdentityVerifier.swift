@@ -36,7 +36,7 @@ public final class IdentityVerifier: IdentityProviders {
         var lastUse: Duration
     }
 
-    /// Kept providers. The one that was not used for the longest time makes room for another.
+    /// The most providers that are kept. The one that was not used for the longest time makes room for another.
     private static let most = 256
 
     /// - Parameter sealer: of the cluster, so that any server can end a login that another has begun.

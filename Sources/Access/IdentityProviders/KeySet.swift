@@ -26,7 +26,7 @@ public struct KeySet: Sendable, Equatable {
         }
     }
 
-    /// Never empty.
+    /// Returns at least one key.
     static func keys(pem text: String) throws(CryptographyError) -> [Key] {
         let blocks = try PEM.all(in: text)
         if blocks.isEmpty { throw .malformed("no public key or certificate in PEM") }

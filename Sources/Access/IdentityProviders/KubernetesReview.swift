@@ -9,7 +9,7 @@ struct KubernetesReview {
     let settings: AuthMethodSettings
     let send: ProviderClient.Send
 
-    /// On a service account it replaces the account's name.
+    /// This annotation of a service account replaces the account's name.
     private static let annotation = "consul.hashicorp.com/service-name"
 
     func identity(of credential: String) async throws(IdentityError) -> ProvenIdentity {

@@ -23,7 +23,7 @@ public actor LoginQueue {
 
     private let limits: Limits
     private let logger: Logger
-    /// Only those with a running login.
+    /// Only the lines with a running login are kept.
     private var lines: [String: Line] = [:]
 
     public init(_ limits: Limits, logger: Logger) {

@@ -15,7 +15,7 @@ public struct ProviderRequest: Sendable, Equatable {
     public var body: [UInt8] = []
     /// Certificates in PEM that the server is checked with. "" for the system's.
     public var authorities = ""
-    /// Only for requests without secrets. A redirect never changes the scheme.
+    /// True only for requests without secrets. A redirect never changes the scheme.
     public var followsRedirects = false
 }
 
@@ -33,9 +33,9 @@ public struct ProviderReply: Sendable, Equatable {
 public final class ProviderClient: Sendable {
     public typealias Send = @Sendable (ProviderRequest) async throws(IdentityError) -> ProviderReply
 
-    /// For a whole exchange, redirects included.
+    /// The timeout for a whole exchange, redirects included.
     private static let timeout = TimeAmount.seconds(10)
-    /// Before and after decompression. The keys of large providers have some 10 KB.
+    /// The size limit of a reply, before and after decompression. The keys of large providers have some 10 KB.
     private static let replyBytes = 1024 * 1024
     private static let mostClients = 256
     /// A thread of its own, from the first request on. On the shared event loops, the TLS handshakes of many logins would
@@ -53,7 +53,7 @@ public final class ProviderClient: Sendable {
         var followsRedirects: Bool
     }
 
-    /// Kept, because reading certificates takes longer than a request.
+    /// The clients are kept, because reading certificates takes longer than a request.
     private let clients = Mutex<[Kind: WebClient]>([:])
 
     func send(_ request: ProviderRequest) async throws(IdentityError) -> ProviderReply {

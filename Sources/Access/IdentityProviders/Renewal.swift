@@ -3,11 +3,12 @@ public struct Renewal: Sendable {
     public struct Settings: Sendable {
         /// Younger keys are not renewed.
         public var fresh = Duration.seconds(5 * 60)
-        /// With older keys a login waits for new ones, so that a key that the provider withdraws is soon refused.
+        /// With keys older than this, a login waits for new ones, so that a key that the provider withdraws is soon
+        /// refused.
         public var patient = Duration.seconds(3600)
         /// How long keys are used when the provider does not answer.
         public var usable = Duration.seconds(24 * 3600)
-        /// Between two requests to the provider, whatever is asked of us.
+        /// The shortest pause between two requests to the provider, whatever is asked of us.
         public var pause = Duration.seconds(5)
 
         public init() {}

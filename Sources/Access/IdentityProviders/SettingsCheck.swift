@@ -39,7 +39,7 @@ extension AuthMethodSettings {
         text.contains("PRIVATE KEY-----") ? "it contains a private key: give only \(wanted)" : "\(error)"
     }
 
-    /// Without a slash at the end. `10.0.0.1:6443` means https.
+    /// The host as a URL, without a slash at the end. `10.0.0.1:6443` means https.
     var kubernetesURL: String {
         let host = self.host
         return (host.contains("://") ? "" : "https://") + (host.hasSuffix("/") ? String(host.dropLast()) : host)

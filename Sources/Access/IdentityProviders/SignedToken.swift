@@ -5,7 +5,7 @@ import Units
 
 /// A JSON Web Token in its compact form (RFC 7515 §3.1, RFC 7519), parsed but not checked.
 public struct SignedToken: Sendable {
-    /// Longer ones are refused before anything is decoded. Tokens with hundreds of groups have about 20 KB.
+    /// Longer tokens are refused before anything is decoded. Tokens with hundreds of groups have about 20 KB.
     static let maximumBytes = 64 * 1024
 
     public let algorithm: TokenSignature
@@ -50,7 +50,8 @@ public struct SignedToken: Sendable {
 }
 
 extension [String: JSONValue] {
-    /// Without the members that are null, "" or []. Providers write these for optional members that they don't have.
+    /// The object without the members that are null, "" or []. Providers write these for optional members that they
+    /// don't have.
     var given: Self { self.filter { ![.null, .string(""), .array([])].contains($0.value) } }
 }
 

@@ -1,8 +1,8 @@
 import Pattern
 
 extension FilterExpression {
-    /// For filters that anybody can send. All patterns together may be as large as a single one. The time for each row grows
-    /// with their size, and `a{1000}` has a thousand instructions.
+    /// Parses a filter that anybody can send. All patterns together may be as large as a single one. The time for each
+    /// row grows with their size, and `a{1000}` has a thousand instructions.
     public init(ofRequest text: String) throws(FilterError) {
         try self.init(text)
         let (size, limit) = (self.root.patternSize, Pattern.Limit.instructions)

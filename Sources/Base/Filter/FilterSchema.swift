@@ -11,8 +11,9 @@ public struct FilterSchema<Row: Sendable>: Sendable {
         RowFilter(test: try self.test(expression.root))
     }
 
-    /// For expressions that give rights. A comparison with something that the row lacks is neither true nor false, and
-    /// so is its negation. A row is admitted only if the expression is true without such comparisons.
+    /// Makes the filter for an expression that gives rights. A comparison with something that the row lacks is neither
+    /// true nor false, and so is its negation. A row is admitted only if the expression is true without such
+    /// comparisons.
     /// - Parameter has: false if the row lacks what the selector names.
     public func filter(
         _ expression: FilterExpression, comparingOnly has: @escaping @Sendable (Row, _ selector: [String]) -> Bool

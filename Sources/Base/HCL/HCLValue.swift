@@ -20,11 +20,11 @@ public struct HCLValue: Sendable, Equatable {
         case null
         case bool(Bool)
         case integer(Int64)
-        /// Always finite.
+        /// The number is always finite.
         case number(Double)
         case text(String)
         case list([HCLValue])
-        /// In the original order. Each name occurs once.
+        /// The fields, in the original order. Each name occurs once.
         case object([HCLField])
     }
 

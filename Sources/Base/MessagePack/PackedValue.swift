@@ -3,7 +3,7 @@ public enum PackedValue: Sendable, Equatable {
     case null
     case bool(Bool)
     case unsigned(UInt64)
-    /// Below zero.
+    /// An integer below zero.
     case negative(Int64)
     case float(Double)
     case raw([UInt8])
@@ -45,7 +45,7 @@ public enum PackedValue: Sendable, Equatable {
 }
 
 extension PackedValue {
-    /// In the form of 2013, which all versions of Consul read: it has no `bin` and no `str 8`.
+    /// The encoding in the form of 2013, which all versions of Consul read: it has no `bin` and no `str 8`.
     public var encoded: [UInt8] {
         var bytes: [UInt8] = []
         self.write(to: &bytes)

@@ -70,7 +70,7 @@ extension PlainText {
 }
 
 extension StringProtocol {
-    /// Without white space at both ends. Files with a token often end with a line break.
+    /// The text without white space at both ends. Files with a token often end with a line break.
     public var trimmed: String {
         guard let last = self.lastIndex(where: { !$0.isWhitespace }) else { return "" }
         return String(self[...last].drop(while: \.isWhitespace))

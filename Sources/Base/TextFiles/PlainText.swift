@@ -16,7 +16,7 @@ public enum PlainText {
         self.withPlainSpaces(self.withPlainLineEnds(try self.utf8(file)))
     }
 
-    /// The same as `bytes`, but all must be UTF-8.
+    /// Like `bytes`, but the whole text must be UTF-8.
     public static func string(_ file: [UInt8]) throws(PlainTextError) -> String {
         let text = try self.bytes(file)
         if let valid = String(validating: text, as: UTF8.self) { return valid }
@@ -24,7 +24,8 @@ public enum PlainText {
         throw PlainTextError(problem: "the file is not UTF-8 in line \(line)")
     }
 
-    /// For certificates and keys. Also removes blanks at both ends of each line, because TLS libraries refuse indentation.
+    /// Returns the plain text of certificates and keys. Also removes blanks at both ends of each line, because TLS
+    /// libraries refuse indentation.
     public static func pem(_ file: [UInt8]) throws(PlainTextError) -> [UInt8] {
         // A sequence with a length of one or two bytes (X.690 §8.1.3).
         if file.starts(with: [0x30, 0x81]) || file.starts(with: [0x30, 0x82]) {

@@ -80,7 +80,7 @@ public enum Base64 {
         return output
     }
 
-    /// Also accepts more padding than is needed, as released versions do in PEM files and on the command line.
+    /// Decodes, and accepts more padding than is needed, as released versions do in PEM files and on the command line.
     public static func decodeLeniently(_ text: String) throws(Invalid) -> [UInt8] {
         let bytes: [UInt8] = text.utf8.filter { $0 != 0x0A && $0 != 0x0D }
         let letters: Int = bytes.lastIndex { $0 != UInt8(ascii: "=") }.map { $0 + 1 } ?? 0

@@ -14,7 +14,7 @@ public struct CivilTime: Sendable, Equatable {
     // The arithmetic counts eras of 400 years, and its years begin on 1 March. The leap day is then the last day of a
     // year, and month m starts on the same day of every year: (153 * m + 2) / 5, which gives 0, 31, 61, 92 … 337.
     private static let daysInEra = 146_097
-    /// From 1 March 0000.
+    /// The days from 1 March 0000 to 1970.
     private static let daysUntil1970 = 719_468
 
     public init(secondsSince1970 seconds: Int) {

@@ -30,7 +30,7 @@ public enum IPAddress: Hashable, Sendable {
         self = address.unmapped
     }
 
-    /// For an IPv4 address in IPv6 form (`::ffff:10.1.2.3`, RFC 4291 §2.5.5.2), the plain IPv4 address.
+    /// The plain IPv4 address, if this is one in IPv6 form (`::ffff:10.1.2.3`, RFC 4291 §2.5.5.2).
     public var unmapped: IPAddress {
         guard case .v6(let bytes) = self, bytes.count == 16, bytes.starts(with: Self.mappedPrefix) else { return self }
         return .v4(Array(bytes[12...]))

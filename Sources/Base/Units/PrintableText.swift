@@ -1,5 +1,5 @@
 extension String {
-    /// Without the characters that steer a terminal, or end a line of a comment or a script.
+    /// The text without the characters that steer a terminal, or end a line of a comment or a script.
     public var printable: String { self.printable(with: "?") }
 
     /// - Parameter kept: control characters that stay, such as line ends.

@@ -1,6 +1,6 @@
 /// A token, password or key. Interpolating it does not compile, it has no encoding, and printing it shows `<hidden>`.
 public struct Secret: Sendable, Equatable, ExpressibleByStringLiteral, CustomStringConvertible, CustomReflectable {
-    /// Only for the one who is meant to get it.
+    /// The secret itself, only for whoever is meant to get it.
     public let exposed: String
 
     public static let hidden: String = "<hidden>"

@@ -5,6 +5,6 @@ public enum SeraiVersion {
     public static let number: String = "0.3.0+dev.2"
     /// Each node writes its version under this key of its metadata. Releases up to 0.3.0 write none.
     public static let metaKey: String = "serai-version"
-    /// The same in the tags of a member.
+    /// The key of the version in the tags of a member.
     public static let memberTag: String = "serai_version"
 }

@@ -3,7 +3,7 @@
 public enum Shell {
     public static func line(_ line: Line) -> String { line.text }
 
-    /// One word, whatever the text contains.
+    /// Returns the text as one word for a shell, whatever it contains.
     public static func word(_ text: String) -> String {
         let isPlain: Bool = text.utf8.allSatisfy { byte in
             (48...57).contains(byte) || (97...122).contains(byte | 32) || "-_./:".utf8.contains(byte)

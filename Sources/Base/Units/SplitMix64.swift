@@ -37,7 +37,7 @@ public struct SplitMix64: RandomNumberGenerator, Sendable {
         return elements
     }
 
-    /// At most `count` of the elements, in random order. This draws only `count` numbers.
+    /// Returns at most `count` of the elements, in random order. This draws only `count` numbers.
     @inlinable public mutating func choose<Element>(_ count: Int, of elements: [Element]) -> ArraySlice<Element> {
         var elements = elements
         for position in elements.indices.prefix(count) {

@@ -23,7 +23,7 @@ public struct Gate: Sendable {
     private let servers: [NodeID: String]
     private let logger: Logger
 
-    /// For each read and each write. A node waits 10 s for its answer.
+    /// The timeout for each read and each write. A node waits 10 s for its answer.
     private static let timeout = Nanoseconds.seconds(3)
     /// Three writes, a change of the feature level, a lost race and the last read.
     private static let stepsMax = 7
@@ -43,7 +43,7 @@ public struct Gate: Sendable {
         }
     }
 
-    /// The same for a server.
+    /// Returns when the server may join and the cluster has recorded that. The same server may ask again.
     public func admit(server: Newcomer, with terms: JoinTerms) async throws(JoinRefusal) {
         try await self.admit(server, with: .token(terms)) { $0.step(forServer: server, with: .token(terms), at: $1) }
     }

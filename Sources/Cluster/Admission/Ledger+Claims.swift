@@ -57,7 +57,8 @@ extension Ledger {
             + "remove that node first: " + Shell.line("serai force-leave -prune \(name)")
     }
 
-    /// For an id without a binding. An agent of an older version gets one only when it connects, and may be away now.
+    /// Whether an id without a binding may be bound to this key. An agent of an older version gets a binding only when
+    /// it connects, and may be away now.
     private func mayBind(_ id: NodeID, to key: KeyHash) -> Bool {
         if id == key.nodeID { return true }
         let uuid: String = id.uuid

@@ -42,7 +42,7 @@ public struct Ledger: Sendable {
 
     // MARK: - Nodes that are shut out
 
-    /// Without those that were undone.
+    /// The shut-outs that were not undone.
     public var shutOuts: [ShutOut] { self.all(ShutOut.self).filter { !$0.isLifted } }
 
     public func shutOut(_ id: NodeID) -> ShutOut? {
@@ -88,7 +88,7 @@ public struct Ledger: Sendable {
         return self.record(node, with: proof, at: time)
     }
 
-    /// The same for a client agent, whose id is bound to its key first. Each admission gets a record.
+    /// Like `step(forServer:)`, for a client agent, whose id is bound to its key first. Each admission gets a record.
     /// - Parameters:
     ///   - isCertified: the agent has shown an earlier certificate for this id and key.
     ///   - time: the same for all steps of one admission.

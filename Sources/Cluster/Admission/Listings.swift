@@ -113,7 +113,7 @@ public struct ListedShutOut: AdmissionAnswer {
     }
 }
 
-/// To the second.
+/// Formats a time to the second.
 private func timeText(_ milliseconds: UInt64) -> String {
     RFC3339.format(min(milliseconds / 1000, UInt64.max / 1_000_000_000) * 1_000_000_000)
 }

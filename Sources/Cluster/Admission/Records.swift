@@ -36,7 +36,7 @@ extension Encodable {
 public struct JoinTerms: Codable, Sendable, Equatable {
     public var id: String
     public var role: NodeRole
-    /// In seconds since 1970.
+    /// The time of expiry, in seconds since 1970.
     public var expiry: Int64
     /// The only name that may join. Nil for any.
     public var node: String?

@@ -27,7 +27,7 @@ public struct VerifiedChain: Sendable {
 /// the cluster's CA signs node certificates directly. This is the only check between a TCP connection and the cluster.
 public struct CertificateVerifier: Sendable {
     private enum Trust: Sendable {
-        /// One, or two while the cluster's key is being replaced.
+        /// The trusted CAs: one, or two while the cluster's key is being replaced.
         case authorities([Certificate])
         /// The SHA-256 of the CA's SubjectPublicKeyInfo. The peer must send the CA certificate itself.
         case pin([UInt8])

@@ -53,8 +53,8 @@ extension ClusterSecret {
         return next
     }
 
-    /// The one of both that is further on, with the sealing keys of both. The order of the two does not matter.
-    /// A secret of another cluster changes nothing.
+    /// Returns whichever of the two secrets is further on, with the sealing keys of both. The order of the two does not
+    /// matter. A secret of another cluster changes nothing.
     ///
     /// Two leaders may each have begun a replacement. The later secret wins then. The other one can't have reached all
     /// servers, so nobody has used it.

@@ -105,7 +105,7 @@ public struct ClusterSecret: Sendable, Equatable {
 extension ClusterSecret {
     public static let fileName = "cluster.key"
     private static let firstLine = "serai-cluster-key-1"
-    /// From the first replacement on. Released versions don't read this format.
+    /// The first line from the first replacement on. Released versions don't read this format.
     private static let firstLineWithHistory = "serai-cluster-key-2"
 
     /// Writes the file with mode 0600. The data goes to a temporary file, which is synced and renamed. The file is
@@ -114,7 +114,7 @@ extension ClusterSecret {
         try SecretFile.write(Array(self.fileText.utf8), to: path)
     }
 
-    /// Secret.
+    /// The text of the key file. It is secret.
     public var fileText: String {
         var lines = [
             self.hasHistory ? Self.firstLineWithHistory : Self.firstLine, "cluster-id: \(self.clusterID)",

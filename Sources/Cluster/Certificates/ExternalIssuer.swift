@@ -83,6 +83,6 @@ public struct IntermediateRequest: Sendable {
 /// An intermediate that Vault has signed, with its key.
 public struct ExternalIntermediate: Sendable {
     let given: GivenAuthority
-    /// In seconds from its issue on. Vault may have cut it short.
+    /// The life of the intermediate, in seconds from its issue on. Vault may have cut it short.
     public let life: Int64
 }

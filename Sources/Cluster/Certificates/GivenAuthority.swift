@@ -13,7 +13,7 @@ struct GivenAuthority {
     var kind: Kind
     /// Identifies the material later, to detect changes.
     var mark: MeshAuthorityState.Given
-    /// Only set for an intermediate that Vault has signed.
+    /// The time of renewal. It is only set for an intermediate that Vault has signed.
     var renewAt: UnixSeconds?
 
     init(kind: Kind, mark: MeshAuthorityState.Given) {

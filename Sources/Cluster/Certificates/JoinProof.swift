@@ -4,7 +4,7 @@ import Units
 /// The JWT with which a client agent asks for its first certificate (`auto_config`). It travels in place of a join token,
 /// so older servers refuse it as a malformed one.
 public struct JoinJWT: Sendable, CustomStringConvertible {
-    /// The one in the agent's configuration.
+    /// The datacenter in the agent's configuration.
     public let datacenter: String
     public let jwt: Secret
 
@@ -38,7 +38,7 @@ public struct JoinJWT: Sendable, CustomStringConvertible {
 
 /// What a client agent without a certificate shows to a server, and how it recognizes the servers first.
 public struct JoinProof: Sendable, CustomStringConvertible {
-    /// Secret.
+    /// The text is secret.
     public let text: String
     public let verifier: CertificateVerifier
     public let isIntroduction: Bool

@@ -82,7 +82,8 @@ public struct JoinToken: Sendable, Equatable {
 
     public static func isID(_ text: String) -> Bool { Hex.decode(text)?.count == 16 }
 
-    /// In milliseconds since 1970, by the clock of the machine that made the token. Nil for versions up to 0.3.0.
+    /// The time at which a token was made, in milliseconds since 1970, by the clock of the machine that made it. Nil
+    /// for versions up to 0.3.0.
     public static func timeOfMaking(inID id: String) -> UInt64? {
         guard let bytes = Hex.decode(id), bytes.count == 16,
             SHA256.hash(Array(bytes[..<12])).bytes.starts(with: bytes[12...])
@@ -211,12 +212,12 @@ public struct JoinToken: Sendable, Equatable {
 }
 
 extension JoinToken: CustomStringConvertible {
-    /// Does not contain the secret, so it is safe in log lines.
+    /// The description does not contain the secret, so it is safe in log lines.
     public var description: String { "join token \(self.id) for role \(self.role) of cluster \(self.clusterID)" }
 }
 
 extension JoinToken {
-    /// The same for the token of a node's settings.
+    /// Parses the token of a node's settings.
     public static func parse(secret: Secret, expecting role: NodeRole) throws(CertificatesError) -> JoinToken {
         try self.parse(secret.exposed, expecting: role)
     }

@@ -14,7 +14,7 @@ public enum KeyStep: UInt8, Sendable, CaseIterable {
 
 /// What a `cluster.key` has beside the secret in use.
 struct KeyHistory: Sendable, Equatable {
-    /// All that remains of a replaced secret. It opens old backups, and proves nothing.
+    /// The remains of a replaced secret. They open old backups, and prove nothing.
     struct FormerKey: Sendable, Equatable {
         var number: UInt32
         var sealingKey: SecretBytes
@@ -22,18 +22,18 @@ struct KeyHistory: Sendable, Equatable {
 
     struct Replacement: Sendable, Equatable {
         var step: KeyStep
-        /// Of the secret that is not in use: the new one before `switching`, and then the old one.
+        /// The creation time of the secret that is not in use: the new one before `switching`, and then the old one.
         var createdAt: UnixSeconds
         var secret: SecretBytes
     }
 
-    /// Newest first.
+    /// The former keys, newest first.
     var formerKeys: [FormerKey] = []
     /// The CA in use as the one before it has signed it, then that one, and so on. In DER.
     var crossCertificates: [[UInt8]] = []
     var replacement: Replacement?
 
-    /// So many fit into a server's join token.
+    /// This many former keys fit into a server's join token.
     static let formerKeysMax = 64
     static let crossCertificatesMax = 8
 

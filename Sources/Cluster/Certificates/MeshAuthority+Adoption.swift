@@ -10,7 +10,7 @@ public struct FormerAuthority: Sendable {
     public var isGiven: Bool = false
     /// The active root's key in a certificate of the root before it, in PEM; "" for none.
     public var crossCertificate: String = ""
-    /// In PEM, newest first, each with the time at which another one replaced it.
+    /// The older roots in PEM, newest first, each with the time at which another one replaced it.
     public var olderRoots: [(certificate: String, replaced: UnixSeconds)] = []
 
     public init() {}

@@ -28,7 +28,7 @@ public struct MeshAuthority: Sendable {
         try self.init(GivenAuthority(material, trustDomain: trustDomain, now: now), settings, trustDomain, sealer, now)
     }
 
-    /// The same with a root in Vault.
+    /// Creates the first state of a cluster's CA whose root is in Vault.
     public init(
         trustDomain: String, settings: MeshAuthoritySettings, intermediate: ExternalIntermediate, sealer: Sealer,
         now: UnixSeconds
@@ -187,7 +187,7 @@ public struct MeshAuthority: Sendable {
         return try self.change(settings, given, withoutCrossSigning: withoutCrossSigning, at: index, now: now)
     }
 
-    /// The same with an intermediate from Vault.
+    /// Applies new settings with an intermediate from Vault.
     public mutating func configure(
         _ settings: MeshAuthoritySettings, intermediate: ExternalIntermediate, withoutCrossSigning: Bool = false,
         at index: UInt64, now: UnixSeconds
@@ -238,7 +238,8 @@ public struct MeshAuthority: Sendable {
             throw .invalidSetting(Self.withoutCrossCertificate(""))
         }
         if known != 0 {
-            // Twice the life of a leaf, because agents that were disconnected may have received a leaf under the old root late.
+            // The old root is kept for twice the life of a leaf, because agents that were disconnected may have
+            // received a leaf under it late.
             self.state.roots[0].keptUntil = now.adding(seconds: 2 * self.state.roots[0].longestLeaf).rawValue
             self.state.roots[0].sealedKey = nil
         }
@@ -280,7 +281,7 @@ public struct MeshAuthority: Sendable {
         return self.state.vaultRenewal
     }
 
-    /// In PEM.
+    /// The certificate of the active root, in PEM.
     public var activeRoot: String { self.state.roots[0].certificate }
 
     /// - Parameter pem: a root certificate.

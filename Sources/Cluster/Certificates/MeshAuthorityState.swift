@@ -13,13 +13,13 @@ public struct MeshAuthorityState: Sendable, Equatable, Codable {
     public var settings: MeshAuthoritySettings
     /// The operator's keys and certificates. All fields are "" when the CA created everything itself.
     var given = Given()
-    /// Newest first. New leaves are signed under the first root.
+    /// The roots, newest first. New leaves are signed under the first root.
     var roots: [Root]
     var signer: Signer
     /// The API's `Config` as the operator has written it, in JSON. It is sealed, because it may contain secrets. Nil until
     /// somebody sets it, and after a server of an older version has changed the document.
     var sealedConfig: Data?
-    /// Only set if no request has brought the secrets of `sealedConfig`, so no answer may show them.
+    /// This flag is only set if no request has brought the secrets of `sealedConfig`, so no answer may show them.
     public internal(set) var hidesSecrets: Bool?
 
     /// Whether Vault has the key of the active root.
@@ -37,7 +37,7 @@ public struct MeshAuthorityState: Sendable, Equatable, Codable {
     }
 
     struct Root: Sendable, Equatable, Codable {
-        /// In PEM.
+        /// The root's certificate, in PEM.
         var certificate: String
         /// Nil when the cluster does not have the key, and after another root has replaced this one.
         var sealedKey: Data?
@@ -54,10 +54,10 @@ public struct MeshAuthorityState: Sendable, Equatable, Codable {
     }
 
     struct Signer: Sendable, Equatable, Codable {
-        /// In PEM: the certificate that signs leaves, then the certificates between it and the root.
+        /// The certificate that signs leaves, then the certificates between it and the root, in PEM.
         var certificates: [String]
         var sealedKey: Data
-        /// Only set if Vault has signed the certificate.
+        /// The time of renewal. It is only set if Vault has signed the certificate.
         var renewAt: Int64?
     }
 

@@ -7,9 +7,9 @@ public struct MeshRoot: Sendable, Equatable, Codable {
     public var serialNumber: UInt64
     /// The key identifier of the certificate that signs leaves under this root, in the format of `id`.
     public var signingKeyID: String
-    /// In PEM, self-signed.
+    /// The self-signed certificate, in PEM.
     public var certificate: String
-    /// In PEM: the certificates between a leaf and this root, and the cross certificates to earlier roots. The chain of
+    /// The certificates between a leaf and this root, and the cross certificates to earlier roots, in PEM. The chain of
     /// a leaf contains them already.
     public var intermediates: [String]
     public var notBefore: UnixSeconds
@@ -52,7 +52,7 @@ public struct MeshRoots: Sendable, Equatable, Codable {
     public var activeID: String
     /// The active root first. A service must trust all of them, because leaves under two roots exist during a rotation.
     public var roots: [MeshRoot]
-    /// Rises with each change.
+    /// The index rises with each change.
     public var index: UInt64
 
     public init(trustDomain: String, activeID: String, roots: [MeshRoot], index: UInt64) {
@@ -73,15 +73,16 @@ public struct MeshLeaf: Sendable, Codable {
     public var service: String
     /// `spiffe://<trust domain>/ns/default/dc/<datacenter>/svc/<service>`
     public var identity: String
-    /// In PEM: the leaf, then the intermediates that lead to every root in use. It does not contain a root.
+    /// The leaf, then the intermediates that lead to every root in use, in PEM. The chain does not contain a root.
     public var certificateChain: String
-    /// In PEM. Secret: the key was created on this machine and is given only to the service's own proxy.
+    /// The private key, in PEM. It is secret: it was created on this machine and is given only to the service's own
+    /// proxy.
     public var privateKey: String
-    /// In the format of `MeshRoot.id`.
+    /// The serial number, in the format of `MeshRoot.id`.
     public var serial: String
     public var notBefore: UnixSeconds
     public var notAfter: UnixSeconds
-    /// Rises with each new certificate of the service, even after a restart of the agent.
+    /// The index rises with each new certificate of the service, even after a restart of the agent.
     public var index: UInt64
 
     public init(

@@ -2,7 +2,7 @@ import Cryptography
 
 /// The result of a service's certificate request.
 public struct MeshSignedLeaf: Sendable, Equatable, Codable {
-    /// In PEM: the leaf, then the certificates that lead to every root in use.
+    /// The leaf, then the certificates that lead to every root in use, in PEM.
     public var certificateChain: String
     public var serial: String
     public var notBefore: UnixSeconds

@@ -6,7 +6,7 @@ public struct MeshKey: Sendable {
 
     public init() { self.key = .generate() }
 
-    /// In PKCS #8. Secret.
+    /// The private key in PKCS #8. It is secret.
     public var pem: String { self.key.pem + "\n" }
 
     /// A PKCS #10 request in DER.

@@ -41,7 +41,7 @@ public struct GatewayCertificateRequest: Sendable, Codable {
     }
 }
 
-/// Both in PEM.
+/// A gateway's certificate chain and key, both in PEM.
 public struct GatewayCertificate: Sendable, Codable {
     public var chain: String
     public var key: String

@@ -7,7 +7,7 @@ import Units
 /// its own certificate, makes another one when the cluster's key is replaced.
 public struct NodeKey: Sendable {
     let key: PrivateKey
-    /// In PKCS #8. Secret.
+    /// The private key in PKCS #8. It is secret.
     public let pem: String
 
     public static let fileName = "node-key.pem"
@@ -84,11 +84,11 @@ public struct NodeCredentials: Sendable {
     public let key: NodeKey
     /// The CA that has signed the certificate.
     public let caDER: [UInt8]
-    /// Trusted, too, while the cluster's key is being replaced.
+    /// These CAs are trusted, too, while the cluster's key is being replaced.
     public let otherCAsDER: [[UInt8]]
     /// The CA of `caDER`, then those of `otherCAsDER`.
     public let authorities: [AuthorityID]
-    /// They lead from `caDER` to the CAs before it, for clients of HTTPS that still have one of those.
+    /// These certificates lead from `caDER` to the CAs before it, for clients of HTTPS that still have one of those.
     public let crossCertificatesDER: [[UInt8]]
     public let notBefore: UnixSeconds
     /// When other nodes stop accepting this certificate, apart from the tolerated clock difference.
@@ -162,7 +162,7 @@ public struct NodeCredentials: Sendable {
         return AuthorityID(issuer).number > secret.finalNumber
     }
 
-    /// Grows when a node trusts a new CA, when it gets a certificate of it, and when it forgets the old one.
+    /// The step grows when a node trusts a new CA, when it gets a certificate of it, and when it forgets the old one.
     public var trustStep: UInt64 { Self.trustStep(issuer: self.keyNumber, trusted: self.authorities.map(\.number)) }
 
     static func trustStep(issuer: UInt32, trusted: [UInt32]) -> UInt64 {

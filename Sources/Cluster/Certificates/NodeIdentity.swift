@@ -18,7 +18,7 @@ public struct NodeIdentity: Sendable, Hashable, CustomStringConvertible {
     /// 1 to 128 characters from `A-Z a-z 0-9 . _ -`. With this limited alphabet, different spellings are always
     /// different names.
     public let name: String
-    /// Never `NodeID.none`.
+    /// The id is never `NodeID.none`.
     public let nodeID: NodeID
 
     public static let nameLengthMax = 128

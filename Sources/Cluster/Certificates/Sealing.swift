@@ -27,7 +27,7 @@ public final class Sealer: Sendable {
         var inUse: Key
         /// The second key of a replacement, then the former ones.
         var others: [Key] = []
-        /// Until when other servers may have used the first of `others`.
+        /// The time until which other servers may have used the first of `others`.
         var changingUntil = UnixSeconds(.min)
 
         init(_ key: SecretBytes) { self.inUse = Key(key) }
@@ -82,7 +82,7 @@ public final class Sealer: Sendable {
         throw .sealBroken("wrong cluster key or context, or changed bytes")
     }
 
-    /// Has only the key that is in use now. What it can't open is under another key.
+    /// A sealer with only the key that is in use now. What it can't open is under another key.
     public var withoutOtherKeys: Sealer { Sealer(key: self.keys.withLock { $0.inUse.sealing }) }
 
     /// A hash that only holders of the key can compute: 64 hexadecimal digits. `context` separates the kinds of values.

@@ -104,7 +104,8 @@ public struct KeyRotation: Sendable {
         self.memory.values.withLock { ($0.servers, $0.nextLook) = (servers, SystemClock.now() + pause) }
     }
 
-    /// Also runs once after the last step, for writes that were under way when their servers took the new key.
+    /// Seals again after a restore. It also runs once after the last step, for writes that were under way when their
+    /// servers took the new key.
     private func sealAfterRestore() async throws(ClusterError) {
         let secret = self.secret
         guard secret.hasOlderKeys, secret.step != .switching,

@@ -20,7 +20,7 @@ public struct Resealing {
         MeshAuthorityState.kind, AccessToken.kind, AuthMethod.kind, PreparedQuery.kind,
         ConfigEntry.Kind.inlineCertificate.rawValue, Self.migrationKind,
     ]
-    /// Its field `sealedAccess` has the token for Consul.
+    /// The field `sealedAccess` of this kind of document has the token for Consul.
     private static let migrationKind: String = "migration"
     private static let mostInCommand = 64
     private static let commandBytes = 128 * 1024

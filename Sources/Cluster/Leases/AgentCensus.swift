@@ -10,7 +10,7 @@ public struct AgentCensus: Sendable {
         var last: Instant
     }
 
-    /// By the address of the server.
+    /// The reports, by the address of the server.
     private var reports: [String: Report] = [:]
     /// The agents of lost servers that no server has reported since, with the time of the last report.
     private var lost: [String: Instant] = [:]

@@ -11,7 +11,7 @@ public struct AgentLeases: Sendable {
         var isDismissed: Bool = false
     }
 
-    /// By the name of the node.
+    /// The leases, by the name of the node.
     private var leases: [String: Lease] = [:]
     /// The agents whose network coordinates may differ from those in the registry.
     private var moved: Set<String> = []

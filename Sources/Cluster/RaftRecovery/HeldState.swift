@@ -5,7 +5,7 @@ import Replica
 import Storage
 import Units
 
-/// All that a server holds: a state, and the entries after it.
+/// Everything that a server holds: a state, and the entries after it.
 public struct HeldState: Sendable {
     private let registry: Registry
     private let entries: [Entry]
@@ -14,7 +14,7 @@ public struct HeldState: Sendable {
     let lastIndex: LogIndex
     let term: Term
 
-    /// From the disk.
+    /// Makes the state from what was found on the disk.
     init(_ found: Recovery) {
         let restored: RestoredState = found.restored
         (self.registry, self.entries) = (found.registry ?? Registry(), restored.tail)
@@ -22,7 +22,8 @@ public struct HeldState: Sendable {
         (self.lastIndex, self.term) = (restored.lastIndex, max(restored.hardState.term, restored.lastTerm))
     }
 
-    /// From the memory of a server, which no damage of its files has reached. Nil if some entries are only on disk.
+    /// Makes the state from the memory of a server, which no damage of its files has reached. Nil if some entries are
+    /// only on disk.
     public init?(_ replica: Replica) {
         guard let entries = replica.raft.entries(after: replica.registry.appliedIndex) else { return nil }
         (self.registry, self.entries) = (replica.registry, entries)

@@ -17,7 +17,7 @@ public struct Survivor: Codable, Sendable {
 
     public var id: UInt64
     public var name: String
-    /// Its data directory, or the address at which it has answered.
+    /// The server's data directory, or the address at which it has answered.
     public var place: String
     public var cluster: String
     /// Nil if the server has an older version, which does not say it.
@@ -29,7 +29,7 @@ public struct Survivor: Codable, Sendable {
     public var lostWithSnapshot: UInt64?
     /// The leader that it knows; 0 for none.
     public var leader: UInt64 = 0
-    /// Its configuration. `quorums` has the voters, and during a change also the former voters.
+    /// The server's configuration. `quorums` has the voters, and during a change also the former voters.
     public var members: [Peer]
     public var quorums: [[UInt64]]
 
@@ -78,7 +78,7 @@ public struct Survivor: Codable, Sendable {
 
 /// What the other servers say of themselves.
 public struct Survey: Codable, Sendable {
-    /// Those that answer and have a log of the same generation.
+    /// The servers that answer and have a log of the same generation.
     public var servers: [Survivor] = []
     /// True if a server says that the one who asks was removed from the cluster.
     public var isRemoved = false

@@ -19,7 +19,7 @@ struct AWSQuery: Sendable {
     let tagValue: String
     private var service = Service.ec2
     private(set) var addressType = AddressType.privateV4
-    /// Only for ECS. Nil for all clusters, or all families.
+    /// The cluster and the family apply only to ECS. Nil for all clusters, or all families.
     private(set) var cluster: String?
     private(set) var family: String?
     private var region: String?

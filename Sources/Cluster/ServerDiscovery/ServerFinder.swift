@@ -21,13 +21,13 @@ public final class ServerFinder: Sendable {
     private let spare: [String]
     private let ports: JoinPorts
     private let surroundings: Surroundings
-    /// One for each item. Nil after `stop`.
+    /// One question for each item. Nil after `stop`.
     private let questions: Mutex<[Question]?>
 
     /// A node tries at most so many found addresses in one round. If a tag is on all machines of a cluster, and not
     /// only on its servers, each round gets another random choice of them.
     private static let choice = 32
-    /// The same for a new server, which must not overlook an existing cluster.
+    /// Like `choice`, for a new server, which must not overlook an existing cluster.
     private static let wideChoice = 1024
 
     /// - Parameters:

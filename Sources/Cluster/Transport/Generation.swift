@@ -57,12 +57,12 @@ public struct Generation: Sendable, Comparable, CustomStringConvertible {
     public var bytes: [UInt8] { self.wire.encoded() ?? [] }
 
     public var clusterID: String { self.content.clusterID }
-    /// In nanoseconds since 1970, by the survivor's clock.
+    /// The time at which the generation began, in nanoseconds since 1970, by the survivor's clock.
     public var time: UInt64 { self.content.timeNs }
     /// The index of the state with which it began.
     public var index: LogIndex { LogIndex(self.content.index) }
     public var survivor: Member { Self.member(self.content.survivor) }
-    /// The other servers from before it, those of the last recovery first.
+    /// The other servers from before this generation, those of the last recovery first.
     public var former: [Member] { self.content.former.map(Self.member) }
 
     /// True for a server that answered during the recovery. It joins again by itself.

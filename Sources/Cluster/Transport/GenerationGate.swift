@@ -78,7 +78,7 @@ public final class GenerationGate: Sendable {
 
     // MARK: - Connections
 
-    /// Rises when a peer that was accepted may no longer be.
+    /// The version rises when a peer that was accepted may no longer be.
     var version: UInt64 { self.changes.load(ordering: .acquiring) }
 
     func greeting(_ hello: PeerHello) -> PeerHello {

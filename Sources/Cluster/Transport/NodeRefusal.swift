@@ -22,7 +22,7 @@ public enum RefusalCode: UInt32, Sendable {
     /// The caller has no certificate, and its join token or JWT does not get it one. No server sends this.
     case notJoined = 11
 
-    /// The same from the view of the other side. The checks of both sides speak of their peer as the caller.
+    /// The same refusal from the view of the other side. The checks of both sides speak of their peer as the caller.
     var reversed: RefusalCode {
         switch self {
         case .beforeRecovery: .serverBeforeRecovery

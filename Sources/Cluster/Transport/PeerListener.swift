@@ -74,7 +74,7 @@ public final class PeerListener: Sendable {
     /// The connections whose peers are known.
     public var peers: [AcceptedPeer] { self.accepted.peers }
 
-    /// Grows with each connection whose peer becomes known.
+    /// The count grows with each connection whose peer becomes known.
     public var greetingCount: UInt64 { self.accepted.greetingCount }
 
     /// Stops listening and closes every connection. Returns when the listening socket is closed.
@@ -173,6 +173,6 @@ enum ConnectionNumbers {
 }
 
 extension ChannelOptions.Types.WriteBufferWaterMark {
-    /// Large enough to keep a fast line busy between two runs of the event loop.
+    /// The buffer is large enough to keep a fast line busy between two runs of the event loop.
     static let peer = ChannelOptions.Types.WriteBufferWaterMark(low: 512 * 1024, high: 2 * 1024 * 1024)
 }

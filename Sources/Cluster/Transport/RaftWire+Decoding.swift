@@ -155,8 +155,8 @@ extension RaftWire {
             chain: wire.chain.array)
     }
 
-    /// May be empty, because a node without a configuration reports an empty one. The configuration in an entry may not
-    /// be empty.
+    /// The configuration may be empty, because a node without a configuration reports an empty one. The configuration
+    /// in an entry may not be empty.
     public static func decode(_ wire: PeerConfiguration) throws(RaftWireError) -> Raft.Configuration {
         let voters = try Self.members(wire.voters, "voters")
         let outgoing = try Self.members(wire.outgoing, "outgoing")

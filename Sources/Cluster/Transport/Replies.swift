@@ -64,7 +64,7 @@ final class Replies: Sendable {
         if mustSchedule { self.scheduleDrain() }
     }
 
-    /// The same on the event loop, for a caller that writes the answers itself.
+    /// Like `finish`, on the event loop, for a caller that writes the answers itself.
     func finishOnLoop(_ call: UInt64, _ response: PeerResponse) {
         self.state.withLockedValue { state in
             if state.running.removeValue(forKey: call) != nil { state.ready.append((call, response)) }

@@ -6,7 +6,7 @@ import Sockets
 
 /// The names of Serai's protocols, on which a TLS handshake agrees (ALPN, RFC 7301).
 enum ApplicationProtocol {
-    /// Both sides show certificates.
+    /// The protocol in which both sides show certificates.
     static let peer = "serai-peer-1"
     /// The connecting side may have no certificate. It can only request one.
     static let join = "serai-join"
@@ -120,8 +120,8 @@ public final class TransportSecurity: Sendable {
     /// True if this node has got a certificate of another CA since the handshake.
     func hasChangedAuthority(since peer: VerifiedPeer) -> Bool { self.credentials.keyNumber != peer.ownKey }
 
-    /// Has an element after a connection has failed because the server has a newer CA than this node. Only one task may read
-    /// this.
+    /// This stream has an element after a connection has failed because the server has a newer CA than this node. Only
+    /// one task may read this.
     public var newerAuthorities: AsyncStream<NewerAuthority> { self.newer.stream }
 
     /// Call this when a connection to a server has failed.

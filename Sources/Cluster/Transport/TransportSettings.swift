@@ -8,7 +8,7 @@ public struct TransportSettings: Sendable, Equatable {
     /// The largest frame before the peer is identified, and on bootstrap connections.
     public var frameBytesBeforeGreeting: ByteCount = .kibibytes(64)
     public var connectTimeout: Nanoseconds = .seconds(5)
-    /// For TLS and greeting together.
+    /// The timeout for TLS and greeting together.
     public var handshakeTimeout: Nanoseconds = .seconds(5)
     /// The longest life of a bootstrap connection.
     public var joinTimeout: Nanoseconds = .seconds(10)

@@ -26,7 +26,7 @@ public struct SavedViews: Sendable {
 
         let history: UInt64
         let applied: UInt64
-        /// Since 1970.
+        /// The time of saving, since 1970.
         let savedAt: UInt64
         var views: [View] = []
     }
@@ -51,7 +51,7 @@ public struct SavedViews: Sendable {
     /// - Parameter wallTime: in nanoseconds since 1970.
     public init(bytes: [UInt8], at wallTime: UInt64) throws {
         let file: File = try JSONDecoder().decode(File.self, from: Data(bytes))
-        // It counts in both directions, so that a clock that was set back does not make the views young.
+        // Time counts in both directions, so that a clock that was set back does not make the views young.
         let passed: UInt64 = max(wallTime, file.savedAt) - min(wallTime, file.savedAt)
         func aged(_ time: UInt64) -> Nanoseconds { Nanoseconds(min(time, 1 << 61) + min(passed, 1 << 61)) }
         self.position = HistoryPosition(history: HistoryID(file.history), applied: LogIndex(file.applied))

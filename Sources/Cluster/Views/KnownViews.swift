@@ -12,9 +12,9 @@ public struct KnownViews: Sendable {
         case ask(ViewQuestion)
         /// The question with this number needs no answer.
         case cancel(UInt64)
-        /// Those who wait for this topic must look again.
+        /// The callers that wait for this topic must look again.
         case changed(ViewTopic)
-        /// For the log.
+        /// A refusal of the topic, for the log.
         case refused(ViewTopic, ClusterError)
         /// For the log: a server of an older version has less than the agent has seen.
         case serverIsBehind
@@ -281,7 +281,7 @@ public struct KnownViews: Sendable {
 
     // MARK: - Limits
 
-    /// In the order of their first use.
+    /// The topics, in the order of their first use.
     var topics: [ViewTopic] { self.views.map { ($0.key, $0.value.number) }.sorted { $0.1 < $1.1 }.map(\.0) }
 
     mutating func nextNumber() -> UInt64 {

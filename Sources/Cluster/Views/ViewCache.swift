@@ -11,7 +11,7 @@ public actor ViewCache {
         public var rowsMax = 4_000_000
         /// The number of earlier versions that a difference can start from. An agent with an even older version gets all rows.
         public var versionsMax = 4
-        /// The same for a busy topic.
+        /// Like `versionsMax`, for a busy topic.
         public var busyVersionsMax: Int = 64
         /// The maximum size of an encoded difference. It must fit into one frame.
         public var differenceBytesMax = 12 << 20
@@ -48,7 +48,7 @@ public actor ViewCache {
     /// The state from which busy topics are answered in this round.
     private var shared: (view: ReadView, taken: Instant)?
 
-    /// In nanoseconds.
+    /// The length of a round, in nanoseconds.
     private static let round: UInt64 = 250_000_000
 
     public init(settings: Settings = Settings()) { self.settings = settings }

@@ -17,14 +17,14 @@ public struct ViewQuestion: Sendable {
     /// What a server has said.
     public struct Reply: Sendable {
         public enum Content: Sendable {
-            /// With the new rows, or with nil if nothing has changed.
+            /// The answer with the new rows, or with nil if nothing has changed.
             case state(PeerViewAnswer, PartialRegistry?)
             /// The difference does not lead to the server's state.
             case mismatch
             case refused(ClusterError, isUnknownTopic: Bool)
             /// A server of an older version has waited in vain to reach the agent's index.
             case tooOld
-            /// Another attempt may help.
+            /// The question has failed. Another attempt may help.
             case failed(ClusterError)
         }
 

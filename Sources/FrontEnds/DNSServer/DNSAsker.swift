@@ -17,7 +17,7 @@ struct DNSAsker: Sendable {
     var token = ""
     /// Finds the callers of prepared queries with their own token. Nil while access control is off.
     var callers: (any CallerDirectory)?
-    /// Has the key that opens these tokens. Only servers execute prepared queries.
+    /// The server has the key that opens these tokens. Only servers execute prepared queries.
     var server: (any ServerAPI)?
     /// Learns whether the caller may not see something that the question is about. Nil if nobody wants to know.
     var hidden: HiddenRows?

@@ -113,9 +113,9 @@ public struct DNSListenerSettings: Sendable, Equatable, CustomStringConvertible 
 /// The name servers for names outside our domains.
 public struct DNSRecursionSettings: Sendable, Equatable {
     public enum Strategy: String, Sendable {
-        /// In the configured order. If one fails, the next is asked.
+        /// The recursors are asked in the configured order. If one fails, the next is asked.
         case sequential
-        /// In a random order for each question.
+        /// The recursors are asked in a random order for each question.
         case random
     }
 

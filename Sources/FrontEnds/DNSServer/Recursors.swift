@@ -50,7 +50,7 @@ final class Recursors: Sendable {
 
     private func ask(_ query: DNSMessage, _ recursor: DNSRecursor, overTCP: Bool) async -> DNSRecursorAnswer? {
         var question = query
-        // From the system, because whoever can guess the id can forge the answer.
+        // The id comes from the system's generator, because whoever can guess it can forge the answer.
         question.id = .random(in: .min ... .max)
         guard let packet = try? question.encoded(),
             let address = try? SocketAddress(

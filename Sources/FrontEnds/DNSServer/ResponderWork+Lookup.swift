@@ -7,7 +7,7 @@ import Units
 extension ResponderWork {
     func lookup(node name: String) -> Node? { self.seen(self.registry.node(named: name).value) }
 
-    /// Without the rows that the asker may not see.
+    /// Returns the rows that the asker may see.
     func seen<Rows: AccessFiltered>(_ rows: Rows) -> Rows {
         if self.asker.caller.isUnlimited { return rows }
         var rows = rows

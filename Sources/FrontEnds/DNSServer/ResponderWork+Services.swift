@@ -33,7 +33,7 @@ extension ResponderWork {
     /// `grpc.port.web.service.consul.` is the port `grpc` of `web`.
     private static let portSuffix = ".port"
 
-    /// More records than a message of 64 KiB can hold. Adding more would only take time.
+    /// This is more records than a message of 64 KiB can hold. Adding more would only take time.
     private static let maximumAdditional = 4096
 
     private static func folded(_ byte: UInt8) -> UInt8 {
@@ -163,7 +163,7 @@ extension ResponderWork {
         return prepared
     }
 
-    /// One item for all questions, unless the instance has different addresses for IPv4 and IPv6.
+    /// Returns one item for all questions, unless the instance has different addresses for IPv4 and IPv6.
     private func addresses(of instance: ServiceHealth) -> [(DNSRecordData, PreparedAnswer.Item)] {
         let text = self.address(of: instance, accepting: .either)
         if text == self.address(of: instance, accepting: .v4), text == self.address(of: instance, accepting: .v6) {

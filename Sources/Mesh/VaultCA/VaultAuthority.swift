@@ -29,10 +29,10 @@ public final class VaultAuthority: Sendable {
     typealias Stored = (authority: MeshAuthority, index: UInt64)
 
     let service: MeshAuthorityService
-    /// From this server's configuration files.
+    /// The settings from this server's configuration files.
     private let files: Mutex<Wish?>
     var own: Wish? { self.files.withLock { $0 } }
-    /// The latest ones, newest last.
+    /// The latest sessions, newest last.
     private let sessions = Mutex<[VaultSession]>([])
 
     public init(_ service: MeshAuthorityService, own: Wish?) {
@@ -146,7 +146,8 @@ public final class VaultAuthority: Sendable {
 
     /// - Returns: false if the CA has changed since `before` was read.
     func store(_ next: MeshAuthority, after before: Stored?) async throws(ClusterError) -> Bool {
-        // Only now, because older servers can't return afterwards. A refused change must not cause that.
+        // The level is raised only now, because older servers can't return afterwards. A refused change must not cause
+        // that.
         if next.state.isInVault {
             try await DocumentStore(self.service.cluster).prepareServers(for: MeshAuthorityState.vaultLevel)
         }

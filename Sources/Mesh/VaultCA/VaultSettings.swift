@@ -17,16 +17,16 @@ public struct VaultSettings: Sendable, Equatable {
 
     /// A PKI mount, and the kind of root that it gets if it has none.
     struct Mount: Sendable, Equatable {
-        /// Without slashes at its ends.
+        /// The mount's path, without slashes at its ends.
         var path = ""
         var namespace = ""
         var keyType = "ec"
         var keyBits: UInt32 = 256
     }
 
-    /// Without a slash at its end.
+    /// Vault's address, without a slash at its end.
     public private(set) var address: String
-    /// For logins and for the token.
+    /// The namespace for logins and for the token.
     var namespace: String
     var root = Mount()
     var tls = TLS()
@@ -107,7 +107,7 @@ struct VaultLogin: Sendable, Equatable {
     var mount: String
     /// The fields of the login, by Vault's names.
     var parameters: [String: JSONValue] = [:]
-    /// The same for values that are read from files at each login.
+    /// The fields of the login that are read from files at each login.
     var files: [String: String] = [:]
 
     private static let serviceAccount = "/var/run/secrets/kubernetes.io/serviceaccount/token"

@@ -35,7 +35,7 @@ public struct GossipState: Sendable, Equatable, Codable {
     /// A member with this tag is a machine that has moved to Serai.
     public static let movedTag: String = "serai"
 
-    /// From an `alive` message, or a row of a full exchange.
+    /// Reads the state from an `alive` message, or a row of a full exchange.
     init?(_ value: PackedValue) {
         guard let address = GossipAddress(host: value["Addr"].bytes, port: value["Port"].number) else { return nil }
         (self.name, self.address) = (value["Node"].text + value["Name"].text, address)
@@ -69,7 +69,7 @@ public struct GossipMember: Sendable {
     public private(set) var own: GossipState
     /// The living members of the last full exchange.
     private var others: [String: GossipState] = [:]
-    /// Those of them that run Consul.
+    /// The members of `others` that run Consul.
     private var active: [GossipState] = []
     public private(set) var servers: [GossipAddress]
     private var rumors: Set<[UInt8]> = []

@@ -14,7 +14,7 @@ final class GossipStream: ChannelInboundHandler, @unchecked Sendable {
     typealias Message = (kind: UInt8, values: [PackedValue])
 
     private let wire: GossipWire
-    /// Is called once. It may return an answer.
+    /// The receiver is called once. It may return an answer.
     private var receiver: (@Sendable (Result<Message, GossipFailure>) -> [UInt8]?)?
     private var bytes: [UInt8] = []
     private var deadline: Scheduled<Void>?

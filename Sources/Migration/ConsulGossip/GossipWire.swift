@@ -23,10 +23,10 @@ enum GossipKind: UInt8 {
 
 /// Encrypts, decrypts and unpacks the messages of Consul's gossip.
 public struct GossipWire: Sendable {
-    /// The first one encrypts. Empty if the gossip is not encrypted.
+    /// The first key encrypts. Empty if the gossip is not encrypted.
     private let keys: [SecretBytes]
 
-    /// For 50,000 members.
+    /// This size is enough for 50,000 members.
     static let largestStream: Int = 20 << 20
     private static let largestPacket: Int = 256 << 10
 

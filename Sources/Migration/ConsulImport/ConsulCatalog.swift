@@ -10,9 +10,9 @@ import Units
 /// A node of Consul's catalog, in Serai's rows.
 public struct ConsulNode: Sendable, Equatable {
     public var row: Node
-    /// By their ids in lower case. The service `consul` is not among them.
+    /// The services, by their ids in lower case. The service `consul` is not among them.
     public var services: [ByteKey: ServiceInstance] = [:]
-    /// By their ids in lower case. `serfHealth` is among them.
+    /// The checks, by their ids in lower case. `serfHealth` is among them.
     public var checks: [ByteKey: HealthCheck] = [:]
     public var isServer: Bool = false
 
@@ -47,13 +47,13 @@ public struct ConsulNode: Sendable, Equatable {
 
 /// Consul's nodes with their services and checks.
 public struct ConsulCatalog: Sendable {
-    /// By `ConsulNode.key` of their names. Of two spellings, the later one counts.
+    /// The nodes, by `ConsulNode.key` of their names. Of two spellings, the later one counts.
     public private(set) var nodes: [ByteKey: ConsulNode] = [:]
     public private(set) var leftOut: [ImportReport.Note] = []
 
     public init() {}
 
-    /// From the answer of `/v1/internal/ui/nodes`.
+    /// Reads the catalog from the answer of `/v1/internal/ui/nodes`.
     public init(nodes: [JSONValue]) {
         for node in nodes {
             guard let key = self.add(node: node, meta: "Meta") else { continue }

@@ -13,7 +13,7 @@ public struct ConsulState: Sendable {
     /// When the backup was made, in nanoseconds since 1970. Nil if it does not say.
     public private(set) var made: UInt64?
     public private(set) var catalog: ConsulCatalog = ConsulCatalog()
-    /// Has only keys.
+    /// This registry has only keys.
     public private(set) var keys: Registry = Registry()
     public private(set) var keyCount: Int = 0
     /// The bytes of all keys and values.

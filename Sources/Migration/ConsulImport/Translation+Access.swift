@@ -155,7 +155,7 @@ extension Translation {
         }
     }
 
-    /// The same in each translation, and it tells nothing about a secret.
+    /// Returns an id that is the same in each translation, and tells nothing about a secret.
     private func id(for what: String, _ text: String) -> String {
         let hash: [UInt8] = SHA256.hash(self.secrets.hash("\(what)/\(text)").utf8).bytes
         return NodeID(random: hash.prefix(8).reduce(0) { $0 << 8 | UInt64($1) }).uuid

@@ -16,7 +16,8 @@ import Units
 public struct Translation: Sendable {
     /// The cluster that gets the rows.
     public struct Target: Sendable {
-        /// Its sealed secrets are used again. So a record that has not changed gives the same row.
+        /// The cluster's present state. Its sealed secrets are used again. So a record that has not changed gives the
+        /// same row.
         public var present: Registry
         public var sealer: Sealer
         public var datacenter: String
@@ -27,7 +28,7 @@ public struct Translation: Sendable {
             (self.present, self.sealer, self.datacenter, self.now) = (present, sealer, datacenter, now)
         }
 
-        /// For a report alone.
+        /// Makes a target for a report alone.
         public init(now: UInt64) {
             let sealer: Sealer = Sealer(key: SecretBytes((0..<32).map { _ in UInt8.random(in: .min ... .max) }))
             self.init(present: Registry(), sealer: sealer, datacenter: "", now: now)
@@ -39,7 +40,7 @@ public struct Translation: Sendable {
     let secrets: TokenSecrets
     /// The keys and the documents. The catalog and the sessions depend on what the rows are for.
     public private(set) var rows: Registry
-    /// With Consul's checks.
+    /// The sessions, with Consul's checks.
     public private(set) var sessions: [Session] = []
     public internal(set) var report: ImportReport
     /// True if the proxies of Consul and of Serai would refuse each other.
@@ -78,7 +79,7 @@ public struct Translation: Sendable {
             }
     }
 
-    /// Those in the default namespace, oldest first.
+    /// The records in the default namespace, oldest first.
     mutating func records(_ kind: ConsulRecord.Kind, _ what: String, id: String = "Name") -> [JSONValue] {
         var records: [JSONValue] = []
         for record in self.state.records[kind] ?? [] {

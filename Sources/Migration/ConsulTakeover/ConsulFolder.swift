@@ -106,7 +106,7 @@ public struct ConsulFolder: Sendable {
 
     // MARK: - Tokens and keys
 
-    /// Those that were set over the API, if Consul has stored them.
+    /// The tokens that were set over the API, if Consul has stored them.
     public func tokens() throws(TakeoverFailure) -> AccessTokenSlots.Chosen {
         let file: String = "\(self.path)/acl-tokens.json"
         guard FileManager.default.fileExists(atPath: file) else { return [:] }
@@ -126,12 +126,12 @@ public struct ConsulFolder: Sendable {
         guard tokens != (try? self.tokens()) else { return }
         var fields: [String: JSONValue] = [:]
         for (slot, token) in tokens { fields[slot.rawValue] = .string(token.exposed) }
-        // Its name before Consul 1.11.
+        // This is the recovery token's name before Consul 1.11.
         fields["agent_master"] = fields[AccessTokens.Slot.recovery.rawValue]
         try Self.write(JSONValue(fields).encoded(), to: "\(self.path)/acl-tokens.json")
     }
 
-    /// With the keys of Consul's keyring, if it has one.
+    /// The wire, with the keys of Consul's keyring, if it has one.
     public func gossipWire() throws(TakeoverFailure) -> GossipWire {
         let file: String = "\(self.path)/serf/local.keyring"
         var texts: [String] = []

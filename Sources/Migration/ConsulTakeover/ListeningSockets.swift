@@ -38,7 +38,8 @@ public final class ListeningSockets: Sendable {
         self.init(found)
     }
 
-    /// Those that `serai migrate node` offers to the agent in this folder. Empty at every other start. It blocks.
+    /// Receives the sockets that `serai migrate node` offers to the agent in this folder. There are none at any other
+    /// start. This call blocks.
     public convenience init(offeredIn folder: ConsulFolder) {
         var found: [Int32] = []
         if let connection = Self.unixSocket(in: folder, connect) {

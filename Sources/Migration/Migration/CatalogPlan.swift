@@ -8,7 +8,7 @@ import Units
 /// Says for each node which side has its agent, and what the other side must write to show the same.
 public struct CatalogPlan: Sendable {
     enum Owner: Sendable, Equatable {
-        /// Also a node without an agent.
+        /// Consul has the agent, or the node has none.
         case consul
         case serai
         /// A machine is moving, and the two sides don't agree yet. Nothing is written.
@@ -39,7 +39,7 @@ public struct CatalogPlan: Sendable {
 
     public private(set) var memory: Memory = Memory()
     public private(set) var copies: [LogCopy] = []
-    /// One list for each node, in order.
+    /// The pushes: one list for each node, in order.
     public private(set) var pushes: [[Push]] = []
     private(set) var owners: [ByteKey: Owner] = [:]
     /// The nodes that have a living agent on both sides, by their keys.
@@ -49,7 +49,7 @@ public struct CatalogPlan: Sendable {
     let serai: Registry
 
     static let leaseCheck: String = ConsulNode.leaseCheckID
-    /// In Serai, the status of Consul's `serfHealth`. Serai would let a check with that name expire.
+    /// The check that has the status of Consul's `serfHealth` in Serai. Serai would let a check with that name expire.
     static let gossipCheck: String = "consulSerfHealth"
 
     /// - Parameters:
@@ -269,7 +269,7 @@ public struct CatalogPlan: Sendable {
         return JSONValue(fields)
     }
 
-    /// Without its definition: nobody in Consul should run it.
+    /// Encodes a check without its definition: nobody in Consul should run it.
     private static func json(_ check: HealthCheck) -> JSONValue {
         let texts: [String: String] = [
             "Node": check.node, "CheckID": check.id, "Name": check.name, "Status": check.status.rawValue,

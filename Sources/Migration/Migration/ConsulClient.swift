@@ -14,7 +14,7 @@ import Synchronization
 import Units
 import WebClient
 
-/// What it takes to use Consul's API. The texts of certificates and keys are in PEM, and "" if there are none.
+/// The settings for using Consul's API. The texts of certificates and keys are in PEM, and "" if there are none.
 public struct ConsulAccess: Sendable, Equatable, Codable {
     /// A management token.
     @EncodedSecret public var token: Secret = ""
@@ -240,7 +240,7 @@ public final class ConsulClient: Sendable {
         return true
     }
 
-    /// All that Consul holds, from a backup that its leader makes now.
+    /// Returns everything that Consul holds, from a backup that its leader makes now.
     public func state(
         seeing: ((KVEntry) -> Void)? = nil, progress: @escaping @Sendable (Int) -> Void = { _ in }
     ) async throws(ConsulFailure) -> ConsulState {

@@ -22,7 +22,7 @@ public struct ConsulMember: Sendable, Equatable {
 }
 
 extension ConsulClient {
-    /// By `ConsulNode.key` of their names.
+    /// The members, by `ConsulNode.key` of their names.
     /// - Parameter withLeft: adds those that have left, and that the gossip still remembers.
     public func members(withLeft: Bool = false) async throws(ConsulFailure) -> [ByteKey: ConsulMember] {
         var members: [ByteKey: ConsulMember] = [:]
@@ -45,7 +45,7 @@ public struct ConsulFacts: Sendable {
     public private(set) var datacenter: String = ""
     /// `allow` or `deny`. Nil without access control.
     public private(set) var defaultPolicy: String?
-    /// For calls that no intention matches.
+    /// The default for calls that no intention matches.
     public private(set) var defaultIntention: String = "allow"
     public private(set) var members: [ByteKey: ConsulMember] = [:]
     /// The nodes that a migration has registered in Consul.

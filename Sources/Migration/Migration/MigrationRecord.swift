@@ -52,7 +52,7 @@ struct MigrationRecord: Sendable, Equatable, Codable {
         return Document(kind: Self.kind, name: Self.name, body: Array((try? encoder.encode(self)) ?? Data()))
     }
 
-    /// With it, a copy of a deposed leader can't arrive after the finish.
+    /// The condition that this record is unchanged. With it, a copy of a deposed leader can't arrive after the finish.
     var unchanged: LogUnchanged {
         var condition: LogUnchanged = LogUnchanged()
         (condition.kind, condition.name, condition.index) = (Self.kind, Self.name, self.modifyIndex)

@@ -71,7 +71,7 @@ public struct MigrationRoutes: Sendable {
         return body
     }
 
-    /// It says no more than the answers of other routes do.
+    /// This route says no more than the answers of other routes do.
     private func phase(_ api: HTTPAPI, _ request: APIRequest) async throws(APIError) -> APIResponse {
         // A server that lags may not know of the start yet. An agent would then stop standing in for Consul's.
         let registry: Registry = try await api.view(.default).registry
@@ -183,7 +183,7 @@ public struct MigrationRoutes: Sendable {
 }
 
 extension ServerMigration {
-    /// Only the leader knows all of it.
+    /// Only the leader knows the whole status.
     /// - Parameter isFresh: copies first, so that the comparison is that of this moment.
     fileprivate func status(isFresh: Bool) async -> MigrationStatus {
         let mirror: Mirror? = self.state.withLock { $0.mirror }

@@ -15,7 +15,7 @@ import Units
 /// have the secrets. The catalog changes too often for that: `Mirror+Catalog.swift` follows it by a blocking query.
 final class Mirror: Sendable {
     struct State {
-        /// Rises when a copy is wanted. `copied` follows when one that began afterwards has ended.
+        /// This counter rises when a copy is wanted. `copied` follows when one that began afterwards has ended.
         var wanted: UInt64 = 1
         var copied: UInt64 = 0
         /// When the last complete copy began.
@@ -26,13 +26,13 @@ final class Mirror: Sendable {
 
         var catalog: ConsulCatalog?
         var members: [ByteKey: ConsulMember]?
-        /// Rises with each change of these two.
+        /// The version rises with each change of `catalog` or `members`.
         var version: UInt64 = 0
         var catalogAt: Instant?
         var plan: CatalogPlan?
 
         var activity: String = ""
-        /// By the part that has them.
+        /// The troubles, by the part that has them.
         var troubles: [String: String] = [:]
     }
 

@@ -2,16 +2,16 @@ import HTTPAPI
 
 /// How a request is treated while Consul owns the data. Other routes are about Serai itself, or are answered from the mirror.
 enum RelayedRoute: Sendable, Equatable {
-    /// It waits during the last copy, and counts only if it is known to be in that copy.
+    /// A write waits during the last copy, and counts only if it is known to be in that copy.
     case write
-    /// Only Consul's answer will do. The renewal of a session is one, too.
+    /// Only Consul's answer will do. The renewal of a session counts as a read, too.
     case read
     /// Consul answers, so that a client's index means the same before and after its machine has moved. The mirror answers if
     /// Consul can't.
     case discovery
     /// Consul makes it, because the mirror's keys are old and its sessions never end.
     case backup
-    /// It would end the migration.
+    /// A restore would end the migration.
     case restore
 
     private static let owned: [String] = ["/v1/kv/", "/v1/txn", "/v1/session/"]

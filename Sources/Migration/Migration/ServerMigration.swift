@@ -19,7 +19,7 @@ public final class ServerMigration: Sendable {
         /// False while Consul is away or has no leader.
         var isReachable: Bool = true
         var writesUnderWay: Int = 0
-        /// With the id of the finish that they are noted for.
+        /// The passed writes, with the id of the finish that they are noted for.
         var passed: (id: UInt32, writes: PassedWrites) = (0, PassedWrites())
         /// The reads that wait at Consul.
         var waits: [UInt64: (route: RelayedRoute, cancel: @Sendable () -> Void)] = [:]

@@ -161,7 +161,7 @@ public struct S3Folder: Sendable {
         _ = try await self.send("DeleteObject", self.request("DELETE", name))
     }
 
-    /// Shorter than `partBytes` only at the end.
+    /// A part is shorter than `partBytes` only at the end.
     /// - Parameter rest: the bytes of the last piece that did not fit into the part before.
     private static func part(of pieces: Pieces, after rest: inout ByteBuffer) async throws -> ByteBuffer {
         var all: ByteBuffer = exchange(&rest, with: ByteBuffer())

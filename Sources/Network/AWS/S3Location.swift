@@ -4,7 +4,7 @@ import WebClient
 /// A folder in a bucket of S3, or of a store with the same API, and how to reach it.
 public struct S3Location: Sendable, Equatable {
     public let bucket: String
-    /// Without a slash at either end; "" for the top of the bucket.
+    /// The folder, without a slash at either end; "" for the top of the bucket.
     public let folder: String
     /// The environment and the machine supply what is nil.
     public private(set) var region: String?

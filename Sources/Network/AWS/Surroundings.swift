@@ -9,7 +9,7 @@ import TextFiles
 import Units
 import WebClient
 
-/// All that a call to AWS takes from this machine. Tests hand in their own.
+/// Everything that a call to AWS takes from this machine. Tests hand in their own.
 public struct Surroundings: Sendable {
     public typealias Reply = (status: Int, body: [UInt8])
     /// `isLocal` is true for a metadata service. No proxy may see its credentials.
@@ -42,7 +42,7 @@ public struct Surroundings: Sendable {
         }
     }
 
-    /// For callers that need the headers of an answer, or its body as a stream.
+    /// The client for callers that need the headers of an answer, or its body as a stream.
     var client: WebClient { Self.client(self.variables) }
 
     private static func client(_ variables: [String: String]) -> WebClient {

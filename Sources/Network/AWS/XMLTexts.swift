@@ -40,7 +40,7 @@ public struct XMLTexts {
         if self.root.isEmpty || !open.isEmpty { return nil }
     }
 
-    /// In the order of the document. Empty elements are left out.
+    /// The texts at a path, in the order of the document. Empty elements are left out.
     public subscript(path: String) -> [String] { (self.texts[path] ?? []).map { Self.unescaped($0.trimmed) } }
 
     private static func unescaped(_ text: String) -> String {

@@ -153,7 +153,7 @@ public enum DNSRecordData: Hashable, Sendable {
 public struct DNSRecord: Hashable, Sendable {
     public var name: DNSName
     public var `class`: DNSClass
-    /// In seconds.
+    /// The time to live, in seconds.
     public var timeToLive: UInt32
     public var data: DNSRecordData
 

@@ -63,7 +63,7 @@ private struct HostAddresses {
     /// The positions of each host's addresses among the additional records.
     private let places: [DNSName: [Int]]
     private(set) var isTaken: [Bool]
-    /// In the order of `bytes`.
+    /// The positions of the taken records, in the order of `bytes`.
     private(set) var taken: [Int] = []
     private(set) var bytes: [UInt8] = []
 

@@ -6,8 +6,8 @@ struct NameEndings {
     private var slots: [UInt64] = []
     private var count = 0
 
-    /// After so many slots an ending counts as new. So names that were chosen to have equal hashes make a message longer,
-    /// not slower.
+    /// After this many slots an ending counts as new. So names that were chosen to have equal hashes make a message
+    /// longer, not slower.
     private static let triesMax = 16
     /// A pointer has fourteen bits.
     private static let positionsMax = 0x4000

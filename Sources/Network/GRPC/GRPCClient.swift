@@ -7,7 +7,7 @@ import Sockets
 /// Calls a gRPC server, with a separate connection for each call.
 public struct GRPCClient: Sendable {
     public struct TLS: Sendable {
-        /// Its settings should offer `h2` by ALPN.
+        /// The context's settings should offer `h2` by ALPN.
         public var context: NIOSSLContext
         /// The name to request and verify; nil for an IP address, which SNI does not allow (RFC 6066 §3).
         public var serverName: String?

@@ -8,7 +8,7 @@ struct Handshake: Sendable {
     var context: NIOSSLContext
     /// Nil for an IP address. The certificate must then contain `address`, or else the address of the connection.
     var name: String?
-    /// Behind a proxy, where the address of the connection is not the server's.
+    /// The server's address behind a proxy, where the address of the connection is not the server's.
     var address: String?
     var trust: WebClient.Trust?
 
@@ -44,7 +44,7 @@ struct Handshake: Sendable {
 }
 
 extension WebError {
-    /// For an error of an established connection.
+    /// Wraps an error of an established connection.
     init(connection error: any Error) {
         switch error {
         case is NIOSSLError, is BoringSSLError, is NIOSSLExtraError, is ServerNameMissing: self = .insecure(error)

@@ -32,8 +32,9 @@ public struct WebClient: Sendable {
     private let group: any EventLoopGroup
     private let settings: Settings
     private let security: Security
-    /// For a server that has only an IP address and is behind a proxy. SwiftNIO SSL would look for the proxy's address.
-    /// Also for the names of `ServerName.needsOwnCheck`. Nil if the settings check no names.
+    /// The TLS setup for a server that has only an IP address and is behind a proxy. SwiftNIO SSL would look for the
+    /// proxy's address. It is also used for the names of `ServerName.needsOwnCheck`. Nil if the settings check no
+    /// names.
     private let tunnelled: Security?
 
     public init(group: any EventLoopGroup = MultiThreadedEventLoopGroup.singleton, settings: Settings = Settings()) {

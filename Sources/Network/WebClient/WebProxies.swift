@@ -4,11 +4,11 @@ import Units
 /// Chooses the proxy for a URL from `HTTP_PROXY`, `HTTPS_PROXY` and `NO_PROXY`, by the rules of Go's client. The names may
 /// be in small letters. This machine itself is never reached through a proxy.
 public struct WebProxies: Sendable {
-    /// By the scheme of the request. An unusable value fails the requests that need it.
+    /// The proxies, by the scheme of the request. An unusable value fails the requests that need it.
     private var proxies: [WebURL.Scheme: Result<WebURL, WebError>] = [:]
     private var exceptions: [Exception] = []
 
-    /// As the process was started.
+    /// The proxies in the environment with which the process was started.
     public static let ofProcess = WebProxies(ProcessInfo.processInfo.environment)
 
     public init(_ variables: [String: String] = [:]) {

@@ -14,7 +14,7 @@ struct BackupAttempt: Sendable {
 
     /// How many backups the record names.
     private static let listedMax = 50
-    /// One backup deletes at most so many others. The next ones delete the rest.
+    /// One backup deletes at most this many others. The next ones delete the rest.
     private static let deletionsMax = 1000
 
     private struct LostClaim: Error {}

@@ -4,7 +4,7 @@ import Units
 public struct BackupName: Sendable, Hashable, Comparable, CustomStringConvertible {
     /// The beginning of the cluster's id.
     public let cluster: String
-    /// Only this orders the backups of a cluster. Clocks jump, and indexes fall with a restore into new servers.
+    /// Only this number orders the backups of a cluster. Clocks jump, and indexes fall with a restore into new servers.
     public let number: Int
     /// Seconds since 1970.
     public let time: Int

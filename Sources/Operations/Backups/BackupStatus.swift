@@ -9,7 +9,7 @@ public struct BackupStatus: Sendable, Equatable, Codable {
     /// server's start until it has a state.
     public var ageSeconds: UInt64?
     public var last: Last?
-    /// The same for other servers that have backups in a folder of their own.
+    /// The last backups of other servers that have backups in a folder of their own.
     public var elsewhere: [Last]?
     /// The attempts that have failed since the last good backup.
     public var failures = 0

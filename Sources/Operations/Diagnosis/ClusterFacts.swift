@@ -2,7 +2,7 @@
 struct ClusterFacts {
     struct Server {
         let member: ServerStatus.Member
-        /// From the server itself, or through another one.
+        /// The status, from the server itself, or through another one.
         var standing: ServerStatus?
         var examination: Examination?
         /// True if some node has heard from it.
@@ -19,15 +19,15 @@ struct ClusterFacts {
     }
 
     let seen: Observations
-    /// In the order of their names. Empty if no server has told them.
+    /// The servers, in the order of their names. Empty if no server has told them.
     let servers: [Server]
     let hasLeader: Bool
     let leader: Server?
-    /// From the server with the newest state.
+    /// The catalog from the server with the newest state.
     let catalog: CatalogFacts?
     /// The client agents in the catalog.
     let agents: [CatalogFacts.Node]
-    /// By the names of the nodes.
+    /// The troubles, by the names of the nodes.
     let troubles: [String: [Trouble]]
     private let hosts: [String: String]
 
@@ -112,8 +112,8 @@ extension Report {
         self.leader = picture.leader?.name ?? ""
     }
 
-    /// For a token that nobody can check. It has only what `/v1/status` and the errors of requests tell everybody.
-    /// Nil if there is a leader, because then a server will be able to check the token.
+    /// Makes the report for a token that nobody can check. It has only what `/v1/status` and the errors of requests
+    /// tell everybody. Nil if there is a leader, because then a server will be able to check the token.
     public init?(forStranger seen: Observations) {
         let picture: ClusterFacts = ClusterFacts(seen)
         guard let finding = picture.publicFinding else { return nil }

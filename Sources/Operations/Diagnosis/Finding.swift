@@ -9,7 +9,7 @@ public struct Finding: Sendable, Equatable, Codable {
         public static func < (left: Severity, right: Severity) -> Bool { left == .warning && right == .critical }
     }
 
-    /// For programs. docs/guides/doctor.md lists all codes.
+    /// The code is for programs.
     public var code: String
     public var severity: Severity
     /// The names of the nodes or services.
@@ -60,11 +60,11 @@ public struct Unseen: Sendable, Equatable, Codable {
 
 /// What a feature of one server, such as its backups, adds to a report.
 public struct Remarks: Sendable, Equatable, Codable {
-    /// Those of all servers are merged by their codes.
+    /// The findings of all servers are merged by their codes.
     public var findings: [Finding]
     /// Sentences about things that are no fault. A report has those that all servers say.
     public var notes: [String]
-    /// The same for sentences that differ from server to server. A report has those of the first server that has any.
+    /// Notes that differ from server to server. A report has those of the first server that has any.
     public var news: [String]
 
     public init(findings: [Finding] = [], notes: [String] = [], news: [String] = []) {

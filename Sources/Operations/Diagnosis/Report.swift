@@ -63,7 +63,7 @@ public struct Report: Sendable, Equatable, Decodable {
         }
     }
 
-    /// For a terminal. It is one line if there is no finding.
+    /// The report as text for a terminal. It is one line if there is no finding.
     /// - Parameter emphasize: marks the severity of a finding.
     public func text(emphasize: (String) -> String = { $0 }) -> String {
         let unseen: [String] = self.unseen.map { "Not seen: \($0.what), because \($0.why).".inOneLine }

@@ -4,7 +4,7 @@ import Units
 public enum Words {
     private static let mostNames: Int = 5
 
-    /// For example `1 server` or `3 servers`.
+    /// Returns a number with its noun, such as `1 server` or `3 servers`.
     public static func count(_ number: Int, _ noun: String) -> String { "\(number) \(noun)\(number == 1 ? "" : "s")" }
 
     /// `a`, `a and b`, or `a, b, c, d, e and 995 more`.

@@ -10,7 +10,7 @@ public struct AgentNotice: Sendable, Equatable, Codable {
     /// The secrets of the agent's own tokens, by their keys in `acl.tokens`. The server looks them up when the doctor is asked,
     /// so no agent has to ask again and again whether they are still valid.
     var tokens: [String: String]
-    /// In milliseconds since 1970.
+    /// The time by the agent's clock, in milliseconds since 1970.
     var wallTime: Int64
 
     var bytes: [UInt8] { MeshWire.encode(self) }
@@ -31,7 +31,7 @@ public struct AgentNotice: Sendable, Equatable, Codable {
 }
 
 extension AccessTokens {
-    /// Those that have an effect, by their keys.
+    /// The tokens that have an effect, by their keys.
     var inUse: [String: String] {
         let slots: [Slot] = [.standard, .dns, .configuredServices]
         return Dictionary(uniqueKeysWithValues: slots.map { ($0.rawValue, self[$0].exposed) }).filter {

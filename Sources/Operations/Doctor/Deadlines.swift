@@ -43,7 +43,7 @@ extension Nanoseconds {
 }
 
 extension SystemClock {
-    /// Since 1970.
+    /// The milliseconds since 1970.
     static var wallMilliseconds: Int64 { Int64(clamping: self.wallTime() / 1_000_000) }
 
     /// The wall time at which the monotonic clock began, in milliseconds. It changes only when the wall clock is set.

@@ -25,7 +25,7 @@ public final class Examiner: Sendable {
     private let examination: SharedWork<Examination> = SharedWork()
     private let catalog: SharedWork<CatalogFacts?> = SharedWork()
 
-    /// For each part of an examination, but the links.
+    /// The time limit for each part of an examination except the links.
     private static let time: Nanoseconds = .seconds(2)
 
     public init(

@@ -17,7 +17,7 @@ public protocol DoctorAPI: Sendable {
     func observe(token: String, from sender: TokenSender, caller: Caller?) async -> Observations
 }
 
-/// For a process that is no whole node.
+/// The doctor of a process that is no whole node.
 public struct NoDoctor: DoctorAPI {
     public init() {}
 

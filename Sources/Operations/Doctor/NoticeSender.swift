@@ -10,7 +10,7 @@ import Units
 public final class NoticeSender: Sendable {
     private struct Link {
         var server: String?
-        /// Increases whenever a server is chosen, also the same again: it may have restarted.
+        /// The count increases whenever a server is chosen, also the same again: it may have restarted.
         var choices: UInt64 = 0
         /// The servers that this agent has lost, until they answer again.
         var lost: Set<String> = []

@@ -17,7 +17,7 @@ public protocol ServerCalling: NodeAPI {
 
 /// What the doctor needs of the server in this process.
 public protocol ExaminedServer: ServerCalling, ServerAPI {
-    /// Without the version, the times, and the history of leaders.
+    /// The status without the version, the times, and the history of leaders.
     var raftStanding: ServerStatus { get }
     /// Nil while there is no leader. It is cheap enough for each second.
     var leaderInTerm: (name: String, term: UInt64)? { get }
@@ -34,10 +34,10 @@ public enum DoctorQuestions {
     /// The parameter that asks for an examination.
     public static let examine: String = "examine"
 
-    /// For a `ServerAnswer` with only the standing.
+    /// The request for a `ServerAnswer` with only the status.
     static var standing: PeerRequest { self.request("GET", NodePath.doctor.description) }
 
-    /// For a whole `ServerAnswer`.
+    /// The request for a whole `ServerAnswer`.
     static func examination(token: String) -> PeerRequest {
         var request: PeerRequest = self.request("GET", "\(NodePath.doctor)?\(self.examine)")
         if !token.isEmpty { request.http.headers = [PeerHeader("X-Consul-Token", token)] }

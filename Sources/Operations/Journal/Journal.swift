@@ -161,7 +161,7 @@ public final class Journal: @unchecked Sendable {
         }
     }
 
-    /// Once in a minute of the log's time.
+    /// Trims the journal once in a minute of the log's time.
     private func trim(_ storage: JournalStorage) throws(StorageError) {
         let newest = self.digest.newest
         let minute = newest / (60 * JournalDigest.secondNanoseconds)
@@ -185,7 +185,7 @@ public final class Journal: @unchecked Sendable {
 
     // MARK: - Reading
 
-    /// Contains every change that was added before. The newest rows come first.
+    /// The result contains every change that was added before. The newest rows come first.
     public func rows(_ query: JournalQuery) async throws(ClusterError) -> [JournalRow] {
         let reply = Reply()
         // The disk may be stuck, and a stopping thread answers no more.

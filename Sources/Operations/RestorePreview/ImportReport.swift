@@ -8,7 +8,7 @@ public struct ImportReport: Sendable, Equatable, Codable {
     public var remarks: [Note] = []
 
     public struct Count: Sendable, Equatable, Codable {
-        /// In the plural, such as `keys`.
+        /// The kind, in the plural, such as `keys`.
         public var kind: String
         public var count: Int
 

@@ -176,7 +176,7 @@ public struct RestoreComparison {
 
     // MARK: - Secrets
 
-    /// Those that have not expired. The secret is nil if it can't be opened.
+    /// The tokens that have not expired. The secret is nil if it can't be opened.
     private func tokens(_ state: Registry) -> [(token: AccessToken, name: String, secret: String?)] {
         state.accessTokens().value.filter { !$0.isExpired(at: self.now) }.map { token in
             let secret =

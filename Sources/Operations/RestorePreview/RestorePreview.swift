@@ -4,17 +4,17 @@ public struct RestorePreview: Sendable, Equatable, Codable {
     /// When the backup was made, as in RFC 3339. Backups of versions up to 0.3.0 have only the time of their last write.
     public var time: String
     public var ageSeconds: UInt64
-    /// Only the kinds with a difference.
+    /// The differences. Kinds without one are left out.
     public var differences: [Difference]
     /// The secrets in the backup that the cluster's key does not open, by kind.
     public var unreadable: [Unreadable]
     public var ownToken: OwnToken
     public var meshCA: MeshCA
-    /// Only for a backup of Consul.
+    /// The report of the import. Only a backup of Consul has one.
     public var imported: ImportReport?
 
     public struct Difference: Sendable, Equatable, Codable {
-        /// In the plural, such as `keys`.
+        /// The kind, in the plural, such as `keys`.
         public var kind: String
         /// What only the present state has.
         public var lost = Names()
@@ -69,7 +69,7 @@ public struct RestorePreview: Sendable, Equatable, Codable {
         /// The request has none, or access control is off.
         case unused
         case kept
-        /// It stays, but without `acl:write`. So it can't restore another backup.
+        /// The token stays, but without `acl:write`. So it can't restore another backup.
         case weakened
         case lost
     }

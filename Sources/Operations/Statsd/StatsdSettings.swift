@@ -2,11 +2,11 @@
 public struct StatsdSettings: Sendable, Equatable {
     /// `host:port`. "" for none.
     public var statsd: String = ""
-    /// The same, or `unix://PATH`.
+    /// The address of DogStatsD: like `statsd`, or `unix://PATH`.
     public var dogstatsd: String = ""
     /// `name:value`, for each metric of DogStatsD.
     public var tags: [String] = []
-    /// It replaces `consul` in the names.
+    /// The prefix replaces `consul` in the names.
     public var prefix: String = "consul"
     /// False to put the host's name into the names of statsd's gauges.
     public var omitsHostName: Bool = false
@@ -21,7 +21,7 @@ public struct StatsdSettings: Sendable, Equatable {
         let fitting: [String] = self.filters.filter {
             ($0.hasPrefix("+") || $0.hasPrefix("-")) && name.hasPrefix($0.dropFirst())
         }
-        // Of two with the same beginning, the one that blocks counts.
+        // Of two filters with the same beginning, the one that blocks counts.
         return fitting.max { ($0.count, $0) < ($1.count, $1) }?.hasPrefix("+") ?? self.allowsByDefault
     }
 }

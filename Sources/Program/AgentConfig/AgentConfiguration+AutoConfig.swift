@@ -98,7 +98,7 @@ extension AgentConfiguration {
         self.admission = rules
     }
 
-    /// Seconds, rounded up. 0 for the default, and -1 for none.
+    /// The leeway in seconds, rounded up. 0 for the default, and -1 for none.
     private static func leeway(_ reader: ConfigurationReader, _ key: String) throws(AgentConfigurationError) -> Int {
         guard let text = reader.text(key) else { return 0 }
         let isNegative = text.hasPrefix("-")
@@ -149,7 +149,8 @@ extension AgentConfiguration {
 }
 
 extension ConfigurationSetting {
-    /// For the first key of a block. `take` reads the whole block, and may use the keys that are declared before it.
+    /// The setting for the first key of a block. `take` reads the whole block, and may use the keys that are declared
+    /// before it.
     fileprivate static func block(
         _ shape: ConfigurationShape,
         _ take: @escaping @Sendable (Input, inout AgentConfiguration) throws(AgentConfigurationError) -> Void

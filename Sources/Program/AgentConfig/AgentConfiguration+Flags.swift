@@ -33,7 +33,7 @@ public enum AgentFlags {
         }
     }
 
-    /// Sorted by name. The flags of supported keys are declared with their keys.
+    /// All flags, sorted by name. The flags of supported keys are declared with their keys.
     static let all: [Flag] = (withoutKey + consulOnly + ConfigurationKeys.all.flatMap(flags(of:))).sorted {
         $0.name < $1.name
     }

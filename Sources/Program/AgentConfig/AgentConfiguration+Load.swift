@@ -22,7 +22,7 @@ extension AgentConfiguration {
         return made
     }
 
-    /// The same, but it throws only if the flags or the files can't be read. The result has the other `problems`.
+    /// Like `load`, but throws only if the flags or the files can't be read. The result has the other `problems`.
     public static func examine(
         arguments: [String], machine: Machine = .current
     ) throws(AgentConfigurationError) -> AgentConfiguration {
@@ -66,7 +66,7 @@ extension AgentConfiguration {
         return made
     }
 
-    /// The same for the files of a Consul agent, without what `serai migrate node` replaces or supplies.
+    /// Examines the files of a Consul agent, without what `serai migrate node` replaces or supplies.
     public static func examine(consulPaths paths: [String], machine: Machine = .current) -> AgentConfiguration {
         var reader = ConfigurationReader()
         for path in paths { reader.attempt { try $0.read(path: path, format: nil) } }

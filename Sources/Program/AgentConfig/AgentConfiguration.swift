@@ -59,9 +59,9 @@ public struct AgentConfiguration: Sendable {
     public var joinToken: Secret?
     /// Read at the start. The content is never logged.
     public var joinTokenFile: String?
-    /// Not nil for a client agent that joins with a JWT.
+    /// The files of a client agent that joins with a JWT. Nil for other agents.
     public var introduction: JoinJWTFiles?
-    /// Not nil for a server that admits such agents.
+    /// The rules of a server that admits agents with a JWT. Nil for other agents.
     public var admission: AdmissionRules?
     /// More names for the node's certificate.
     public var extraNames = ServedNames.none
@@ -97,9 +97,9 @@ public struct AgentConfiguration: Sendable {
     public var rpcHandshakeTimeout: Nanoseconds = .seconds(5)
     /// The address ranges that may write over HTTP. Empty to allow all.
     public var allowWriteFrom: [String] = []
-    /// Not nil if `ports.https` is set.
+    /// The TLS settings of HTTPS. Nil unless `ports.https` is set.
     public var https: TLSListenerSettings?
-    /// Not nil if `ports.grpc_tls` is set.
+    /// The TLS settings of xDS. Nil unless `ports.grpc_tls` is set.
     public var xdsTLS: TLSListenerSettings?
     /// Nil if the web interface is off.
     public var webUI: WebUISettings?
@@ -112,7 +112,7 @@ public struct AgentConfiguration: Sendable {
     /// `ui_config.metrics_proxy`. Nil without a `base_url`.
     public var metricsProxy: MetricsProxy?
     public var unixSockets = UnixSocketPermissions()
-    /// Not nil with `enable_agent_tls_for_checks`.
+    /// The TLS files of checks. Nil without `enable_agent_tls_for_checks`.
     public var checkTLS: CheckTLSFiles?
 
     /// False when this node does not take part in the network coordinates.
@@ -129,7 +129,7 @@ public struct AgentConfiguration: Sendable {
     /// The initial settings of the mesh's CA. Later changes go through the API.
     public var meshAuthority = MeshAuthoritySettings()
     public var meshMaterial = MeshAuthorityMaterial()
-    /// Only set on a server whose `ca_provider` is `vault`.
+    /// The settings for Vault. They are only set on a server whose `ca_provider` is `vault`.
     public var meshVault: VaultAuthority.Wish?
     /// The first part of the trust domain. Nil to use the cluster's id.
     public var meshClusterID: String?
@@ -147,7 +147,8 @@ public struct AgentConfiguration: Sendable {
 
     /// Settings that were accepted but have no effect, to be logged at the start: `FILE:3:1: gossip_lan has no effect: …`.
     public var warnings: [String] = []
-    /// All that is wrong, in the order in which it was found. Only `examine` returns a configuration with problems.
+    /// Everything that is wrong, in the order in which it was found. Only `examine` returns a configuration with
+    /// problems.
     public internal(set) var problems: [AgentConfigurationError] = []
     /// The files as they were before they were read. Nil without `auto_reload_config`.
     public var watchedFiles: WatchedFiles?
@@ -200,7 +201,7 @@ public struct AgentConfiguration: Sendable {
     }
 
     public struct MetricsProxy: Sendable, Equatable {
-        /// Without a slash at the end.
+        /// The URL, without a slash at the end.
         public var baseURL: String
         /// The paths below `baseURL` that the web interface may ask.
         public var paths: [String]

@@ -20,7 +20,7 @@ public enum AgentConfigurationError: Error, Sendable, Equatable, CustomStringCon
 
     public var description: String { PlainText.showingSpaces(in: Redaction.of(self.text)) }
 
-    /// It may repeat a value with a secret.
+    /// The text may repeat a value with a secret.
     private var text: String {
         switch self {
         case .unknownKey(let key, let nearest, let place):

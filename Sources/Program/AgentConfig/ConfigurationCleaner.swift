@@ -77,7 +77,7 @@ struct ConfigurationCleaner {
         case .ignored:
             if !key.names.isEmpty { _ = try self.value(field.value, key.shape, path: path) }
             self.warnings.append("\(self.source.place(field.position)): \(path) has no effect: \(key.about)")
-            // Its value may still say what another key means.
+            // The ignored key's value may still say what another key means.
             return key.setting != nil
         case .refused:
             guard Self.isOff(field.value) || field.value.content == .text(key.standard) else {
@@ -221,7 +221,7 @@ struct ConfigurationCleaner {
         return .object(found)
     }
 
-    /// Such a character makes another token, name or path than the one that the user sees.
+    /// An odd space makes another token, name or path than the one that the user sees.
     private mutating func warnOfOddSpaces(_ value: HCLValue, path: String) {
         let items = if case .list(let items) = value.content { items } else { [value] }
         for item in items {

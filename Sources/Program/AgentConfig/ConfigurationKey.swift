@@ -16,7 +16,7 @@ indirect enum ConfigurationShape: Sendable, Equatable {
     case block(String)
     /// One such object or a list of them.
     case blocks(String)
-    /// Such objects by names that the user chooses.
+    /// Objects that use the vocabulary with this name, by names that the user chooses.
     case map(String)
     /// Any value.
     case any

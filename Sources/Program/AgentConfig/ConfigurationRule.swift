@@ -18,7 +18,7 @@ extension ConfigurationRule where Value: Comparable {
 extension ConfigurationRule<Int> {
     static let notNegative = Self { $0 < 0 ? "must not be negative" : nil }
 
-    /// For a number of bytes.
+    /// The rule for a number of bytes.
     static func upTo(mebibytes most: Int) -> Self {
         Self { (1...ByteCount.mebibytes(most).rawValue).contains($0) ? nil : "must be from 1 byte to \(most) MiB" }
     }

@@ -8,7 +8,7 @@ import Units
 
 /// Where a client agent with `auto_config` finds its JWT, and the CA by which it recognizes the servers.
 public struct JoinJWTFiles: Sendable, Equatable {
-    /// It wins over the file.
+    /// A token that is given directly wins over the file.
     public var token: Secret?
     public var tokenFile: String?
     public var authority: String?

@@ -6,7 +6,7 @@ import WebClient
 /// Runs a program in a container through the Docker Engine API. Exit codes have the same meaning as for scripts.
 public struct DockerProbe: Probe, Equatable {
     public var container: String
-    /// Not empty.
+    /// The list is never empty.
     public var arguments: [String]
     /// `unix:///path` or `tcp://host:port`.
     public var engine: String

@@ -75,7 +75,7 @@ public struct HostPort: Sendable, Equatable {
         self.init(host: InternationalName.ascii(host), port: Int(port))
     }
 
-    /// From `/etc/services`, which containers often lack.
+    /// Looks up a port by its name. Common names are built in, because containers often lack `/etc/services`.
     private static func port(named name: String) -> UInt16? {
         if let port = ["http": 80, "https": 443, "ssh": 22, "smtp": 25, "domain": 53][name] as UInt16? { return port }
         var (entry, found): (servent, UnsafeMutablePointer<servent>?) = (servent(), nil)

@@ -90,9 +90,9 @@ private struct FollowedNode: Sendable {
     let name: String
     let cluster: any NodeAPI
 
-    /// Short enough to notice soon when no server confirms the state anymore.
+    /// The wait is short enough to notice soon when no server confirms the state anymore.
     private static let longestWait = Nanoseconds.seconds(20)
-    /// Longer than a client agent's server takes to confirm an unchanged state.
+    /// This is longer than a client agent's server takes to confirm an unchanged state.
     private static let longestSilence = Nanoseconds.seconds(60)
 
     /// Returns at once if `index` is nil. Otherwise it returns when something may have changed since, or after a while.

@@ -28,7 +28,7 @@ public struct LocalRegistration: Sendable {
 }
 
 extension LocalAgent {
-    /// In the order of their ids.
+    /// The registrations, in the order of their ids.
     public func registrations() -> [LocalRegistration] {
         self.localServices.map { service in
             let own = RegistrationToken(own: service.definition.token, isConfigured: service.configured)

@@ -259,7 +259,7 @@ public actor LocalAgent: LocalAgentAPI {
 
     public func state() -> LocalState { self.core.state }
 
-    /// In the order of their ids.
+    /// The services, in the order of their ids.
     var localServices: [LocalService] { self.core.rows.sortedServices }
 
     var rows: LocalRows { self.core.rows }

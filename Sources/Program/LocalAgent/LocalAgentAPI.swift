@@ -30,7 +30,7 @@ public struct Member: Sendable, Equatable {
     public var name: String
     public var address: String
     public var port: Int
-    /// In display order.
+    /// The tags, in display order.
     public var tags: [(name: String, value: String)]
     public var status: Status
 

@@ -23,7 +23,7 @@ public struct LocalAgentSettings: Sendable {
     /// `consul-network-segment`). The agent overwrites the catalog if that differs.
     public var nodeMeta: [String: String]
 
-    /// Used for services without a locality of their own.
+    /// The locality of services without a locality of their own.
     public var locality: Locality?
 
     /// The time between full syncs, plus a random time of up to the same length (see Consul's documentation,

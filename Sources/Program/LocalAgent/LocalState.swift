@@ -5,7 +5,7 @@ import Units
 /// A snapshot of this machine's own registrations. It shares its rows with the agent, so making one costs nothing. Ids and
 /// names are compared by their bytes.
 public struct LocalState: Sendable {
-    /// Increases with every change of services or checks. 0 before the first one.
+    /// The generation increases with every change of services or checks. 0 before the first one.
     public let generation: UInt64
     /// Grouped by name.
     private let serviceRows: GroupedRows<LogService>
@@ -33,7 +33,7 @@ public struct LocalState: Sendable {
     public func service(_ id: String) -> LogService? { self.serviceRows.all[ByteKey(id)] }
     public func check(_ id: String) -> LogCheck? { self.checkRows.all[ByteKey(id)] }
 
-    /// Ordered by id.
+    /// The services with this name, ordered by id.
     public func services(named name: String) -> [LogService] { self.serviceRows.rows(in: ByteKey(name)) }
 
     /// The checks of the service and of the node, ordered by id.
@@ -74,7 +74,7 @@ struct GroupedRows<Row: GroupedRow>: Sendable {
         self.all[id] = row
     }
 
-    /// Ordered by id.
+    /// The rows of a group, ordered by id.
     func rows(in group: ByteKey) -> [Row] { self.groups.ids(in: group).compactMap { self.all[$0] } }
 }
 
@@ -97,6 +97,6 @@ struct IDGroups: Sendable {
         }
     }
 
-    /// In order.
+    /// The ids of a group, in order.
     func ids(in group: ByteKey) -> [ByteKey] { self.groups[group]?.map(\.key) ?? [] }
 }

@@ -2,7 +2,7 @@ import MeshPolicy
 import Registry
 
 extension Registry {
-    /// In order of the ids.
+    /// The queries, in order of the ids.
     public func preparedQueries() -> Answer<[PreparedQuery]> {
         self.documents(PreparedQuery.kind).map { $0.compactMap { PreparedQuery($0) } }
     }

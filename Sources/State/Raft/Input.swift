@@ -87,7 +87,7 @@ public enum Directive: Sendable, Equatable {
 }
 
 public struct PersistBatch: Sendable, Equatable {
-    /// Increases by one with each batch.
+    /// The id increases by one with each batch.
     public var id: UInt64
     /// Before writing, delete all entries from this index on. It is always above the commit index.
     public var truncateFrom: LogIndex?

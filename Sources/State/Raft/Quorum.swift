@@ -14,7 +14,7 @@ public enum Quorum {
         return values[(values.count - 1) / 2]
     }
 
-    /// The same for both halves of a joint configuration.
+    /// The largest value that a majority has reached in both halves of a joint configuration.
     public static func reached<Value: Comparable>(
         in configuration: Configuration, _ value: (NodeID) -> Value
     ) -> Value? {

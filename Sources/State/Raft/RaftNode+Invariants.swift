@@ -1,8 +1,8 @@
 import DequeModule
 import Units
 
-// What a node relies on. Its own code establishes all of it, whatever a peer says. No check takes more than one step for
-// each member, and none allocates.
+// The invariants of a Raft node. The node's own code keeps them true, whatever messages a peer sends. Each check takes
+// at most one step for each member and allocates no memory.
 extension RaftNode {
     func checkAfterFlush() {
         self.checkIndexes()
@@ -29,7 +29,7 @@ extension RaftNode {
             self.commitIndex <= self.log.lastIndex, "commit \(self.commitIndex), log ends at \(self.log.lastIndex)")
     }
 
-    /// After a flush, all that is not durable is on its way to the disk.
+    /// After a flush, everything that is not durable is on its way to the disk.
     private func checkDisk() {
         invariant(self.pending.isEmpty, "batch \(self.nextBatch) waits after a flush")
         invariant(

@@ -289,7 +289,7 @@ struct ConfigurationHistory: Sendable {
         var configuration: Configuration
     }
 
-    /// Oldest first; never empty.
+    /// The configurations, oldest first. The list is never empty.
     private var items: [Item]
 
     init(restored: RestoredState) {

@@ -18,7 +18,8 @@ public struct RaftSettings: Sendable, Equatable {
     public var snapshotChunkBytes: ByteCount = .kibibytes(512)
     /// The size of the cache for recent entries. Followers that need older entries get them from disk.
     public var cachedBytes: ByteCount = .mebibytes(16)
-    /// The same in entries. Small ones would otherwise stay for so long that each new one needs fresh memory.
+    /// The size of the cache in entries. Small entries would otherwise stay for so long that each new one needs fresh
+    /// memory.
     public var cachedEntriesMax: Int = 8192
     /// When a disk write takes longer than this, a leader hands over to a faster voter, and other servers start no elections.
     public var storageStallMax: Nanoseconds = .milliseconds(1500)

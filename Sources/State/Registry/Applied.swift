@@ -12,7 +12,7 @@ public struct Applied: Sendable {
     /// The request was a duplicate, so nothing was applied. `result` is the stored result of the first attempt, or it
     /// says that this result is no longer kept.
     public var wasDuplicate: Bool
-    /// For the journal.
+    /// The changes, for the journal.
     public var changes: [Change]
 
     public init(

@@ -43,16 +43,16 @@ public struct TaggedServiceAddress: Sendable, Equatable {
 /// One instance of a service on one node.
 public struct ServiceInstance: Sendable, Equatable {
     public var node: String
-    /// Unique on its node.
+    /// The id is unique on its node.
     public var id: String
     public var name: String
     public var kind: String
-    /// In the order in which they were registered.
+    /// The tags, in the order in which they were registered.
     public var tags: [String]
     /// "" when the node's address is used.
     public var address: String
     public var port: UInt32
-    /// In bytewise order of the tags.
+    /// The addresses, in bytewise order of the tags.
     public var taggedAddresses: [TaggedServiceAddress]
     public var meta: StringMap
     public var weightPassing: UInt32
@@ -126,7 +126,7 @@ public enum CheckStatus: String, Sendable, CaseIterable {
 /// A check's result in the catalog. The check itself runs on its node's agent.
 public struct HealthCheck: Sendable, Equatable {
     public var node: String
-    /// Unique on its node.
+    /// The id is unique on its node.
     public var id: String
     public var name: String
     public var status: CheckStatus

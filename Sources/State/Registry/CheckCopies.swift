@@ -16,8 +16,8 @@ extension Registry {
         }
     }
 
-    /// The same limit while a command is applied. Older servers don't have it, so it needs `boundedLevel`. The commands of
-    /// a batch share the limit, and each one is refused alone.
+    /// Enforces the limit of `refusal(of:)` while a command is applied. Older servers don't have it, so it needs
+    /// `boundedLevel`. The commands of a batch share the limit, and each one is refused alone.
     func demandFewCopies(_ kind: LogCommand.OneOf_Kind, _ context: inout ApplyContext) throws(CommandFailure) {
         guard self.featureLevel >= Self.boundedLevel else { return }
         let room = CheckCopies.largest - context.copiedBytes

@@ -4,7 +4,7 @@ import Units
 // share their bytes. So the keys in memory have a digest in place of the rest of a long name. Hashes of rows and differences for
 // agents have the whole key, like those of all released versions.
 
-/// Longer than any host name.
+/// This is longer than any host name.
 private let longestNode = 256
 
 public func checkKey(_ node: String, _ id: String) -> ByteKey { onNodeKey(node, id).withShortNode }

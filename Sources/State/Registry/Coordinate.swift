@@ -22,7 +22,7 @@ public struct Coordinate: Sendable, Equatable {
         self.height = height
     }
 
-    /// In seconds; infinite when the two coordinates have different dimensions.
+    /// The distance in seconds; infinite when the two coordinates have different dimensions.
     public func distance(to other: Coordinate) -> Double {
         let plain = self.plainDistance(to: other)
         let adjusted = plain + self.adjustment + other.adjustment

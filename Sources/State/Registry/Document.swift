@@ -5,7 +5,7 @@ import Units
 public struct Document: Sendable, Equatable {
     /// Letters, digits and hyphens; 64 bytes at most.
     public var kind: String
-    /// Unique within the kind.
+    /// The name is unique within the kind.
     public var name: String
     /// A second name for lookups, unique within the kind; "" for none.
     public var alias: String

@@ -27,7 +27,7 @@ struct GroupIndex: Sendable {
         self.rows.remove(Key(group: group, row: row))
     }
 
-    /// For an index that has each row of its table exactly once.
+    /// Removes a row from an index that has each row of its table exactly once.
     mutating func removeExisting(_ row: ByteKey, from group: ByteKey, file: StaticString = #fileID, line: UInt = #line)
     {
         let removed = self.rows.remove(Key(group: group, row: row))

@@ -138,7 +138,8 @@ func servicesOnNodeWatchKey(_ node: String) -> ByteKey {
     ByteKey([0] + node.utf8.map(foldedASCII))
 }
 
-/// It is touched when a proxy of the service comes, goes or is registered anew, but not when only its health changes.
+/// This key is touched when a proxy of the service comes, goes or is registered anew, but not when only its health
+/// changes.
 func proxiesWatchKey(_ service: ByteKey) -> ByteKey { ByteKey([1] + service.bytes) }
 
 let meshNamesWatchKey: ByteKey = ByteKey([2])

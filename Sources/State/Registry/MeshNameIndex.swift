@@ -7,7 +7,7 @@ import Units
 ///
 /// Every agent with a proxy follows them. So each name has a made-up instance, which stays the same while real ones come and go.
 struct MeshNameIndex: Sendable {
-    /// With the seed of the table of services, where an agent keeps these rows.
+    /// The rows have the seed of the table of services, where an agent keeps them.
     private(set) var rows: HashedTable<ByteKey, ServiceInstance> = HashedTable(seed: 6)
     private var counts: PersistentMap<ByteKey, Int> = PersistentMap()
 

@@ -2,7 +2,7 @@ import Units
 
 // Finds nodes and instances by their IP address, for reverse lookups in DNS.
 extension Registry {
-    /// In order of the names.
+    /// The nodes at an address, in order of the names.
     public func nodes(at address: IPAddress) -> [Node] {
         var found: [Node] = []
         self.nodesByAddress.forEach(in: ByteKey(address.bytes)) { key in

@@ -270,7 +270,7 @@ extension Registry {
         self.servicesByName.insert(self.services.storedKey(key), into: name)
     }
 
-    /// In order of the service ids.
+    /// The instances on a node, in order of the service ids.
     func instances(on node: String) -> [ServiceInstance] {
         var instances: [ServiceInstance] = []
         self.services.rows.forEachRun(prefix: onNodePrefix(node)) { run in

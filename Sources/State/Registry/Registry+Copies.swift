@@ -14,7 +14,8 @@ extension Registry {
     /// The index that clients see for the last applied entry.
     public var shownIndex: UInt64 { self.appliedIndex.rawValue &+ self.indexOffset }
 
-    /// For a restore of this state: its indexes can stay only if the cluster goes on above this. 0 without an offset.
+    /// The index above which a cluster must go on after a restore of this state, so that the state's indexes can stay.
+    /// 0 without an offset.
     public var indexFloor: UInt64 { self.indexOffset > 0 ? self.shownIndex : 0 }
 
     /// The position in the log of an index since the last restore.

@@ -143,12 +143,12 @@ extension Registry {
         document.map { max($0.modifyIndex, self.indexOffset) } ?? self.documentIndex(kind)
     }
 
-    /// In order of the names.
+    /// The documents of a kind, in order of the names.
     public func documents(_ kind: String) -> Answer<[Document]> {
         self.changes(ofDocuments: kind).map { self.documents(kind, withPrefix: "") }
     }
 
-    /// Those whose names begin with `prefix`, in order of the names.
+    /// The documents whose names begin with `prefix`, in order of the names.
     public func documents(_ kind: String, withPrefix prefix: String) -> [Document] {
         var all: [Document] = []
         self.documents.forEach(prefix: documentKey(kind, prefix)) { _, document in

@@ -3,7 +3,7 @@ import Units
 /// Names the past that a state comes from. Indexes of two states can be compared only if the states have the same history.
 /// A new cluster, a restore and `raft recover` each begin another one.
 public struct HistoryID: Sendable, Hashable, CustomStringConvertible {
-    /// Never 0.
+    /// The value is never 0.
     public let rawValue: UInt64
 
     /// Nil for 0, which stands for a history without an id.

@@ -14,8 +14,9 @@ extension ServiceInstance {
     /// The id of the one instance that a sidecar stands before. Nil when its registration names none.
     public var proxiedInstance: String? { self.proxyText(ProxyBlock.destinationServiceIDKey) }
 
-    /// Not `ProxyBlock(stored:)`, which is slower and reads odd bytes differently: it takes other spellings of a name, and nothing
-    /// from broken JSON. Apply builds an index from this result, so it must be the same in all versions.
+    /// This does not use `ProxyBlock(stored:)`, which is slower and reads odd bytes differently: it takes other
+    /// spellings of a name, and nothing from broken JSON. Apply builds an index from this result, so it must be the
+    /// same in all versions.
     private func proxyText(_ field: StaticString) -> String? {
         self.kind == Self.sidecarKind ? JSONScan.scalar(field, in: self.proxyJSON).flatMap(JSONScan.text) : nil
     }

@@ -6,7 +6,7 @@ import Units
 
 extension Registry {
     static let tombstonesOutlive = Nanoseconds.seconds(15 * 60)
-    /// Larger than the number of tombstones that most entries create, so that the queue shrinks.
+    /// This is larger than the number of tombstones that most entries create, so that the queue shrinks.
     static let tombstonesAtOnce = 16
     /// A restore that receives no data for this long is dropped.
     static let stagingOutlives = Nanoseconds.seconds(3600)

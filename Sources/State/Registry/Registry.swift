@@ -40,7 +40,7 @@ public struct Registry: Sendable {
     /// The sidecar proxies of each service.
     var proxies = GroupIndex()
     var meshNameIndex: MeshNameIndex = MeshNameIndex()
-    /// Its keys are made by `checkKey`.
+    /// The keys of this table are made by `checkKey`.
     var checks = HashedTable<ByteKey, HealthCheck>(seed: 7)
     var checksByStatus = GroupIndex()
     /// The groups are the keys of the services. The checks of a node itself have the service id "".
@@ -49,7 +49,7 @@ public struct Registry: Sendable {
     var agentCount: Int = 0
 
     var tableIndexes = TableIndexes()
-    /// For each service that has instances: the index of its last change.
+    /// The index of the last change of each service that has instances.
     var serviceIndexes = HashedTable<ByteKey, UInt64>(seed: 8)
 
     // Deduplication: one row for each requester, and the results that it may still ask for.
@@ -85,7 +85,7 @@ public struct Registry: Sendable {
     public init() {}
 }
 
-/// For each table: the index of the last entry that changed it.
+/// The index of the last entry that changed each table.
 struct TableIndexes: Sendable, Equatable {
     var kv: UInt64 = 0
     var sessions: UInt64 = 0
@@ -151,7 +151,7 @@ extension Registry {
             wasDuplicate: wasDuplicate, changes: context.changes)
     }
 
-    /// For entries without a command: a new leader's first entry, or a configuration change.
+    /// Applies an entry without a command: a new leader's first entry, or a configuration change.
     public mutating func applyEmpty(at index: LogIndex, term: Term) {
         self.advance(to: index, term)
         self.markHash(index)

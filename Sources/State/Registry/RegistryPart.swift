@@ -4,7 +4,7 @@ import Units
 /// The rows of one topic at one index. They share their memory with the registry that they come from.
 public struct RegistryPart: Sendable {
     struct Rows<Row: CanonicalRow>: Sendable {
-        /// In order of the keys.
+        /// The rows, in order of the keys.
         private(set) var rows: [(key: ByteKey, hashed: HashedRow<Row>)] = []
         private(set) var hash: UInt128 = 0
 
@@ -24,7 +24,7 @@ public struct RegistryPart: Sendable {
     var keys = Rows<KVEntry>()
     var tombstones = Rows<Tombstone>()
     var documents = Rows<Document>()
-    /// For each requested kind that has or had documents: the index of its last change.
+    /// The index of the last change of each requested kind that has or had documents.
     var documentIndexes = Rows<UInt64>()
     var tableIndexes: TableIndexes
     /// The index of each service that has rows here.
@@ -32,7 +32,7 @@ public struct RegistryPart: Sendable {
 
     /// The last entry that the source registry had applied.
     public let appliedIndex: LogIndex
-    /// Rises with each change of the topic. It may go back when the index of an answer may.
+    /// The index rises with each change of the topic. It may go back when the index of an answer may.
     public var index: UInt64 = 0
     /// The watch keys that are touched when the topic may have changed.
     public var watch: [WatchKey] = []

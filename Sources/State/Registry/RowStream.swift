@@ -5,7 +5,7 @@ import Units
 
 private let heading: [UInt8] = Array("SERAIRW1".utf8)
 
-/// Larger than any valid row: a value with its key, or a chunk of a restore.
+/// This is larger than any valid row: a value with its key, or a chunk of a restore.
 private let largestFrame = 64 << 20
 
 struct RowWriter: RowSink {

@@ -15,7 +15,7 @@ extension ServiceInstance {
     public func meshPort(named name: String) -> UInt32? {
         if self.isMeshNative { return self.ports.first { $0.name.asciiLowercased == name }?.port }
         guard self.kind == Self.sidecarKind, let proxy = try? JSONValue.parse(self.proxyJSON) else { return nil }
-        // Not `ProxyBlock(stored:)`, which would read all upstreams too, for each instance in an answer.
+        // This does not use `ProxyBlock(stored:)`, which would read all upstreams too, for each instance in an answer.
         let ports = proxy.fields[Self.portsKey]?.elements ?? []
         return ports.contains { $0.fields[Self.portNameKey]?.text?.asciiLowercased == name } ? self.port : nil
     }

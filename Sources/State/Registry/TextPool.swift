@@ -9,7 +9,7 @@ final class TextPool: Sendable {
     static let shared = TextPool()
 
     private static let places = 16_384
-    /// In bytes. Larger strings are seldom shared and would occupy memory for long.
+    /// The longest shared string, in bytes. Larger strings are seldom shared and would occupy memory for long.
     private static let textBytesMax = 256
     /// The size of a list or map with its strings, in bytes. So 16,384 lists and 16,384 maps take at most 16 MiB each,
     /// 32 MiB in total.
@@ -56,7 +56,7 @@ final class TextPool: Sendable {
         }
     }
 
-    /// Includes the headers of the array and of strings on the heap.
+    /// The size includes the headers of the array and of strings on the heap.
     private static func bytes(of texts: [String]) -> Int {
         texts.reduce(32) { $0 + 16 + ($1.utf8.count > 15 ? 32 + $1.utf8.count : 0) }
     }

@@ -4,7 +4,8 @@ import Units
 
 /// Collects the results of one transaction, up to a limit. 128 operations could otherwise copy the whole state 128 times.
 struct TxnResults {
-    /// In bytes. The results must fit into one message between two servers, which has at most 16 MiB.
+    /// The size limit of the results, in bytes. The results must fit into one message between two servers, which has at
+    /// most 16 MiB.
     static let largest = 15 << 20
     /// What each row counts beside its content. An encoded row has at least 4 bytes more than its content. So results
     /// beyond the limit have more than 15 MiB × 4 / 128 = 480 KiB, and no version has ever kept them in the state.
@@ -20,10 +21,11 @@ struct TxnResults {
     /// The shown keys below those prefixes that are not below another one.
     private var trees: [ByteKey: [KVEntry]] = [:]
 
-    /// For a transaction in the log.
+    /// Starts the results of a transaction in the log.
     init() { self.isShown = nil }
 
-    /// For a transaction that only reads. Like `?recurse`, it may return each key once, however many there are.
+    /// Starts the results of a transaction that only reads. Like `?recurse`, it may return each key once, however many
+    /// there are.
     init(reading txn: LogTxn, showing isShown: @escaping (ByteKey) -> Bool) {
         self.isShown = isShown
         self.prefixes = txn.ops.filter { $0.kv.verb == .kvGetTree }.map { ByteKey($0.kv.key.array) }

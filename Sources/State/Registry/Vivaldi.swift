@@ -9,7 +9,7 @@ public struct Vivaldi: Sendable {
     /// Another node's coordinate and the measured round-trip time to it.
     public struct Sample: Sendable {
         public var coordinate: Coordinate
-        /// In seconds.
+        /// The round-trip time, in seconds.
         public var roundTrip: Double
 
         public init(coordinate: Coordinate, roundTrip: Double) {
@@ -34,7 +34,7 @@ public struct Vivaldi: Sendable {
     private static let residuesKept = 20
     /// One microsecond, in seconds. Shorter distances count as zero.
     private static let nothing = 1e-6
-    /// In seconds. A longer round trip means that a message was stuck somewhere, so it is ignored.
+    /// The longest round trip, in seconds. A longer one means that a message was stuck somewhere, so it is ignored.
     private static let longestRoundTrip = 10.0
 
     /// - Parameter coordinate: the node's coordinate from its last run.

@@ -19,7 +19,7 @@ public struct Bootstrap: Sendable {
     /// A server's promise to join this configuration and no other. It is durable before the server sends it.
     public struct Promise: Sendable, Equatable {
         public var founder: NodeID
-        /// Rises with each attempt of the same founder.
+        /// The ballot rises with each attempt of the same founder.
         public var ballot: UInt64
         public var configuration: Configuration
 
@@ -62,7 +62,8 @@ public struct Bootstrap: Sendable {
     public let me: Member
     public let expect: Int
     public private(set) var promise: Promise?
-    /// Rises with each promise that this server makes. A round uses the value from before its first question.
+    /// The generation rises with each promise that this server makes. A round uses the value from before its first
+    /// question.
     public private(set) var generation: UInt64 = 0
 
     public init(me: Member, expect: Int, promise: Promise?) {

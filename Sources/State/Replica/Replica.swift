@@ -27,7 +27,7 @@ public struct Replica: Sendable {
     public var mustRewriteSnapshot: Bool = false
     /// A snapshot removes the entries up to here, whatever `trailingLogs` is.
     public var droppedThrough = LogIndex.zero
-    /// After a failed snapshot: the index from which the next attempt is allowed.
+    /// The index from which the next attempt is allowed after a failed snapshot.
     public var snapshotRetryAt = LogIndex.zero
     /// The size of all payloads that were applied since the last snapshot began, and the size of that snapshot, in bytes.
     public var bytesSinceSnapshot: UInt64 = 0

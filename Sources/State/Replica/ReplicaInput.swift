@@ -27,7 +27,8 @@ public enum ReplicaInput: Sendable {
 
     /// Replicate a command. The answer is `.answer`, or `.refuse` when this server is not the leader.
     case propose(token: UInt64, envelope: LogEnvelope)
-    /// The same if the condition holds after all entries of the leader's log. Otherwise the refusal is `forbidden`.
+    /// Like `propose`, if the condition holds after all entries of the leader's log. Otherwise the refusal is
+    /// `forbidden`.
     indirect case proposeIf(any ProposalCondition, token: UInt64, envelope: LogEnvelope)
     /// Answered by `.readable` once this server's registry contains everything that was acknowledged before the request.
     case read(token: UInt64)
@@ -41,7 +42,8 @@ public enum ReplicaInput: Sendable {
     case transferLeadership(token: UInt64, to: NodeID?)
     /// Write a snapshot now, regardless of the thresholds.
     case snapshotNow
-    /// The same, even if nothing was applied since the last snapshot, because its file may be damaged.
+    /// Like `snapshotNow`, even if nothing was applied since the last snapshot, because that snapshot's file may be
+    /// damaged.
     case rewriteSnapshot
     /// Like `snapshotNow`, and the entries up to this index are not kept for slow followers.
     case dropLog(through: LogIndex)

@@ -24,7 +24,7 @@
 // decoder after the other. They are in C because OpenSSL's parameters keep pointers to their names, and a pointer that Swift
 // passes is valid only during the call. They return NULL when the key can't be created.
 
-// Also frees the builder.
+// Makes a key from the builder's parameters, and frees the builder.
 static inline EVP_PKEY *copenssl_make_key(const char *kind, int selection, OSSL_PARAM_BLD *builder, int is_filled) {
     EVP_PKEY *key = NULL;
     OSSL_PARAM *parameters = is_filled ? OSSL_PARAM_BLD_to_param(builder) : NULL;

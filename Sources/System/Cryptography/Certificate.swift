@@ -5,7 +5,7 @@ public struct Certificate: Sendable, Equatable {
     public let serialNumber: [UInt8]
     public let issuer: DistinguishedName
     public let subject: DistinguishedName
-    /// In seconds since 1970, like `notAfter`. The certificate is valid at both times.
+    /// The start of the validity, in seconds since 1970, like `notAfter`. The certificate is valid at both times.
     public let notBefore: Int64
     public let notAfter: Int64
     public let publicKey: PublicKey

@@ -22,7 +22,7 @@ enum Tag {
 struct DERElement {
     let tag: UInt8
     let content: ArraySlice<UInt8>
-    /// Includes tag and length.
+    /// The element's bytes, including its tag and length.
     let bytes: ArraySlice<UInt8>
 
     var holdsElements: Bool { self.tag & 0x20 != 0 }

@@ -2,7 +2,7 @@ import Units
 
 /// A PEM block (RFC 7468): bytes with a label.
 public struct PEM: Sendable, Equatable {
-    /// For example `CERTIFICATE`.
+    /// The label, such as `CERTIFICATE`.
     public var label: String
     public var bytes: [UInt8]
 
@@ -20,7 +20,7 @@ public struct PEM: Sendable, Equatable {
         self = block
     }
 
-    /// Has no line break at the end.
+    /// The text has no line break at the end.
     public var text: String {
         let encoded = Array(Base64.encode(self.bytes).utf8)
         let lines = stride(from: 0, to: encoded.count, by: Self.lineLength).map {

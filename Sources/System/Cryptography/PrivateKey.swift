@@ -42,7 +42,7 @@ public struct PrivateKey: Sendable {
 
     // MARK: - Text
 
-    /// In PKCS #8 (RFC 5208), without the curve's name in the inner key.
+    /// The key in PKCS #8 (RFC 5208), without the curve's name in the inner key.
     public var der: [UInt8] {
         let key = DER.sequence(
             DER.integer(1), DER.octets(self.number.bytes),
@@ -50,7 +50,7 @@ public struct PrivateKey: Sendable {
         return DER.sequence(DER.integer(0), self.curve.keyAlgorithm, DER.octets(key))
     }
 
-    /// Has no line break at the end.
+    /// The text has no line break at the end.
     public var pem: String { PEM(label: Self.label, bytes: self.der).text }
 
     private static let label = "PRIVATE KEY"

@@ -6,7 +6,7 @@ import Units
 public func systemReason(_ code: Int32 = errno) -> String { Errno(rawValue: code).description }
 
 public struct FileFailure: Error, Sendable, CustomStringConvertible {
-    /// What was tried, such as `open`. Empty if the content is at fault.
+    /// The operation that failed, such as `open`. Empty if the failure is in the content of the file.
     public let call: String
     public let path: String
     /// The error number. 0 if the content is at fault.

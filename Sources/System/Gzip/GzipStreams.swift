@@ -25,13 +25,13 @@ public final class GzipWriter: @unchecked Sendable {
         self.stream.deallocate()
     }
 
-    /// As fast as possible, for what is read once. Nil when out of memory.
+    /// Compresses as fast as possible, for data that is read once. Nil when out of memory.
     public static func compress(_ body: ByteBuffer) -> ByteBuffer? {
         if self.ofThread.currentValue == nil { self.ofThread.currentValue = GzipWriter() }
         return self.ofThread.currentValue?.whole(body)
     }
 
-    /// As small as possible, for what is read often. Nil when out of memory.
+    /// Compresses as much as possible, for data that is read often. Nil when out of memory.
     public static func pack(_ body: ByteBuffer) -> ByteBuffer? { GzipWriter(level: 9)?.whole(body) }
 
     private func whole(_ body: ByteBuffer) -> ByteBuffer? {
@@ -93,7 +93,8 @@ public final class GzipReader: @unchecked Sendable {
     /// Call this when `next` has returned nil.
     public func feed(_ bytes: [UInt8]) { (self.input, self.offset) = (bytes, 0) }
 
-    /// What follows the end: nothing, or the next one of several files that were compressed one after the other.
+    /// The input after the end of the gzip stream. It is empty, or it begins the next of several concatenated gzip
+    /// files.
     public var rest: [UInt8] { Array(self.input[self.offset...]) }
 
     /// Nil when more input is needed.

@@ -19,7 +19,7 @@ public final class ChildProcess: Sendable {
     public let id: pid_t
     /// The reading end of the pipe for the program's output; nil without a pipe. `deinit` closes it.
     public let output: CInt?
-    /// The same for a pipe that has only the standard error.
+    /// Like `output`, for a pipe that has only the standard error.
     let errors: CInt?
     private let ending = Mutex<Ending?>(nil)
 

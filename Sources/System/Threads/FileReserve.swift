@@ -44,7 +44,7 @@ private final class Doorkeeper: ChannelInboundHandler, ChannelOutboundHandler {
     private let reserve: FileReserve
     private let warn: @Sendable (String) -> Void
     private let warnings: Rarely = Rarely()
-    /// Another event loop closes a refused connection, and may be busy.
+    /// The number of refused connections that are still closing. Another event loop closes them, and may be busy.
     private var closing: Int = 0
     private var readIsHeld: Bool = false
 

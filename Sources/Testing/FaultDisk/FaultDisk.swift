@@ -13,7 +13,7 @@ public final class FaultDisk: FileSystem, @unchecked Sendable {
 
     /// The effect of a crash on sectors (512 bytes) that were not synced.
     public enum Crash: Int32, Sendable, CaseIterable {
-        /// All of them are lost, and so are new names in directories that were not synced.
+        /// All these sectors are lost, and so are new names in directories that were not synced.
         case loseAll = 0
         /// The seed determines for each sector whether it is kept or lost.
         case subset = 1

@@ -43,9 +43,9 @@ struct Search<Model: SequentialModel> {
     // return are events, but they are not in the list.
     private var next: [Int]
     private var previous: [Int]
-    /// For a call: its member. For a return: -1.
+    /// The member of each call; -1 for a return.
     private var member: [Int]
-    /// For a call: its return event, or 0 if it never returned.
+    /// The return event of each call, or 0 if it never returned.
     private var match: [Int]
     /// The events of calls that never returned, in ascending order.
     private var calls: [Int] = []

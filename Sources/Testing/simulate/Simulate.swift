@@ -100,7 +100,7 @@ struct Simulate: ParsableCommand {
         return (1...3).first { share < self.shares.prefix($0).reduce(0, +) } ?? 0
     }
 
-    /// For the levels from 1 on.
+    /// The shares for the levels from 1 on.
     var shares: [Int] { [self.shareLevelOne, self.shareLevelTwo, self.shareLevelThree] }
 
     func hasCanary(_ seed: UInt64) -> Bool { self.canary && Simulation.isCanary(seed) }

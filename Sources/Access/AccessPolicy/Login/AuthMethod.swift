@@ -33,7 +33,7 @@ public struct AuthMethod: AccessRecord {
         case writtenConfig, namespaceSelectors
     }
 
-    /// About 100 MB in the memory and the snapshots of each server.
+    /// This many tokens take about 100 MB in the memory and the snapshots of each server.
     public static let usualMostTokens: UInt32 = 100_000
 
     public init() {}

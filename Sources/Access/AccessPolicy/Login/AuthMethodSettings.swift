@@ -19,15 +19,16 @@ public struct AuthMethodSettings: Sendable, Equatable, Codable {
     /// The accepted signatures, such as `RS256`. Empty for RS256 alone.
     public var algorithms: [String] = []
     public var issuer = ""
-    /// One of them must be in the credential. Empty: with discovery any is accepted, otherwise only a credential without.
+    /// The credential must have one of these audiences. If the list is empty: with discovery any audience is accepted,
+    /// otherwise only a credential without.
     public var audiences: [String] = []
-    /// Seconds; 0 for the default, negative for none.
+    /// The leeway in seconds; 0 for the default, negative for none.
     public var expirationLeeway = 0
     public var notBeforeLeeway = 0
     public var clockSkewLeeway = 0
-    /// From a claim, or a JSON pointer into the claims, to its name in binding rules.
+    /// Maps a claim, or a JSON pointer into the claims, to its name in binding rules.
     public var claims: [String: String] = [:]
-    /// The same for claims that are lists.
+    /// Like `claims`, for claims that are lists.
     public var listClaims: [String: String] = [:]
 
     // MARK: - OIDC
@@ -51,12 +52,12 @@ public struct AuthMethodSettings: Sendable, Equatable, Codable {
 
 /// The identity that an auth method has verified for a login. Binding rules turn it into rights.
 public struct ProvenIdentity: Sendable, Equatable {
-    /// By the names that binding rules call `value.<name>`, or for Kubernetes `serviceaccount.<name>`. Claims that the
-    /// credential does not have are missing.
+    /// The values of the claims, by the names that binding rules call `value.<name>`, or for Kubernetes
+    /// `serviceaccount.<name>`. Claims that the credential does not have are missing.
     public var values: [String: String]
     /// `list.<name>`
     public var lists: [String: [String]]
-    /// After a login in a browser: the `meta` of its first half. It belongs into the description of the new token.
+    /// The `meta` of the first half of a login in a browser. It belongs into the description of the new token.
     public var meta: String
 
     public init(values: [String: String] = [:], lists: [String: [String]] = [:], meta: String = "") {

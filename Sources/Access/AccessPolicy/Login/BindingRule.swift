@@ -78,7 +78,7 @@ public struct BindingRule: AccessRecord {
 /// The target of a rule for one login.
 struct BoundName {
     var name: String
-    /// Only for templated policies.
+    /// The name of the template. Only templated policies have one.
     var templateName = ""
     var isValid: Bool
 

@@ -4,7 +4,7 @@ import Registry
 // queries leave them out. The leader removes their documents later.
 
 extension Registry {
-    /// In order of their names.
+    /// The auth methods, in order of their names.
     public func authMethods() -> Answer<[AuthMethod]> {
         self.documents(AuthMethod.kind).map { documents in documents.compactMap { AuthMethod($0) } }
     }
@@ -13,7 +13,7 @@ extension Registry {
         self.document(AuthMethod.kind, namedExactly: AuthMethod.id(of: name)).map { $0.flatMap { AuthMethod($0) } }
     }
 
-    /// In order of their ids.
+    /// The binding rules, in order of their ids.
     /// - Parameter method: the name of an auth method; "" for all.
     public func bindingRules(of method: String = "") -> Answer<[BindingRule]> {
         let id = AuthMethod.id(of: method)

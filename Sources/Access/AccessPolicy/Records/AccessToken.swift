@@ -18,11 +18,11 @@ public struct AccessToken: AccessRecord {
     /// The ids of roles. Those that no longer exist have no effect.
     public var roles: [String] = []
     public var isLocal = false
-    /// In nanoseconds since 1970, as all times here.
+    /// The time of creation, in nanoseconds since 1970, as all times here.
     public var createTime: UInt64 = 0
     /// Nil for never.
     public var expirationTime: UInt64?
-    /// That time as its creator wrote it, if it was in another zone than UTC.
+    /// The expiration time as its creator wrote it, if it was in another zone than UTC.
     public var writtenExpiration: String?
     /// The auth method through which its holder logged in; "" for none.
     public var method = ""

@@ -14,7 +14,7 @@ public struct AccessLink: Sendable, Hashable {
 
 /// A token as a client wants it.
 public struct AccessTokenDraft: Sendable, Equatable {
-    /// Its links and times are computed from the other fields here. `id` is "" if the server chooses it.
+    /// The token's links and times are computed from the other fields here. `id` is "" if the server chooses it.
     public var token = AccessToken()
     public var policies: [AccessLink] = []
     public var roles: [AccessLink] = []

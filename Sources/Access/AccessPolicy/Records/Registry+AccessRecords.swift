@@ -6,7 +6,7 @@ import Units
 extension Registry {
     // MARK: - Tokens
 
-    /// In order of their ids. The anonymous token is always there.
+    /// The tokens, in order of their ids. The anonymous token is always there.
     public func accessTokens() -> Answer<[AccessToken]> {
         self.documents(AccessToken.kind).map { documents in
             let tokens = documents.compactMap { self.living(AccessToken($0)) }
@@ -33,7 +33,7 @@ extension Registry {
 
     // MARK: - Policies
 
-    /// In order of their ids, so those of the program come first.
+    /// The policies, in order of their ids, so those of the program come first.
     public func accessPolicies() -> Answer<[StoredAccessPolicy]> {
         self.documents(StoredAccessPolicy.kind).map { documents in
             let stored = documents.compactMap { StoredAccessPolicy($0) }
@@ -61,7 +61,7 @@ extension Registry {
 
     // MARK: - Roles
 
-    /// In order of their ids.
+    /// The roles, in order of their ids.
     public func accessRoles() -> Answer<[AccessRole]> {
         self.documents(AccessRole.kind).map { documents in documents.compactMap { AccessRole($0) } }
     }

@@ -7,7 +7,7 @@ public struct StoredAccessPolicy: AccessRecord {
     public var id = ""
     public var name = ""
     public var description = ""
-    /// In HCL or JSON, as the client has written them, unless there are `writtenRules`.
+    /// The rules, in HCL or JSON, as the client has written them, unless there are `writtenRules`.
     public var rules = ""
     /// The client's text, if it has `partition` or `namespace` blocks. Older servers can't read these. So `rules` has the
     /// same rights without blocks, and all versions decide alike.

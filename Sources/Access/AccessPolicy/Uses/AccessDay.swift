@@ -6,7 +6,7 @@ public struct AccessDay: Sendable {
     private struct Entry {
         /// The hours in which there were uses, oldest first, with their numbers.
         var hours: [(hour: UInt64, count: UInt64)] = []
-        /// Seconds since 1970.
+        /// The time of the last use, in seconds since 1970.
         var last: UInt64 = 0
 
         mutating func add(_ count: UInt64, at time: UInt64) {

@@ -9,7 +9,7 @@ public struct AccessTrial {
         /// The name or description of the token; "" without a token.
         public var label: String
         public var count: UInt64
-        /// Seconds since 1970.
+        /// The time of the last refusal, in seconds since 1970.
         public var last: UInt64
     }
 

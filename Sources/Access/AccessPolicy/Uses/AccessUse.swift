@@ -62,7 +62,7 @@ public struct AccessUseRow: Sendable, Codable, Equatable {
     public var name: String?
     public var isJoined: Bool?
     public var count: UInt64
-    /// Seconds since 1970.
+    /// The time of the last use, in seconds since 1970.
     public var last: UInt64
 
     public init(_ use: AccessUse, count: UInt64, last: UInt64) {

@@ -59,11 +59,11 @@ public struct AccessUseTable: Sendable {
         /// 0 if the slot is free.
         var mark: UInt64 = 0
         var count: UInt32 = 0
-        /// In `uses`.
+        /// The position in `uses`.
         var position: UInt32 = 0
     }
 
-    /// Twice as many as `uses` may have, and a power of two.
+    /// The number of slots is a power of two, and twice the most that `uses` may have.
     private var slots: [Slot]
     private var uses: [AccessUse] = []
     private let limit: Int

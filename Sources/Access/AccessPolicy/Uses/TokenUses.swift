@@ -7,7 +7,8 @@ public struct TokenUses: Sendable, Equatable, Codable {
     /// Uses before this time are not known. In seconds since 1970.
     public private(set) var since: UInt64
 
-    /// More tokens are not recorded. Then `isFull` is true and says nothing about a token that is missing.
+    /// The largest number of tokens that are recorded. Beyond it, `isFull` is true and says nothing about a token that
+    /// is missing.
     private static let limit = 100_000
     public private(set) var isFull = false
 

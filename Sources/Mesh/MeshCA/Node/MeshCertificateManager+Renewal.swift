@@ -38,7 +38,8 @@ extension MeshCertificateManager {
         }
     }
 
-    /// For so many seconds after a client has asked, its token is used for renewals. A blocking query takes ten minutes at most.
+    /// For this many seconds after a client has asked, its token is used for renewals. A blocking query takes ten
+    /// minutes at most.
     private static let clientLife: Int64 = 3600
 
     private func renew(_ name: String) async {

@@ -11,7 +11,7 @@ public actor MeshCertificateManager: MeshCredentials {
     /// The state of one service.
     struct Entry {
         var cached: CachedLeaf?
-        /// Taken from a counter that increases with each use of any entry.
+        /// The value is taken from a counter that increases with each use of any entry.
         var lastUse: UInt64
         var isAsked = false
         var failures = 0
@@ -58,9 +58,9 @@ public actor MeshCertificateManager: MeshCredentials {
 
     /// The maximum number of leaves. Beyond it, the least recently used one is removed.
     let mostLeaves: Int
-    /// How many of them may belong to services that are not registered here. These never displace the others.
+    /// How many of the leaves may belong to services that are not registered here. These never displace the others.
     var mostUnregistered: Int { max(1, self.mostLeaves / 4) }
-    /// After so many failures in a row, which take 3 to 6 s, a failure is more than the delay of a new registration.
+    /// After this many failures in a row, which take 3 to 6 s, a failure is more than the delay of a new registration.
     static let timeLimit = 6
     /// The maximum number of simultaneous requests for leaves.
     static let mostAsked = 8

@@ -16,7 +16,8 @@ public protocol MeshCredentials: Sendable {
     ///   error if a leaf is needed and can't be requested. Cancelling the task ends the wait.
     func leaf(of service: String, after index: UInt64, timeout: Nanoseconds) async throws(ClusterError) -> MeshLeaf
 
-    /// The same for a client that has `service:write` for this name. The service need not be registered.
+    /// The newest leaf certificate of a service, for a client that has `service:write` for this name. The service need
+    /// not be registered.
     /// - Parameter token: the client's; "" for none. A server checks it again before it signs.
     func leaf(
         of service: String, token: String, after index: UInt64, timeout: Nanoseconds

@@ -38,7 +38,7 @@ public struct IssuedLeaves: Sendable {
         self.count = self.leaves.values.reduce(0) { $0 + $1.count }
     }
 
-    /// In order of the nodes.
+    /// The leaves of a service, in order of the nodes.
     public func leaves(of service: String) -> [Leaf] {
         (self.leaves[service.asciiLowercased] ?? [:]).values.sorted { $0.node < $1.node }
     }

@@ -8,7 +8,7 @@ public struct VaultTrouble: Sendable, Equatable {
     public static let name = "vault"
 
     public var since: UnixSeconds
-    /// It has no secret, but Vault's address and paths. So only operators may see it.
+    /// The reason has no secret, but Vault's address and paths. So only operators may see it.
     public var reason: String
 
     public init(since: UnixSeconds, reason: String) {

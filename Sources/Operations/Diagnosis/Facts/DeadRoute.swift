@@ -40,7 +40,8 @@ public struct DeadRoute: Sendable, Equatable, Codable {
 
 private struct Search {
     static let kinds: [ConfigEntry.Kind] = [.serviceRouter, .serviceSplitter, .serviceResolver]
-    /// After so many, only one sidecar of each service is parsed. They differ in their upstreams only during a rollout.
+    /// After this many sidecars, only one sidecar of each service is parsed. They differ in their upstreams only during
+    /// a rollout.
     private static let sidecarsMax: Int = 2_000
 
     private let registry: Registry
@@ -124,7 +125,7 @@ private struct Search {
         return chain.targets[resolver.target]?.service.asciiLowercased == chain.service.asciiLowercased
     }
 
-    /// Those that get some calls, each once, and whether a split leads to it.
+    /// The resolvers that get some calls, each once, and whether a split leads to it.
     /// - Parameter takesRest: false to skip the route that a router has for all other requests, unless it is split or redirected.
     ///   A name that only exists for its router has no instances for it.
     private func resolvers(

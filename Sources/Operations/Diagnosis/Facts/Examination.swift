@@ -2,7 +2,7 @@ import AccessPolicy
 
 /// What a server measures when it is asked. It needs `operator:read`.
 public struct Examination: Sendable, Equatable, Codable {
-    /// To each other server.
+    /// The links to each other server.
     public var links: [LinkFacts] = []
     /// The fastest of a few syncs of a small file. Nil if none could be made.
     public var fastestSync: UInt64?
@@ -16,7 +16,7 @@ public struct Examination: Sendable, Equatable, Codable {
     public var leases: [String] = []
     /// How far the clocks of these agents are ahead of this server's.
     public var clocks: [String: Int64] = [:]
-    /// Of this server and its agents, by name.
+    /// The troubles of this server and its agents, by name.
     public var troubles: [String: [Trouble]] = [:]
     /// Nil while the server may not show its state, or if reading it took too long.
     public var catalog: CatalogFacts?
@@ -29,7 +29,7 @@ public struct Examination: Sendable, Equatable, Codable {
 
     public init() {}
 
-    /// Without what it tells of services that the caller may not read.
+    /// The examination without what it tells of services that the caller may not read.
     public func seen(by caller: Caller) -> Examination {
         var seen: Examination = self
         seen.troubles = self.troubles.mapValues { $0.seen(by: caller) }
@@ -80,7 +80,7 @@ public struct ServerAnswer: Sendable, Equatable, Codable {
     }
 }
 
-/// All that the asked node has found out.
+/// Everything that the asked node has found out.
 public struct Observations: Sendable {
     public enum Outcome: Sendable, Equatable {
         case answered(ServerAnswer)
@@ -91,14 +91,14 @@ public struct Observations: Sendable {
 
     /// The name of the asked node.
     public var node: String
-    /// Its own troubles. Nil if it could not check the token itself.
+    /// The asked node's own troubles. Nil if it could not check the token itself.
     public var troubles: [Trouble]?
-    /// By the address of each server that it knows. A server has asked itself, too.
+    /// The outcomes, by the address of each server that the node knows. A server has asked itself, too.
     public var outcomes: [String: Outcome] = [:]
 
     public init(node: String) { self.node = node }
 
-    /// In the order of the addresses.
+    /// The answers, in the order of the addresses.
     public var answers: [ServerAnswer] {
         self.outcomes.sorted { $0.key < $1.key }.compactMap { if case .answered(let it) = $0.value { it } else { nil } }
     }

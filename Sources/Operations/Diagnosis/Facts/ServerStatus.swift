@@ -31,12 +31,12 @@ public struct ServerStatus: Sendable, Equatable, Codable {
     public var newLeaders: [String] = []
     public var term: UInt64 = 0
     public var applied: UInt64 = 0
-    /// Since the server last had all that a leader had committed.
+    /// The time since the server last had all that a leader had committed.
     public var behind: UInt64 = 0
     public var isQuarantined: Bool = false
     /// What the server found wrong with its files at its start.
     public var damage: String?
-    /// Its newest snapshot has this flaw, until it has written another one.
+    /// The flaw of the newest snapshot, until the server has written another one.
     public var damagedSnapshot: String?
     /// The ids of the servers that lacked acknowledged entries in the last `memory`, as this one saw while it led.
     public var rolledBack: [String]?
@@ -46,7 +46,7 @@ public struct ServerStatus: Sendable, Equatable, Codable {
     /// The ids of the servers to which this one has opened a connection.
     public var connected: [String] = []
     public var uptime: UInt64 = 0
-    /// Since 1970.
+    /// The time by the server's clock, since 1970.
     public var wallTime: Int64 = 0
 
     /// For this long, a report tells of things that are over, such as an election.

@@ -11,7 +11,7 @@ extension ClusterFacts {
         .compactMap { $0 }
     }
 
-    /// One finding for all servers of which `detail` has something to say.
+    /// Returns one finding for all servers of which `detail` has something to say.
     private func finding(
         _ code: String, _ severity: Finding.Severity, _ headline: String, remedy: String,
         command: (_ folder: String) -> String, _ detail: (Server) -> String?

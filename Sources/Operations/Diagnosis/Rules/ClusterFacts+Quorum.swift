@@ -10,7 +10,7 @@ extension ClusterFacts {
         return [self.unreachableServers, self.fewVoters, self.unstableLeader].compactMap { $0 }
     }
 
-    /// The same without the names of nodes.
+    /// The finding that no server or no leader is there, without the names of nodes.
     var publicFinding: Finding? {
         self.cutOff(subjects: []) ?? (self.hasLeader ? nil : self.noLeader(naming: \.member.address))
     }

@@ -60,7 +60,8 @@ extension ClusterFacts {
         }
     }
 
-    /// Without access control, the API makes no server token. A server's key file always does.
+    /// The command that makes a server token. Without access control, the API makes no server token. A server's key
+    /// file always does.
     private static func serverToken(on host: String?, in folder: String) -> String {
         let command: String = Shell.line("sudo serai cluster token -role server -key \(path: folder + "/cluster.key")")
         return Words.command(command, on: host.map { [$0] } ?? [])

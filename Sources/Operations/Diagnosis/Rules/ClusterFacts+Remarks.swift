@@ -6,7 +6,7 @@ extension ClusterFacts {
         return ([self.leader].compactMap { $0 } + others).compactMap(\.examination?.remarks)
     }
 
-    /// One for each code, with the texts of the worst.
+    /// One finding for each code, with the texts of the worst.
     var featureFindings: [Finding] {
         let all: [Finding] = self.remarks.flatMap(\.findings)
         return all.map(\.code).unique.compactMap { code in

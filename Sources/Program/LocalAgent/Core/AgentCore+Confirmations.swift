@@ -13,7 +13,7 @@ extension AgentCore {
     struct Confirmations: Sendable {
         /// The waiting callers, by token.
         var open: [UInt64: Confirmation] = [:]
-        /// None of the open ones began earlier.
+        /// No open confirmation began before this time.
         var earliest: Instant?
         /// The time of the first request since the last answer of a server. Nil if there was none.
         var stalledSince: Instant?

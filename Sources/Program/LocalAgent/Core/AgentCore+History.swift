@@ -21,7 +21,7 @@ extension AgentCore {
         self.removeUnknown(in: catalog) { past[$0] == $1 }
     }
 
-    /// The same for all rows that this agent does not know, after it has lost a part of its registrations.
+    /// Removes all rows that this agent does not know, after it has lost a part of its registrations.
     mutating func removeForgotten(in catalog: CatalogNode) {
         let kept: [RowKey] = [.service("consul"), .check(Registry.agentCheckID)]
         self.removeUnknown(in: catalog) { key, _ in !kept.contains(key) }

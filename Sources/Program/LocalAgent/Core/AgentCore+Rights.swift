@@ -118,7 +118,7 @@ struct IDSpellings: Sendable {
 }
 
 extension RowKey {
-    /// The same for all ids that the catalog takes for one.
+    /// The key in a form that is the same for all ids that the catalog takes for one.
     var folded: RowKey {
         self.id.hasCapitals ? RowKey(isService: self.isService, id: ByteKey(self.id.description.asciiLowercased)) : self
     }
@@ -171,7 +171,7 @@ extension LocalRows {
         return ByteKey(old.asciiLowercased) != ByteKey(owner.asciiLowercased)
     }
 
-    /// The same for a change that is not applied yet.
+    /// Like `keepsRemoval(_:for:)`, for a change that is not applied yet.
     /// - Parameter names: by id, the names of the services that are registered together with the change.
     func keepsRemoval(at change: RowChange, names: [ByteKey: String]) -> Bool {
         if self.removalOwners[change.key] == nil { return false }

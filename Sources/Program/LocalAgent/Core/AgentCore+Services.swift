@@ -85,7 +85,7 @@ extension AgentCore {
         let serviceIDs = Set(services.map { ByteKey($0.effectiveID) })
         for check in checks {
             var alone = check
-            // Its service may be in the same configuration, and not registered yet.
+            // The check's service may be in the same configuration, and not registered yet.
             if serviceIDs.contains(ByteKey(check.serviceID)) { alone.serviceID = "" }
             _ = try self.registration(of: alone, configured: true)
         }

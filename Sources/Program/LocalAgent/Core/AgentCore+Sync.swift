@@ -20,8 +20,8 @@ extension AgentCore {
         var isOutdated: Bool = false
         /// True from then until such a read has succeeded.
         var readsNewHistory: Bool = false
-        /// Until then, a write of this agent's previous process may still reach the catalog. The next full sync after that time
-        /// corrects its effects and sets this to nil.
+        /// Until this time, a write of this agent's previous process may still reach the catalog. The next full sync
+        /// after that time corrects its effects and sets this to nil.
         var lateWritesEnd: Instant?
         /// The earliest time for the next write after a failed one, and the length of the last pause.
         var retryAt: Instant?

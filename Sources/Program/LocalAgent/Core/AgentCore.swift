@@ -18,7 +18,7 @@ import Units
 public struct AgentCore: Sendable {
     var settings: LocalAgentSettings
     var rows: LocalRows
-    /// Rises with every change of `state`.
+    /// The generation rises with every change of `state`.
     public internal(set) var generation: UInt64 = 0
     public internal(set) var isRunning = false
     /// True once the stored registrations are loaded. Earlier requests wait for that.

@@ -36,7 +36,7 @@ public enum AgentRequest: Sendable {
     /// `replacesChecks`: also removes checks of the service that are not in the definition.
     case putService(ServiceDefinition, replacesChecks: Bool, configured: Bool)
     case putCheck(CheckDefinition, configured: Bool)
-    /// Also removes the service's checks and its sidecar.
+    /// Removes the service, its checks and its sidecar.
     case removeService(String)
     case removeCheck(String)
     /// Sets or removes the check `_service_maintenance:<id>`. An empty `reason` means the default text. `token` writes the check

@@ -40,7 +40,7 @@ struct LocalNode: Sendable {
 }
 
 struct LocalService: Sendable {
-    /// Without its checks and its sidecar, which have rows of their own.
+    /// The definition without its checks and its sidecar, which have rows of their own.
     var definition: ServiceDefinition
     /// The service to which this sidecar belongs. "" if this is not a sidecar.
     var parent: String
@@ -109,7 +109,7 @@ struct LocalRows: Sendable {
     var removalOwners: [RowKey: String] = [:]
     var spellings = IDSpellings()
 
-    /// Ordered by id.
+    /// The checks of a service, ordered by id.
     func checks(of service: String) -> [LocalCheck] {
         service.isEmpty ? [] : self.checks.shown.groups.ids(in: ByteKey(service)).compactMap { self.checks[$0] }
     }
@@ -119,7 +119,7 @@ struct LocalRows: Sendable {
         Dictionary(uniqueKeysWithValues: services.map { ($0, self.checks.shown.rows(in: $0)) })
     }
 
-    /// Ordered by id.
+    /// The sidecars of a service, ordered by id.
     func sidecars(of service: String) -> [LocalService] {
         self.services.sidecars.ids(in: ByteKey(service)).compactMap { self.services[$0] }
     }

@@ -17,7 +17,8 @@ extension CheckDefinition {
 }
 
 extension ServiceDefinition {
-    /// Also validates the checks and the sidecar, including the values that the sidecar inherits from its service.
+    /// Validates the service, its checks and its sidecar, including the values that the sidecar inherits from its
+    /// service.
     /// - Throws: `invalid`.
     public func vet(_ settings: LocalAgentSettings) throws(LocalAgentError) {
         try self.vetAlone(settings)

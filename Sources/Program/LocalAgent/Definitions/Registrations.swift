@@ -26,7 +26,7 @@ public struct Registrations: Sendable, Equatable {
 
     public var services: [Service] = []
     public var checks: [CheckDefinition] = []
-    /// By the ids of the checks, also of those in the configuration.
+    /// The reports, by the ids of the checks, also of those in the configuration.
     public var reports: [String: Report] = [:]
 
     public init() {}

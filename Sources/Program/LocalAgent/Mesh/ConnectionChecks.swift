@@ -30,7 +30,7 @@ public struct ConnectionChecks: Sendable {
         var lastReport: Instant?
     }
 
-    /// By the ids of the checks.
+    /// The known checks, by their ids.
     private var known: [String: Known] = [:]
 
     public init() {}

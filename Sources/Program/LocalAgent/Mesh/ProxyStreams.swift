@@ -5,7 +5,7 @@ public struct ProxyStream: Sendable, Equatable {
         public var type: String
         /// How many resources the proxy should have.
         public var wanted: Int
-        /// How many of them it has in their newest version.
+        /// The number of these resources that the proxy has in their newest version.
         public var accepted: Int
         /// How many responses it has accepted.
         public var answers: Int

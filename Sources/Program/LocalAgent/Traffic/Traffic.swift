@@ -21,7 +21,7 @@ public struct TrafficCounts: Sendable, Equatable {
     public var failures: UInt64 = 0
     /// The requests that were answered with 403, mostly because of an intention.
     public var refusals: UInt64 = 0
-    /// Those that carry requests are included.
+    /// The connections, including those that carry requests.
     public var connections: UInt64 = 0
 
     public init() {}
@@ -37,7 +37,7 @@ public struct TrafficCounts: Sendable, Equatable {
 public typealias Traffic = [TrafficPair: TrafficCounts]
 
 extension Traffic {
-    /// One sum for each pair of services.
+    /// The traffic with one sum for each pair of services.
     public var withoutSubsets: Traffic {
         var sums: Traffic = [:]
         for (pair, counts) in self {
@@ -69,9 +69,9 @@ public struct TrafficReport: Codable, Sendable {
 
     private var Pairs: [Row]
 
-    /// More than any agent has, and less than what could harm a server.
+    /// This is more pairs than any agent has, and less than what could harm a server.
     private static let mostPairs = 100_000
-    /// In bytes. Longer names are not counted.
+    /// The longest name, in bytes. Longer names are not counted.
     private static let longestName = 512
 
     public init(_ traffic: Traffic) {

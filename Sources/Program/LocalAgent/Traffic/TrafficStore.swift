@@ -4,10 +4,10 @@ import Synchronization
 /// The traffic that agents have reported to a server: of the last minutes in minutes, and of the last day in hours.
 public final class TrafficStore: Sendable {
     private struct Buckets {
-        /// In seconds.
+        /// The length of a step, in seconds.
         let step: UInt64
         let count: UInt64
-        /// By the number of steps since 1970.
+        /// The traffic, by the number of steps since 1970.
         var times: [UInt64: Traffic] = [:]
 
         mutating func record(_ traffic: Traffic, at second: UInt64) {
@@ -35,7 +35,7 @@ public final class TrafficStore: Sendable {
         var hours: [UInt64: TrafficReport]
     }
 
-    /// For each minute and each hour. Further pairs are not counted.
+    /// The most pairs for each minute and each hour. Further pairs are not counted.
     private static let mostPairs = 20_000
 
     private let state = Mutex(State())

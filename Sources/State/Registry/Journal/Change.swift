@@ -8,7 +8,7 @@ public enum Change: Sendable {
     /// Nil stands for a row that does not exist.
     indirect case node(before: Node?, after: Node?)
     indirect case service(before: ServiceInstance?, after: ServiceInstance?)
-    /// Only changes of the status. A missing check counts as passing.
+    /// A check counts as changed only if its status changes. A missing check counts as passing.
     indirect case check(before: HealthCheck?, after: HealthCheck?)
     indirect case document(before: Document?, after: Document?)
     /// A backup replaced the state.

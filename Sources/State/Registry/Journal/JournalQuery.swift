@@ -2,22 +2,22 @@ import Units
 
 /// Which rows of the journal to read. The newest of them come first.
 public struct JournalQuery: Sendable, Equatable {
-    /// Only rows with a larger id.
+    /// Selects rows with a larger id.
     public var after: UInt64 = 0
-    /// Only rows with a smaller id. Nil for no limit.
+    /// Selects rows with a smaller id. Nil for no limit.
     public var before: UInt64?
-    /// Only rows from this time on, in nanoseconds since 1970.
+    /// Selects rows from this time on, in nanoseconds since 1970.
     public var since: UInt64 = 0
-    /// Only rows before this time. Nil for no limit.
+    /// Selects rows before this time. Nil for no limit.
     public var until: UInt64?
     /// Empty for all kinds.
     public var kinds: Set<JournalRow.Kind> = []
-    /// Without regard to upper and lower case.
+    /// The names of the service and the node are compared without regard to case.
     public var service: String?
     public var node: String?
-    /// Only keys with this prefix.
+    /// Selects keys with this prefix.
     public var keyPrefix: ByteKey?
-    /// Only changes by one of these.
+    /// Selects changes by one of these.
     public var by: Set<String>?
     /// Whether to include the values that keys had before.
     public var withValues = false

@@ -21,7 +21,7 @@ public struct JournalRow: Sendable, Equatable {
         case letIn = "let-in"
     }
 
-    /// Increases by one with each row. The same on every server.
+    /// The id increases by one with each row. It is the same on every server.
     public var id: UInt64
     public var index: LogIndex
     /// The leader's time in nanoseconds since 1970.

@@ -14,7 +14,7 @@ struct RetryWindows {
         /// The wall time of the client's latest request.
         var heard: UInt64 = 0
     }
-    /// In order of the clients' numbers.
+    /// The windows, in order of the clients' numbers.
     private var windows: [Window] = []
     /// The next client to check.
     private var turn: UInt64 = 0

@@ -36,7 +36,7 @@ struct SessionModel {
         var index: UInt64
     }
 
-    /// In order of the ids.
+    /// The sessions, in order of the ids.
     private(set) var sessions: [Session] = []
     private(set) var locks: [Lock?]
     /// The second keys of transactions. They are treated like locks that nobody holds.
@@ -257,7 +257,7 @@ struct SessionModel {
 }
 
 extension SessionModel {
-    /// The same digests for a server's state.
+    /// Like `digests`, for a server's state.
     static func digests(of registry: Registry, options: SwarmOptions) -> (sessions: UInt64, locks: UInt64) {
         var sessions = Digest()
         for session in registry.allSessions().value {

@@ -72,7 +72,7 @@ final class Administrator {
         if self.wishes > 0, !self.world.isHealed, self.change(configuration, leader: leader) { self.wishes -= 1 }
     }
 
-    /// Also excludes a leader that was isolated long ago and does not know later configurations.
+    /// This also excludes a leader that was isolated long ago and does not know later configurations.
     private func isCommitted(_ leader: Int) -> Bool {
         guard let newest = self.world.invariants.subjects[leader].configurations.last else { return false }
         let commit = self.world.nodes[leader].status.commit

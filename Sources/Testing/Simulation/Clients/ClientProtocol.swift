@@ -13,7 +13,8 @@ struct ClientRequest {
     var key: Int
     var value: UInt64 = 0
     var expectedIndex: UInt64 = 0
-    /// Used from level 1 on. The value is written in a transaction, together with a second key that must get the same value.
+    /// Transactions are used from level 1 on. The value is written in a transaction, together with a second key that
+    /// must get the same value.
     var isTransaction = false
     /// Level 2: the client sends no sequence number and does not retry.
     var isUnnumbered = false
@@ -47,7 +48,7 @@ enum AdminRequest {
 protocol SimulatedNode: AnyObject {
     var slot: Int { get }
     var id: NodeID { get }
-    /// Increases with each crash. Events of older epochs are ignored.
+    /// The epoch increases with each crash. Events of older epochs are ignored.
     var epoch: Int { get }
     var isUp: Bool { get }
 

@@ -33,7 +33,7 @@ final class BlockingQueries {
         /// The arrival by the world's clock, and by the server's clock.
         var arrivedAt: UInt64 = 0
         var arrived = Instant.start
-        /// From when on the answer is overdue, plus `bound`. Nil while the query may wait.
+        /// The time from which the answer is overdue, plus `bound`. Nil while the query may wait.
         var dueSince: UInt64?
         /// True if the query arrived at a server that could show its state.
         var isReady = false

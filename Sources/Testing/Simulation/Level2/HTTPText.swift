@@ -37,7 +37,7 @@ struct HTTPRequestText {
 /// An answer as a client reads it.
 struct HTTPAnswer {
     var status: Int
-    /// By name in lower case.
+    /// The headers, by name in lower case.
     var headers: [String: String] = [:]
     var body: [UInt8]
 

@@ -34,7 +34,7 @@ final class Revocations: @unchecked Sendable {
         self.random = SimulationRandom(seed: world.seed, concern: "revocations")
     }
 
-    /// Only a third of the runs, because the changes fill the log.
+    /// Only a third of the runs have revocations, because the changes fill the log.
     func begin() {
         guard self.random.chance(0.35) else { return }
         self.schedule(.change, after: SwarmOptions.second)

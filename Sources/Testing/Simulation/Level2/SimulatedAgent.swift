@@ -22,9 +22,9 @@ struct SimulatedAgent {
     var unwritten: [StoredChange] = []
     /// When the core is called next.
     var wakesAt: UInt64?
-    /// Since when the servers have been asked without an answer.
+    /// The time since which the servers have been asked without an answer.
     var askedAt: UInt64?
-    /// Until then, the agent can't reach any server.
+    /// The time until which the agent can't reach any server.
     var isCutOffUntil: UInt64 = 0
 
     private var lastToken: UInt64 = 0

@@ -36,7 +36,7 @@ final class SimulatedServer: @unchecked Sendable {
     var calls = OpenCalls()
     let viewCache: ViewCache = ViewCache()
     var leases: AgentLeases = AgentLeases()
-    /// Unique among all server processes of this world.
+    /// The number is unique among all server processes of this world.
     let number: Int
     private var pending = PendingRequests()
     private var items: [LoopItem] = []
@@ -45,7 +45,7 @@ final class SimulatedServer: @unchecked Sendable {
     private var renewals: [UInt64: (id: String, at: UInt64)] = [:]
     private static let routes = RouteTable(FrequentRoutes.all + ACLRoutes(identities: NoIdentityProviders()).all)
     private var api: HTTPAPI!
-    /// Only in runs that change access rights.
+    /// The callers and the API exist only in runs that change access rights.
     private var access: (callers: ServerCallers, api: HTTPAPI)?
 
     init(node: ReplicaNode, world: World, time: ServerTime, replica: Replica) {

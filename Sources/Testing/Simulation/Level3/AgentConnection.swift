@@ -7,7 +7,7 @@ import Units
 final class AgentConnection: @unchecked Sendable {
     typealias Completion = (Result<PeerResponse, TransportError>) -> Void
 
-    /// One direction.
+    /// One direction of the connection.
     private struct Pipe {
         var waiting: [() -> Void] = []
         var isDue: Bool = false

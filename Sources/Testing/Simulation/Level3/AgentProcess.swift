@@ -37,7 +37,7 @@ final class AgentProcess: @unchecked Sendable {
     private var connections: [String: AgentConnection] = [:]
     private var questions: [UInt64: (connection: AgentConnection, call: Int)?] = [:]
     private var wakesAt: Instant?
-    /// Each of these ends its earlier timer or request by increasing.
+    /// Increasing one of these counters ends its earlier timer or request.
     private var saveGeneration: Int = 0
     private var followGeneration: Int = 0
     private var isChecking: Bool = false

@@ -32,11 +32,11 @@ final class Fleet: @unchecked Sendable {
     private var random: SimulationRandom
     private var due: [Int: (time: UInt64, body: () -> Void)] = [:]
     private var lastEvent: Int = 0
-    /// Until when each link is cut.
+    /// The time until which each link is cut.
     private var cuts: [Link: UInt64] = [:]
     private var lastValue: UInt32 = 0
     private var backup: Registry = Registry()
-    /// From then on, the operator tries to restore the backup.
+    /// The time from which the operator tries to restore the backup.
     private var restoresAt: UInt64?
     /// The times at which the leader changed or a server stood still.
     private var disturbances: [UInt64] = []

@@ -24,7 +24,7 @@ final class ObservedAgent {
     private var disk: AgentProcess.Disk = AgentProcess.Disk()
     /// For each subject: the oldest of its versions that fits all answers so far, and since when.
     private var floors: [Subject: [(version: Int, since: UInt64)]] = [:]
-    /// Since when the agent must know a subject without servers.
+    /// The time since which the agent must know a subject without servers.
     private var knownSince: [Subject: UInt64] = [:]
     /// When the last question about each token was sent that a server has answered with its rights.
     private var learnt: [UInt64] = Array(repeating: 0, count: SimulatedTokens.count)
@@ -72,7 +72,7 @@ final class ObservedAgent {
         self.confirmed = self.learnt.map { min(self.fleet.now, $0 + longest) }
     }
 
-    /// It may have had one for less than the time between two looks.
+    /// The agent may have had a server for less than the time between two looks.
     func hasLostServer() { self.hadServerAt = self.fleet.now }
 
     /// The agent has found another history. It need not know anything of the old one.

@@ -52,7 +52,7 @@ final class Network {
     /// The number of partitions that cut each link.
     private var cuts: [Int]
     private var partitions: [[Int]] = []
-    /// Until when each link loses calls, and their replies. It still carries the messages of Raft.
+    /// The time until which each link loses calls, and their replies. It still carries the messages of Raft.
     private var mutedCalls: [Int: UInt64] = [:]
     private var mutedReplies: [Int: UInt64] = [:]
 

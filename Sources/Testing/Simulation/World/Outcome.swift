@@ -54,7 +54,7 @@ public struct Tally: Sendable, Equatable {
     public var expirations = 0
     /// Level 2: the number of blocking queries that were answered because of a change.
     public var wakeups = 0
-    /// In the order of `SwarmOptions.Fault.allCases`.
+    /// The numbers of faults, in the order of `SwarmOptions.Fault.allCases`.
     public var faults: [Int] = Array(repeating: 0, count: SwarmOptions.Fault.allCases.count)
 
     public init() {}

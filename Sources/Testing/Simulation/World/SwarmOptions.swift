@@ -197,7 +197,7 @@ extension SwarmOptions {
         self.trailing = random.chance(0.3) ? 0 : random.within(0...20)
         self.checkpointPages = [8, 20, 100, 1_000][random.below(4)]
         if random.chance(0.3) {
-            // Only as much as the limits allow in a few rounds. Otherwise nothing else would get done.
+            // The load is only as much as the limits allow in a few rounds. Otherwise nothing else would get done.
             let isNarrow = self.raft.appendBytes.rawValue < 200 || self.raft.inflightBytes.rawValue < 200
             let window = (isNarrow ? 1 : self.raft.appendEntriesMax) * self.raft.inflightMessagesMax
             self.bulk = min(random.within(10...300), 10 * window)

@@ -21,7 +21,7 @@ struct Trace {
         var a: UInt64
         var b: UInt64
         var c: UInt64
-        /// Only for readers. Not included in the hash.
+        /// The note is only for readers. It is not included in the hash.
         var note: StaticString
     }
 

@@ -9,7 +9,7 @@ final class World {
     /// How often servers get a tick.
     static let tickGap: UInt64 = 10 * SwarmOptions.millisecond
 
-    /// Far more than a healthy run needs. A run with more events has a message storm.
+    /// This is far more than a healthy run needs. A run with more events has a message storm.
     static let eventsMax: UInt64 = 3_000_000
 
     let seed: UInt64
@@ -41,10 +41,10 @@ final class World {
     /// Level 3.
     weak var fleet: Fleet?
 
-    /// Until when each process is paused, and the events that wait for it.
+    /// The time until which each process is paused, and the events that wait for it.
     private(set) var isPaused: [UInt64] = []
-    /// Since when each process is paused, and when it last continued after a pause that was long enough for the others
-    /// to elect a new leader.
+    /// The time since which each process is paused, and when it last continued after a pause that was long enough for
+    /// the others to elect a new leader.
     private var stoppedAt: [UInt64?] = []
     private(set) var wokeAt: [UInt64] = []
     private var deferred: [[EventQueue.Event]] = []
