@@ -14,7 +14,7 @@ public struct AuditEvent: Sendable, Hashable {
     public var outcome: Outcome
     /// What was asked for: `PUT /v1/kv/`, `A`.
     public var action: String
-    /// What it was asked of: a key, a service, a node. Empty if the action says it all.
+    /// The object of the action: a key, a service, a node. Empty if the action says it all.
     public var resource: String
     /// The public name of the caller's token. Empty without a token, or for an unknown one.
     public var accessor = ""
@@ -50,6 +50,6 @@ public enum AuditRecord: Sendable, Equatable {
     /// The agent begins to write. `torn` is the length of an incomplete line before this one.
     case opened(torn: Int)
     case closed
-    /// So many lines could not be written since that time.
+    /// This number of lines could not be written since that time.
     case missing(Int, since: UInt64, reason: String)
 }

@@ -42,7 +42,7 @@ struct AuditFile: Sendable {
     private var file: OpenFile?
     private var size = 0
     private var openedAt = SystemClock.now()
-    /// In enforced mode: the disk has blocks for the file up to here.
+    /// In enforced mode, the disk has blocks for the file up to this offset.
     private var reservedEnd = 0
     private static let step = 64 * 1024
     /// Where the chain goes on.

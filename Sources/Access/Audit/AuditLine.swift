@@ -53,8 +53,8 @@ struct AuditLine: Sendable, Equatable {
 
     var time: String { self.fields["time"]?.text ?? "" }
     var event: String { self.fields["event"]?.text ?? "" }
-    /// For `opened`: the length of the incomplete line before this one.
+    /// The length of the incomplete line before this one, for the event `opened`.
     var torn: Int { Int(self.fields["torn"]?.integer ?? 0) }
-    /// For `missing`: the number of lines that could not be written.
+    /// The number of lines that could not be written, for the event `missing`.
     var missing: UInt64 { self.event == "missing" ? UInt64(max(0, self.fields["count"]?.integer ?? 0)) : 0 }
 }

@@ -145,7 +145,7 @@ private struct AuditWriter: Sendable {
     /// Room for every line that may wait, twice: a batch of them may just have been written, and as many may follow
     /// before the disk is found full.
     private let room: Int
-    /// One write. It is small, so that a disk that is nearly full still gets whole lines.
+    /// The most lines in one write. A write is small, so that a disk that is nearly full still gets whole lines.
     private static let linesMax = 64
 
     init(_ file: AuditFile, _ settings: AuditSettings, node: String, _ state: AuditState, _ logger: Logger) {

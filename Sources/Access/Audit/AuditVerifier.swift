@@ -7,7 +7,7 @@ public struct AuditVerifier: Sendable {
     /// A place where the chain breaks.
     public struct Finding: Sendable, Equatable {
         public var file: String
-        /// Counted from 1 in that file.
+        /// The line's number, counted from 1 in its file.
         public var line: Int
         public var text: String
     }

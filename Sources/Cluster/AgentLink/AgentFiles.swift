@@ -22,7 +22,7 @@ struct AgentFiles: Sendable {
     var credentials: NodeCredentials?
     /// The servers' addresses that the cluster last reported.
     var servers: [String]
-    /// The newest one that this agent has heard of.
+    /// The newest generation that this agent has heard of.
     var generation: Generation?
     /// The servers that the cluster has last named as shut out.
     var shutOut: [NodeID] = []

@@ -24,7 +24,7 @@ struct WantedTrust {
 }
 
 extension AgentLink {
-    /// Has an element after each change of `credentials`. Only one task may read it.
+    /// This stream has an element after each change of `credentials`. Only one task may read it.
     public var credentialChanges: AsyncStream<Void> { self.credentialNotices.stream }
 
     /// Joins again if the cluster's key was replaced without this agent. The agent keeps its id, its key and its services.
@@ -37,7 +37,7 @@ extension AgentLink {
         }
     }
 
-    /// The same while the certificate has expired by this clock. Runs until cancelled.
+    /// Joins again while the certificate has expired by this clock. Runs until cancelled.
     func joinAfterExpiry(_ connections: Connections) async {
         var told: String = ""
         while (try? await Task.sleep(nanoseconds: 10_000_000_000)) != nil {
@@ -61,7 +61,7 @@ extension AgentLink {
         }
     }
 
-    /// With the join token that the file has now.
+    /// The settings, with the join token that the file has now.
     func latestSettings() async throws -> AgentLinkSettings {
         var settings: AgentLinkSettings = self.settings
         guard let read = settings.readJoinToken, let files = self.files else { return settings }

@@ -50,7 +50,7 @@ public final class AgentLink: Sendable {
         var calls: UInt64 = 0
         var changes: LogIndex = .zero
         var tasks: [Task<Void, Never>] = []
-        /// It is not cancelled, because it must write the views a last time.
+        /// This task is not cancelled, because it must write the views a last time.
         var saving: Task<Void, Never>?
         var isStopping = false
         /// True if the agent is about to stop and has found no server. Calls fail at once then.
@@ -69,7 +69,7 @@ public final class AgentLink: Sendable {
         var singleAttempts: Int = 0
         /// The last answer to `nodeCatalog`. A server does not send the same rows again.
         var catalog: PeerNodeCatalog = PeerNodeCatalog()
-        /// By address: the calls under way on a connection that was opened only for them.
+        /// The calls under way on a connection that was opened only for them, by address.
         var extraCalls: [String: Int] = [:]
 
         /// The server in use.

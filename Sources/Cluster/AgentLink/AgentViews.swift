@@ -28,7 +28,7 @@ public final class AgentViews: Sendable {
     private let hub: WatchHub
     private let state: Mutex<State>
     private let saveNotice: AsyncStream<Void>.Continuation
-    /// Has an element when the result of `save` must be written. It ends with `stop`.
+    /// This stream has an element when the result of `save` must be written. It ends with `stop`.
     public let saves: AsyncStream<Void>
 
     public init(_ settings: ViewSettings, saved: SavedViews? = nil, group: any EventLoopGroup, logger: Logger) {

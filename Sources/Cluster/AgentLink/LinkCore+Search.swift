@@ -32,7 +32,7 @@ extension LinkCore {
 
     /// The time until the next server is asked, even if the previous one has not answered yet.
     private var headStart: Nanoseconds { .milliseconds(50) + min(self.spreadTime, self.answerTime) }
-    /// From then on, a search counts as long.
+    /// After this time, a search counts as long.
     private static let shortSearch: Nanoseconds = .seconds(5)
     /// The time from a renewal to the last one that is sure to be in time. A server reports an agent for 3 s or more, and the lease
     /// lasts 10 s from then.

@@ -37,7 +37,7 @@ public struct LinkCore: Sendable {
         /// Nil while a request for the lease is under way.
         var renewAt: Instant?
         var renewals: UInt64 = 0
-        /// Why it refuses the lease. It stays in use until another server is found.
+        /// Why the server refuses the lease. It stays in use until another server is found.
         var refusal: String?
         /// False if it was taken for want of a better one, and has not caught up with a leader since.
         var isCaughtUp: Bool = true
@@ -72,7 +72,7 @@ public struct LinkCore: Sendable {
     var calls: [UInt64: Call] = [:]
     /// Former servers, with the time at which their connections are closed.
     private(set) var retiring: [String: Instant] = [:]
-    /// By address: why a server does not accept this agent. Empty while a server works.
+    /// The reason why a server does not accept this agent, by its address. Empty while a server works.
     private(set) var refusals: [String: String] = [:]
     private(set) var lastFailure: String = "no address of a server is known"
     private(set) var hadServer: Bool = false

@@ -2,7 +2,7 @@
 public struct ServerCandidates: Sendable {
     /// Configured or joined addresses. They stay, whatever the cluster reports.
     private var given: Set<String>
-    /// Those that only a search has found.
+    /// The addresses that only a search has found.
     private var found: Set<String> = []
     public private(set) var addresses: [String]
     private static let limit = 64

@@ -12,19 +12,20 @@ public struct ClockComparison: Sendable, Equatable {
         self.doubtsOwn = doubtsOwn
     }
 
-    /// For what all servers must be able to use.
+    /// Throws if the clocks differ. Call it before making something that all servers must be able to use.
     public func demandAgreement() throws(ClusterError) {
         guard let difference else { return }
         throw .refused(.conflict, "the clocks differ: \(difference). Let all servers take their time from NTP")
     }
 
-    /// For what only this server dates. One other wrong clock does not stop it.
+    /// Throws if this server's own clock is in doubt. Call it before making something that only this server dates. One
+    /// other wrong clock does not stop it.
     public func demandOwn() throws(ClusterError) {
         if self.doubtsOwn { try self.demandAgreement() }
     }
 }
 
 extension ServerAPI {
-    /// For a server that has no peers with clocks of their own.
+    /// The default, for a server that has no peers with clocks of their own.
     public func compareClocks() async -> ClockComparison { ClockComparison() }
 }

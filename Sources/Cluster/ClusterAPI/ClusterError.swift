@@ -22,7 +22,7 @@ public enum ClusterError: Error, Sendable, Equatable {
 }
 
 extension ClusterError: CustomStringConvertible {
-    /// For the log, and for checks whose output Consul has the same words for.
+    /// The text for the log, and for checks whose output Consul has the same words for.
     public var description: String {
         switch self {
         case .noLeader: "No cluster leader"

@@ -6,7 +6,7 @@ public struct LocalIdentity: Sendable, Equatable {
     /// A UUID with 36 characters.
     public var nodeUUID: String
     public var datacenter: String
-    /// Only for display. No code may decide by it.
+    /// The role is only for display. No code may decide by it.
     public var role: NodeRole
     /// The address that other nodes use to reach this node.
     public var advertiseAddress: String

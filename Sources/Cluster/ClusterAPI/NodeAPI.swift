@@ -46,7 +46,7 @@ public protocol NodeAPI: Sendable {
     /// often it is retried internally. A client agent may write only its own node's registrations.
     func propose(_ command: LogCommand, identity: String, timeout: Nanoseconds) async throws(ClusterError) -> LogResult
 
-    /// The same for a command that needs the rights of a token, such as the registration of a service.
+    /// Replicates a command that needs the rights of a token, such as the registration of a service.
     func propose(
         _ command: LogCommand, identity: String, token: String, timeout: Nanoseconds
     ) async throws(ClusterError) -> LogResult
@@ -123,7 +123,7 @@ public protocol RequestForwarder: AnyObject, Sendable {
 }
 
 extension RequestForwarder {
-    /// For the agent's own requests. Only reads are sent again.
+    /// Forwards one of the agent's own requests. Only reads are sent again.
     public func forward(_ request: PeerHTTPRequest, timeout: Nanoseconds) async throws(ClusterError) -> PeerHTTPResponse
     {
         try await self.forward(request, retry: request.method == "GET" ? .always : .never, timeout: timeout)

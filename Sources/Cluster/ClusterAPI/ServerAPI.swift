@@ -32,8 +32,8 @@ public protocol ServerAPI: NodeAPI, AnyObject {
     /// already changed, or if the whole state was replaced.
     func waitForChange(of watches: [WatchKey], after index: LogIndex, timeout: Nanoseconds) async throws(ClusterError)
 
-    /// The same without a task. `completion` is called once on any thread, possibly before this returns, and must
-    /// return quickly.
+    /// Waits for a change without a task. `completion` is called once on any thread, possibly before this returns, and
+    /// must return quickly.
     /// - Returns: a function that ends the wait early. `completion` is called then, too.
     func waitForChange(
         of watches: [WatchKey], after index: LogIndex, timeout: Nanoseconds,

@@ -20,7 +20,7 @@ public struct TopicView: Sendable {
 }
 
 extension ViewTopic {
-    /// For people.
+    /// The topic's name for people.
     public var text: String {
         switch self {
         case .service(let name): "the instances of \(String(decoding: name.bytes.prefix(256), as: UTF8.self))"

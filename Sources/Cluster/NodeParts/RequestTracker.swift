@@ -11,7 +11,7 @@ public final class RequestTracker: Sendable {
     }
 
     private struct State {
-        /// For each sequence number from `first` on, whether it is finished.
+        /// Whether each request is finished, by sequence number from `first` on.
         var finished = Deque<Bool>()
         var first: UInt64 = 1
     }

@@ -15,7 +15,7 @@ import Units
 /// create a cluster, wait for another server that creates it, or join an existing one. Meanwhile it answers the same questions.
 final class Bootstrapper: Sendable {
     private let me: Member
-    /// Of this server's join token. Nil if it has none.
+    /// The terms of this server's join token. Nil if it has none.
     private let terms: JoinTerms?
     private let settings: ServerSettings
     private let pool: PeerPool

@@ -6,8 +6,8 @@ import Units
 
 /// What a server takes from its join token while its log is empty. All calls block.
 enum FirstKey {
-    /// Has the terms of the token until the cluster has recorded them. The key outlasts the token's file, and deleting that file
-    /// must not turn a revoked token into none.
+    /// The path of the file that has the terms of the token until the cluster has recorded them. The key outlasts the
+    /// token's file, and deleting that file must not turn a revoked token into none.
     private static func termsPath(_ directory: String) -> String { "\(directory)/join-terms.json" }
 
     /// Nil without a token, and for one that is faulty or has expired.

@@ -136,7 +136,7 @@ extension Server {
         }
     }
 
-    /// The same for any state. It is made by a function, so that its memory is free before the log brings it back.
+    /// Restores any state. The state is made by a function, so that its memory is free before the log brings it back.
     /// All later indexes are above `indexFloor`, unless that is 0.
     public func restore(
         stateOf make: () async throws(ClusterError) -> (state: Registry, indexFloor: UInt64)

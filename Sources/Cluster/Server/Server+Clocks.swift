@@ -37,7 +37,8 @@ extension Server {
 }
 
 extension ClockComparison {
-    /// In milliseconds. The mesh's certificates begin an hour before their issue, so a smaller difference harms none.
+    /// The tolerated difference, in milliseconds. The mesh's certificates begin an hour before their issue, so a
+    /// smaller difference harms none.
     private static let tolerance: UInt64 = 600_000
 
     /// - Parameter others: by name, how far the clocks of the other servers are ahead of this one's, in milliseconds.

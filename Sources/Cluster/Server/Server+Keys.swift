@@ -13,12 +13,12 @@ import Units
 
 // The cluster's key on this server, and the certificate that the server makes from it.
 extension Server: KeyRotationPorts, KeyAPI {
-    /// It changes when the cluster's key is replaced, so don't keep it.
+    /// The cluster's CA. It changes when the cluster's key is replaced, so don't keep it.
     public var authority: CertificateAuthority { self.presentAuthority.withLock { $0 } }
     var keyRotation: KeyRotation { KeyRotation(self, logger: self.logger) }
     public var leaderID: NodeID? { self.leader?.member.id }
 
-    /// Has an element after each change of `credentials`. Only one task may read it.
+    /// This stream has an element after each change of `credentials`. Only one task may read it.
     public var credentialChanges: AsyncStream<Void> { self.credentialNotices.stream }
 
     public func keyStatus(after order: PeerKeyOrder) async throws(ClusterError) -> KeyStatus {

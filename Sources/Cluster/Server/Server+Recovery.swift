@@ -73,7 +73,8 @@ extension Server {
     /// Clients of this server may still have indexes of writes that a recovery has lost.
     func noteRecovery() { self.restores.withLock { $0.last = NewHistory(noticed: self.surroundings.now()) } }
 
-    /// For `serai doctor`: this server if it is from before a recovery, or those that the leader has last found.
+    /// The remarks for `serai doctor`. They name this server if it is from before a recovery, or such servers that the
+    /// leader has last found.
     public var recoveryRemarks: Remarks {
         let returned = self.life.withLock { $0.returned }
         let names = self.generations.successor != nil ? [self.identity.nodeName] : returned.map(\.name)

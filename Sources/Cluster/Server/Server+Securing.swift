@@ -62,7 +62,7 @@ extension Server {
             "\(self.settings.dataDirectory)/\(file.rawValue) was missing or damaged: this server has written it again")
     }
 
-    /// Also writes a snapshot, and makes sure that a recovery has room.
+    /// Like `secureFiles`, but also writes a snapshot, and makes sure that a recovery has room.
     /// - Returns: why that has failed.
     func secureState() async -> String? {
         let (directory, needed): (String, UInt64) = (self.settings.dataDirectory, 3 * (await self.storedBytes()))

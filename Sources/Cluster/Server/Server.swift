@@ -21,7 +21,7 @@ public final class Server: Sendable {
     public let identity: LocalIdentity
     public let nodeID: NodeID
     let settings: ServerSettings
-    /// Only the thread `files` changes it.
+    /// Only the thread `files` changes the authority.
     let presentAuthority: Mutex<CertificateAuthority>
     public let sealer: Sealer
     public let keyMemory = KeyRotation.Memory()
@@ -43,7 +43,7 @@ public final class Server: Sendable {
     let outputStore = OutputStore(life: .random(in: 1 ... .max))
     let coordinates = CoordinateTracker(.process)
     let logger: Logger
-    /// For file access: certificates, the founding of a cluster, exported snapshots.
+    /// The thread for file access: certificates, the founding of a cluster, exported snapshots.
     let files = BlockingThread(name: "serai-files")
     public let writeTimes = WriteTimes()
     let writeHistory = Mutex(WriteHistory())
@@ -58,7 +58,7 @@ public final class Server: Sendable {
     /// What was wrong with the files in the data directory.
     let damageAtStart: String?
     let life: Mutex<Life>
-    /// Of this server's own join token. Nil if the cluster had recorded them before this start.
+    /// The terms of this server's own join token. Nil if the cluster had recorded them before this start.
     let joinTerms: JoinTerms?
     /// The newest generation in the data directory when it was opened.
     let newestGenerationAtStart: Generation?

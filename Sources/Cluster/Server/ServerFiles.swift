@@ -77,9 +77,9 @@ struct ServerFiles: Sendable {
     var nodeID: NodeID
     /// Why the certificate could not be written. Nil if it was.
     var unsaved: CertificatesError?
-    /// That of the log, and the newest one that this server has heard of.
+    /// The generation of the log, and the newest generation that this server has heard of.
     var generations: (own: Generation?, newest: Generation?)
-    /// Of the join token, until the cluster has recorded them.
+    /// The terms of the join token, until the cluster has recorded them.
     var terms: JoinTerms?
     var unappliedShutOuts: Ledger?
 

@@ -18,7 +18,7 @@ public struct ServerSettings: Sendable {
     public var serverPort = 8300
     /// Where clients reach the HTTP API of this server, for its certificate.
     public var servedNames = ServedNames.none
-    /// Those of them that the operator has added. No client agent gets them.
+    /// The served names that the operator has added. No client agent gets them.
     public var reservedNames = ServedNames.none
     /// The domains of DNS. Client agents get only the names of their own nodes in them.
     public var domains: [String] = []

@@ -16,7 +16,7 @@ struct FormerStates: Sendable {
 
     private static let kept: Int = 3
     private static let ending: String = ".snap"
-    /// Begins the names of the files that this process is writing. Others are left from a crash.
+    /// This prefix begins the names of the files that this process is writing. Others are left from a crash.
     private static let process: String = "\(UInt64.random(in: .min ... .max))-"
 
     init(_ server: Server, in dataDirectory: String) { (self.server, self.dataDirectory) = (server, dataDirectory) }

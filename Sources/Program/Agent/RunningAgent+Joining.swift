@@ -6,7 +6,7 @@ extension ServerFinder: JoinSearch {}
 
 // Where a node looks for servers.
 extension RunningAgent {
-    /// For each host of `retry_join`: its likely address, and then others.
+    /// The choices for each host of `retry_join`: its likely address, and then others.
     private static func joinChoices(_ configuration: AgentConfiguration) -> [[String]] {
         let ports = JoinPorts(server: configuration.ports.server, gossip: configuration.ports.gossip)
         return configuration.joinAddresses.map { ports.addresses(host: $0.host, port: $0.port) }

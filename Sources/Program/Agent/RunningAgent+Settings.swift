@@ -61,7 +61,8 @@ extension RunningAgent {
         return settings
     }
 
-    /// For this node's certificate: where other nodes reach it, where HTTPS listens, and what the configuration adds.
+    /// The names for this node's certificate: where other nodes reach it, where HTTPS listens, and what the
+    /// configuration adds.
     static func servedNames(_ configuration: AgentConfiguration) -> ServedNames {
         let tagged = configuration.taggedAddresses.sorted { $0.key < $1.key }.map(\.value)
         let all = [configuration.advertiseAddress] + configuration.httpsAddresses + tagged

@@ -39,7 +39,7 @@ struct TokenKeys: Sendable {
             do {
                 content = try PosixFileSystem().read(path, at: 0, count: Self.mostBytes + 1)
             } catch StorageError.fatal(let failure) {
-                // For example "open PATH: Permission denied".
+                // The text is, for example, "open PATH: Permission denied".
                 throw AgentFailure("the agent can't \(failure)")
             }
             guard content.count <= Self.mostBytes else { throw AgentFailure("\(path) has more than a megabyte") }

@@ -25,7 +25,7 @@ extension AgentStorage {
     private static let rowsTable =
         "CREATE TABLE IF NOT EXISTS rows(kind TEXT NOT NULL, id BLOB NOT NULL, json BLOB NOT NULL, PRIMARY KEY(kind,id)) WITHOUT ROWID"
 
-    /// Ordered by kind, then by id (bytewise).
+    /// The rows, ordered by kind, then by id (bytewise).
     /// - Throws: `.corrupt` if a row does not fit its checksum. Rows of older versions have none.
     public func rows() throws(StorageError) -> [StoredRow] {
         do throws(SQLiteFailure) {

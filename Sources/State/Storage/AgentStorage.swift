@@ -144,12 +144,12 @@ public final class AgentStorage {
     public func putCheck(_ check: Registration) throws(StorageError) { try self.put(.checks, check) }
     /// Does nothing when there is no such service.
     public func removeService(_ id: String) throws(StorageError) { try self.remove(.services, id) }
-    /// Also removes the check's latest result. Does nothing when there is no such check.
+    /// Removes a check and its latest result. Does nothing when there is no such check.
     public func removeCheck(_ id: String) throws(StorageError) {
         try self.remove(.checks, id)
         try self.removeCheckState(id)
     }
-    /// In bytewise order of the ids.
+    /// The services, in bytewise order of the ids.
     public func services() throws(StorageError) -> [Registration] { try self.all(.services) }
     public func checks() throws(StorageError) -> [Registration] { try self.all(.checks) }
 
@@ -196,7 +196,7 @@ public final class AgentStorage {
         try self.run(self.removeState, "removing a check's result")
     }
 
-    /// In bytewise order of the check ids.
+    /// The states of the checks, in bytewise order of the check ids.
     public func checkStates() throws(StorageError) -> [CheckState] {
         do {
             let statement = try self.file.prepare("SELECT id,status,output,expires FROM check_state ORDER BY id")

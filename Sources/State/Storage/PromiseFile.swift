@@ -8,7 +8,7 @@ import Units
 /// damaged frame of its write-ahead log, and a restored old backup looks intact. The promise may be older than the log, because
 /// it is written about once a second and with every vote. It is never newer, because it is lowered before the log is truncated.
 struct Promise: Equatable {
-    /// Rises with each write.
+    /// The sequence number rises with each write.
     var sequence: UInt64 = 0
     var index: LogIndex = .zero
     var term: Term = .zero

@@ -6,11 +6,11 @@ struct RepeatedColumns {
     private struct Content: Hashable {
         let key: ByteKey
 
-        /// Much faster than the hash of an array, which takes each byte alone.
+        /// This is much faster than the hash of an array, which takes each byte alone.
         func hash(into hasher: inout Hasher) { self.key.bytes.withUnsafeBytes { hasher.combine(bytes: $0) } }
     }
 
-    /// In bytes. The registry shares shorter values itself.
+    /// The longest value that is copied, in bytes. The registry shares shorter values itself.
     private static let longestCopied = 128
 
     private var texts: [Content: String] = [:]

@@ -57,7 +57,7 @@ extension SnapshotStore {
         return registry
     }
 
-    /// In the order of loading.
+    /// Visits the rows in the order of loading.
     func forEachRow(in path: String, _ body: (Row) throws -> Void) throws(StorageError) {
         try self.read(path) { file in
             let format = Int(try file.integer("PRAGMA user_version") ?? 0)

@@ -10,7 +10,7 @@ public struct AccessSettings: Sendable, Equatable {
     }
 
     public var isEnabled = false
-    /// For everything without a rule.
+    /// The policy for everything without a rule.
     public var defaultPolicy = AccessRights.DefaultPolicy.allow
     /// What a client agent does with a token while no server can be reached.
     public var downPolicy = DownPolicy.extendCache

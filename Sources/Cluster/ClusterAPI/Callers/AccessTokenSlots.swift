@@ -3,14 +3,14 @@ import Units
 
 /// The tokens that this node uses by itself, and for callers without one (`acl.tokens`).
 public struct AccessTokens: Sendable, Equatable, Codable {
-    /// For every request without a token.
+    /// The token for every request without a token.
     @EncodedSecret public var standard: Secret = ""
-    /// For the node's own entries in the catalog.
+    /// The token for the node's own entries in the catalog.
     @EncodedSecret public var agent: Secret = ""
     /// Opens this agent's own routes even while no server can be reached.
     @EncodedSecret public var recovery: Secret = ""
     @EncodedSecret public var replication: Secret = ""
-    /// For services that are defined in configuration files.
+    /// The token for services that are defined in configuration files.
     @EncodedSecret public var configuredServices: Secret = ""
     @EncodedSecret public var dns: Secret = ""
 

@@ -28,7 +28,7 @@ public protocol CallerDirectory: AnyObject, Sendable {
     /// - Parameter sender: unknown tokens count for its address. After too many, the refusal is `tooManyUnknownTokens`.
     func find(_ token: String, from sender: TokenSender) async throws(CallerFailure) -> Caller
 
-    /// The same for a token of this node. It never waits for servers that are known to be away.
+    /// Like `find`, for a token of this node. It never waits for servers that are known to be away.
     func findSoon(_ token: String) async throws(CallerFailure) -> Caller
 
     /// Says that a proxy uses the token that `find` has just accepted. Its rights have precedence among those that are stored
@@ -40,7 +40,8 @@ public protocol CallerDirectory: AnyObject, Sendable {
     func nextChange(after version: UInt64, timeout: Nanoseconds) async -> UInt64
 }
 
-// Only a client agent follows servers and stores rights. So the first four are right for all other directories.
+// Only a client agent follows servers and stores rights. So the first four defaults are right for all other
+// directories.
 extension CallerDirectory {
     public var modeOfServers: AccessMode? { nil }
     public var awaitsFirstServer: Bool { false }

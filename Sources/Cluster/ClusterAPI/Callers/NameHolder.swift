@@ -7,9 +7,9 @@ public enum NameHolder: Sendable {
     case nobody
     case asker
     case livingAgent
-    /// Its rows go when the name passes on.
+    /// An agent that has failed. Its rows go when the name passes on.
     case failedAgent
-    /// From Consul's backup or its mirror. The first agent that comes gets its rows.
+    /// An agent from Consul's backup or its mirror. The first agent that comes gets its rows.
     case consulAgent
     /// No agent may have it. The catalog would leave its services to that agent.
     case byHand

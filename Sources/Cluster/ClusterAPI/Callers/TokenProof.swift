@@ -26,7 +26,7 @@ public struct TokenProof: Sendable, Hashable {
         Base64.encode(SHA256.hash([UInt8](secret.utf8)).bytes)
     }
 
-    /// One line for each proof.
+    /// Encodes the proofs, one on each line.
     public static func bytes(_ proofs: some Sequence<TokenProof>) -> [UInt8] {
         Array(proofs.map { "\($0.digest) \($0.accessor)\n" }.joined().utf8)
     }

@@ -11,7 +11,7 @@ public struct TokenSecrets: Sendable {
 
     public init(_ sealer: Sealer) { self.sealer = sealer }
 
-    /// For the simulator, whose runs must be repeatable.
+    /// Uses a given key, for the simulator, whose runs must be repeatable.
     public init(key: [UInt8]) { self.sealer = Sealer(key: SecretBytes(key)) }
 
     private static let hashContext = "acl-token"

@@ -1,6 +1,6 @@
 /// The client that has sent a token.
 public struct TokenSender: Sendable {
-    /// Its address; "" if it has none or does not matter.
+    /// The client's address; "" if it has none or does not matter.
     public var address: String
     /// The client agent that the client has asked; "" if it has asked this node.
     public var agent: String

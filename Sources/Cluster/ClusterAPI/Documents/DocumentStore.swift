@@ -123,7 +123,7 @@ public struct DocumentStore: Sendable {
         return command
     }
 
-    /// One command that writes several documents. Those that exist are left as they are.
+    /// Returns one command that writes several documents. Those that exist are left as they are.
     public static func creation(of documents: [Document]) -> LogCommand {
         var command: LogCommand = LogCommand()
         command.batch.commands = documents.map {
@@ -132,7 +132,7 @@ public struct DocumentStore: Sendable {
         return command
     }
 
-    /// One command that deletes several documents. Those that have changed since are left out.
+    /// Returns one command that deletes several documents. Those that have changed since are left out.
     public static func deletion(of kind: String, _ documents: [(name: String, modifyIndex: UInt64)]) -> LogCommand {
         var command = LogCommand()
         command.batch.commands = documents.map { document in

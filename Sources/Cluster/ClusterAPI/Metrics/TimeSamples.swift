@@ -52,7 +52,7 @@ public final class TimeSamples: Sendable {
     private struct State {
         static let halfMinute = Nanoseconds.seconds(30)
 
-        /// Without the quantiles.
+        /// The summary, without the quantiles.
         var total = Summary()
         /// The current half minute, which ends at `turnsAt`, and the one before it.
         var current = TimeBuckets()

@@ -13,7 +13,8 @@ public final class OutputStore: Sendable {
     public let life: UInt64
     private let table: Mutex<OutputTable>
 
-    /// In bytes. Agents may be configured to keep outputs of up to 64 KiB, plus a note about the length.
+    /// The size limit of an output, in bytes. Agents may be configured to keep outputs of up to 64 KiB, plus a note
+    /// about the length.
     private static let longest = 68 * 1024
 
     public init(life: UInt64, limit: ByteCount = .mebibytes(64)) {
@@ -21,7 +22,7 @@ public final class OutputStore: Sendable {
         self.table = Mutex(OutputTable(limit: limit))
     }
 
-    /// Grows with each change of an output.
+    /// The version grows with each change of an output.
     public var version: UInt64 { self.table.withLock { $0.version } }
     /// The number of outputs and their size in bytes.
     public var size: (outputs: Int, bytes: Int) { self.table.withLock { ($0.count, $0.bytes) } }

@@ -56,7 +56,7 @@ public struct OutputTable: Sendable {
     /// Own outputs that have changed since `takeNews` was last called. All of them exist in `entries`.
     private var news: Set<OutputKey> = []
     public private(set) var bytes = 0
-    /// Grows with each change.
+    /// The version grows with each change.
     public private(set) var version: UInt64 = 0
 
     /// - Parameter limit: the maximum total size of the outputs in bytes, including the overhead.
@@ -119,7 +119,7 @@ public struct OutputTable: Sendable {
         }
     }
 
-    /// Includes the overhead of the dictionary and the array.
+    /// The size includes the overhead of the dictionary and the array.
     private static func bytes(_ key: OutputKey, _ output: Output) -> Int {
         output.text.utf8.count + key.node.utf8.count + key.check.utf8.count + 256
     }

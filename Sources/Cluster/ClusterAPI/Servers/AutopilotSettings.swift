@@ -45,5 +45,5 @@ public struct AutopilotSettings: Sendable, Equatable, Codable {
     }
 }
 
-/// Encoded as a number.
+/// A duration is encoded as a number.
 extension Nanoseconds: Codable {}

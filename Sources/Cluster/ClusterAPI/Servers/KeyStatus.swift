@@ -29,14 +29,14 @@ public struct KeyStatus: Sendable, Equatable, Codable {
         }
     }
 
-    /// Of the key in use. The first key of a cluster has 1.
+    /// The number of the key in use. The first key of a cluster has 1.
     public var number: UInt32 = 0
     /// When that key was made, as in RFC 3339.
     public var created = ""
     /// The SHA-256 of its CA's public key, in hexadecimal.
     public var pin = ""
     public var step = Step.none
-    /// Of the key that is in use when the replacement has ended.
+    /// The number of the key that is in use when the replacement has ended.
     public var finalNumber: UInt32 = 0
     /// Servers first, then by name.
     public var waiting: [Wait] = []

@@ -74,7 +74,7 @@ extension AgentService {
         return { held.cancel() }
     }
 
-    /// The same for a caller with a task.
+    /// Answers a view request, for a caller with a task.
     public func answer(_ request: PeerViewRequest) async -> PeerResponse {
         let answers = AsyncStream.makeStream(of: PeerResponse.self)
         let cancel: @Sendable () -> Void = self.answer(request) { answers.continuation.yield($0) }
@@ -120,7 +120,7 @@ extension AgentService {
 
     private enum Finding {
         case answer(PeerResponse)
-        /// It has no state, because that would keep old rows in memory.
+        /// This case has no state, because that would keep old rows in memory.
         case wait([WatchKey], after: LogIndex)
     }
 

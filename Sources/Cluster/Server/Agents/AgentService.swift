@@ -26,7 +26,7 @@ public struct AgentService<Ports: AgentPorts>: Sendable {
 
     /// Agents leave a server whose state may be older than this.
     private static var greatestAge: Nanoseconds { .seconds(3) }
-    /// Shorter than the time for which an agent waits for its lease.
+    /// This is shorter than the time for which an agent waits for its lease.
     private static var catchingUpTime: Nanoseconds { .milliseconds(1500) }
 
     public init(_ ports: Ports) { self.ports = ports }
@@ -128,7 +128,7 @@ public struct AgentService<Ports: AgentPorts>: Sendable {
         return isNews ? leader : nil
     }
 
-    /// At the leader: these agents are alive.
+    /// Handles a report to the leader that these agents are alive.
     public func answer(_ report: PeerLeaseReport) -> PeerResponse {
         self.hold(leasesOf: report.names)
         var response: PeerResponse = PeerResponse()

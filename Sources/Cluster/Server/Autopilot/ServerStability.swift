@@ -7,7 +7,7 @@ public struct ServerStability: Sendable, Equatable {
     private struct State: Equatable {
         var isHealthy: Bool
         var since: Instant
-        /// In nanoseconds since 1970.
+        /// The time by the wall clock, in nanoseconds since 1970.
         var wallTime: UInt64
     }
 

@@ -42,7 +42,7 @@ public final class PeerDirectory: Sendable {
         }
     }
 
-    /// The same for the other end of a connection, if it is a server.
+    /// Notes the address of the other end of a connection, if it is a server.
     @discardableResult
     func introduce(_ peer: RemotePeer) -> String? {
         guard peer.identity.role == .server, !peer.rpcAddress.isEmpty else { return nil }

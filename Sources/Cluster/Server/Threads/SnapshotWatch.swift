@@ -13,7 +13,7 @@ final class SnapshotWatch: Sendable {
     private struct State {
         var newest: SnapshotMeta?
         var flaw: StorageError?
-        /// Until then, a transfer may rely on the last reading.
+        /// The time until which a transfer may rely on the last reading.
         var trustedUntil: Instant = .start
         var due: Instant = .start
     }

@@ -33,7 +33,7 @@ final class LogOutputs: Sendable {
         self.syslog?.write(line, level: level)
     }
 
-    /// For logrotate, which has moved the file.
+    /// Opens the file again after logrotate has moved it.
     func openAgain() { self.file?.openAgain() }
 
     func close() {

@@ -31,7 +31,8 @@ final class AccessUseReporter: NodePart {
     private let waiting = Mutex(AccessUseReport())
 
     private static let interval = Nanoseconds.seconds(10)
-    /// In intervals: a report of an agent that has nothing to tell, the file of a server, and what happens rarely.
+    /// The periods, in intervals: for the report of an agent that has nothing to tell, for the file of a server, and
+    /// for what happens rarely.
     private static let (quiet, saving, rare) = (6, 30, 360)
     private static let mostWaiting = 16_384
 

@@ -65,7 +65,8 @@ final class ConsulSuccession: NodePart {
         guard var found else { return false }
         found.prolongReports()
         let settings: LocalAgentSettings = configuration.local
-        // As over the API. Consul may have had another configuration when it stored them.
+        // Script checks are refused as they are over the API. Consul may have had another configuration when it stored
+        // them.
         for check in found.checks where check.isScript && !settings.allowsScripts {
             logger.warning(
                 "a script check of Consul is left out: enable_script_checks is off", metadata: ["check": "\(check.id)"])

@@ -147,7 +147,7 @@ final class ProcessControl: AgentFacilities, NodePart {
         return description
     }
 
-    /// Those without TLS come first, and among them those on loopback.
+    /// The listeners without TLS come first, and among them those on loopback.
     private var xdsListeners: [(address: String, usesTLS: Bool)] {
         let configuration = self.configuration
         let kinds = [

@@ -37,7 +37,7 @@ struct ServerBackups: BackupSource {
 }
 
 extension Backup {
-    /// In Consul's format.
+    /// The backup in Consul's format.
     var archive: ByteSource {
         SnapshotPackage.packed(
             { try await self.next().map { ByteBuffer(bytes: $0) } }, size: self.size, index: self.index.rawValue,

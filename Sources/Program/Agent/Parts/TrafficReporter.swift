@@ -20,7 +20,7 @@ final class TrafficReporter: NodePart {
     private let task: BackgroundTask = BackgroundTask()
 
     private static let interval = Nanoseconds.seconds(10)
-    /// In intervals.
+    /// The time between two saves, in intervals.
     private static let saving = 30
 
     /// Reads the file. This call blocks.

@@ -15,7 +15,7 @@ public struct WatchProgress: Sendable {
     private var last: [UInt8]?
     /// The events that were seen, oldest first. Nil before the first answer.
     private var seenEvents: [String]?
-    /// Much more than the 256 that the cluster keeps, because a backup brings older events back.
+    /// This is much more than the 256 that the cluster keeps, because a backup brings older events back.
     private static let mostEvents: Int = 4096
     private var failures: UInt64 = 0
 
