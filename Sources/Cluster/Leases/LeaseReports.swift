@@ -6,44 +6,56 @@ public struct LeaseReports: Sendable {
     /// A lease lasts 10 s. After this time an agent needs up to 2 s to ask again, and its next server 1 s to report.
     private static let timeLimit: Nanoseconds = .seconds(3)
     /// The time alone would also pass while this process stands still.
-    private static let fewestReports: Int = 3
+    private static let fewestRounds: Int = 3
 
-    /// The reports since the last answer.
+    /// The seconds since the last answer.
     private struct Silence {
-        let leader: NodeID
         let since: Instant
+        var rounds: Int = 0
+        /// The rounds in which a report was sent.
         var reports: Int = 0
         var isLogged: Bool = false
     }
 
+    /// The receiver of the last report. A leader gives all agents a full lease when its term begins, so earlier reports
+    /// don't count.
+    private var receiver: (leader: NodeID, term: Term)?
     private var silence: Silence?
 
     public init() {}
 
-    public mutating func sent(to leader: NodeID, at now: Instant) {
-        if self.silence?.leader != leader { self.silence = Silence(leader: leader, since: now) }
+    public mutating func sent(to leader: NodeID, in term: Term, at now: Instant) {
+        if self.receiver.map({ $0 != (leader, term) }) ?? true { (self.receiver, self.silence) = ((leader, term), nil) }
+        self.countRound(at: now)
         self.silence?.reports += 1
     }
 
     /// A late answer counts, too. Otherwise all agents would go to a leader that is slow already.
     public mutating func answered(by leader: NodeID) {
-        if self.silence?.leader == leader { self.silence = nil }
+        if self.receiver?.leader == leader { self.silence = nil }
     }
 
-    /// This server knows no leader. A long silence still counts if the same leader is heard again, because its leases ran on.
-    public mutating func leaderLost() {
-        if self.silence?.reports ?? 0 < Self.fewestReports { self.silence = nil }
+    /// Counts a round in which this server knows no leader. The last one may lead on, and its leases with it.
+    public mutating func skipped(at now: Instant) {
+        self.countRound(at: now)
+        if self.silence?.reports ?? 0 < Self.fewestRounds { self.silence?.reports = 0 }
     }
 
-    /// A new leader gives all agents a full lease, so reports to the one before don't count.
-    public func isCutOff(from leader: NodeID?, at now: Instant) -> Bool {
-        guard let silence = self.silence, silence.leader == leader else { return false }
-        return silence.reports >= Self.fewestReports && now.since(silence.since) >= Self.timeLimit
+    private mutating func countRound(at now: Instant) {
+        if self.silence == nil { self.silence = Silence(since: now) }
+        self.silence?.rounds += 1
     }
 
-    /// True once for each time that this server is cut off.
-    public mutating func takeNews(of leader: NodeID, at now: Instant) -> Bool {
-        guard self.isCutOff(from: leader, at: now), self.silence?.isLogged == false else { return false }
+    public func isCutOff(from leader: NodeID?, in term: Term, at now: Instant) -> Bool {
+        guard let silence = self.silence, let leader, let receiver, receiver == (leader, term) else { return false }
+        return silence.rounds >= Self.fewestRounds && now.since(silence.since) >= Self.timeLimit
+    }
+
+    /// True once for each time that this server is cut off from a leader that it hears.
+    public mutating func takeNews(at now: Instant) -> Bool {
+        guard let silence = self.silence, !silence.isLogged, silence.reports >= Self.fewestRounds,
+            now.since(silence.since) >= Self.timeLimit
+        else { return false }
         self.silence?.isLogged = true
         return true
     }

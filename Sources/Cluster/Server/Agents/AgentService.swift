@@ -48,14 +48,14 @@ public struct AgentService<Ports: AgentPorts>: Sendable {
             return .failure(.unavailable, "this server has no leader")
         }
         var response: PeerResponse = PeerResponse()
-        let owner: String = view.reading { registry in
+        let (owner, term): (String, Term) = view.reading { registry in
             response.ack.history = registry.history(ofCluster: self.ports.clusterID)?.rawValue ?? 0
             response.ack.applied = registry.appliedIndex.rawValue
             response.ack.spreadMs = UInt32(clamping: registry.spreadTime.rawValue / 1_000_000)
             if !keep.hasCoordinate, let written = registry.coordinate(ofNode: keep.node).value {
                 response.ack.coordinate = written.message
             }
-            return registry.node(named: keep.node).value?.id ?? ""
+            return (registry.node(named: keep.node).value?.id ?? "", registry.appliedTerm)
         }
         response.ack.lastContactNs = view.lastContact.rawValue
         let isOwner: Bool = owner == agent.uuid
@@ -65,7 +65,7 @@ public struct AgentService<Ports: AgentPorts>: Sendable {
             leases.note(keep.node, isOwner: owner.isEmpty || isOwner, Coordinate(keep.coordinate), at: now)
             if leases.hasOlderServer { response.ack.spreadMs = 0 }
             if leases.isDismissing { return "this server is stopping" }
-            if leases.reports.isCutOff(from: leader, at: now) { return "this server can't call the leader" }
+            if leases.reports.isCutOff(from: leader, in: term, at: now) { return "this server can't call the leader" }
             if leases.moves.count > 0, !keep.isFirst {
                 (response.ack.moveTo, leases.moves.count) = (leases.moves.target, leases.moves.count - 1)
             }
@@ -93,7 +93,7 @@ public struct AgentService<Ports: AgentPorts>: Sendable {
         let known: (member: Member, isSelf: Bool)? = self.ports.leader
         if known?.isSelf != true { self.ports.withLeases { $0.census = AgentCensus() } }
         guard let known else {
-            self.ports.withLeases { $0.reports.leaderLost() }
+            self.ports.withLeases { $0.reports.skipped(at: now) }
             return nil
         }
         if known.isSelf {
@@ -113,9 +113,10 @@ public struct AgentService<Ports: AgentPorts>: Sendable {
             return nil
         }
         let leader: Member = known.member
+        let term: Term = self.ports.view(mustBeReady: false)?.reading { $0.appliedTerm } ?? .zero
         let isNews: Bool = self.ports.withLeases { leases in
-            leases.reports.sent(to: leader.id, at: now)
-            return leases.reports.takeNews(of: leader.id, at: now)
+            leases.reports.sent(to: leader.id, in: term, at: now)
+            return leases.reports.takeNews(at: now)
         }
         // An empty report is sent, too. A server must know that it can't reach the leader before an agent relies on it.
         Task(executorPreference: self.ports.surroundings.executor) { [request] in
