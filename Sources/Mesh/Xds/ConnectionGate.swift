@@ -45,6 +45,29 @@ public struct ConnectionGate: Sendable, Equatable, Codable {
     }
 }
 
+/// The gates of all proxies. They outlive a proxy's streams and this process, as its connections do.
+struct GateHistory: Sendable {
+    /// The gates by proxy and service.
+    var all: [String: [String: ConnectionGate]] = [:]
+    /// This number changes whenever a gate is forgotten.
+    var origin: UInt64
+
+    /// Gives the snapshot its marks. Returns whether the proxy's gates have changed.
+    mutating func mark(_ snapshot: inout ProxySnapshot, of id: String) -> Bool {
+        let old: [String: ConnectionGate] = self.all[id] ?? [:]
+        let gates: [String: ConnectionGate] = snapshot.gates(after: old, origin: String(self.origin))
+        snapshot.gateMarks = gates.mapValues(\.mark)
+        if gates == old { return false }
+        if old.keys.contains(where: { gates[$0] == nil }) { self.origin &+= 1 }
+        self.all[id] = gates
+        return true
+    }
+
+    mutating func forget(_ id: String) {
+        if self.all.removeValue(forKey: id) != nil { self.origin &+= 1 }
+    }
+}
+
 extension ProxySnapshot {
     /// The gates of the services whose connections this proxy checks, by service.
     public func gates(after last: [String: ConnectionGate], origin: String) -> [String: ConnectionGate] {

@@ -31,34 +31,3 @@ public struct CatalogOverview: Codable, Equatable, Sendable {
         self.shared = shared
     }
 }
-
-extension ProxyConfigurations {
-    /// The view is as large as the catalog, so it is followed only while a proxy needs it.
-    func followOverview(_ isNeeded: Bool, for id: String) {
-        guard self.proxies[id]?.followsOverview == !isNeeded else { return }
-        self.proxies[id]?.followsOverview = isNeeded
-        if isNeeded { self.retain(.overview) } else { self.release(.overview) }
-    }
-
-    func followOverview() async {
-        await self.follow(.services) { registry in
-            let began = ContinuousClock.now
-            let overview = registry.map { CatalogOverview($0) }
-            let took = ContinuousClock.now - began
-            await self.update(overview: overview)
-            // Collect services that appear together. In a large catalog, reading takes at most a twentieth of the time.
-            try? await Task.sleep(for: max(.milliseconds(100), took * 20))
-        }
-    }
-
-    /// - Parameter overview: nil as long as no server sends the catalog.
-    private func update(overview: CatalogOverview?) {
-        let overview = overview ?? self.cachedViews.overview ?? CatalogOverview()
-        if Task.isCancelled || self.followers[.overview] == nil || overview == self.overview { return }
-        let hasOtherServices = overview.outside != self.overview?.outside
-        self.overview = overview
-        self.isUnsaved = true
-        for (id, proxy) in self.proxies where proxy.followsOverview { self.rebuild(id) }
-        if hasOtherServices { self.permitAll() }
-    }
-}

@@ -1,4 +1,3 @@
-import ClusterAPI
 import MeshPolicy
 import Registry
 import Units
@@ -26,35 +25,5 @@ struct MeshDirectory: Sendable, Equatable {
     /// there is a sidecar.
     static func names(of service: String, in directory: MeshDirectory?) -> Set<String> {
         Set([service, service + self.suffix]).union(directory?.names[service] ?? [])
-    }
-}
-
-extension ProxyConfigurations {
-    func followDirectory() async {
-        await self.follow(.meshNames) { registry in
-            await self.update(directoryFrom: registry)
-            // Collect services that appear together.
-            try? await Task.sleep(for: .milliseconds(20))
-        }
-    }
-
-    /// - Parameter registry: nil as long as no server can be reached.
-    func update(directoryFrom registry: Registry?) {
-        let known = registry.map { [$0] } ?? []
-        // The catalog may lack services that are registered here, but the saved state contains them.
-        let directory = MeshDirectory(registry == nil || self.isSettling ? known + self.cachedViews.registries : known)
-        if Task.isCancelled || self.followers[.directory] == nil || directory == self.directory { return }
-        let before = self.directory
-        self.directory = directory
-        for cluster in self.destinations.keys { self.look(for: cluster) }
-        // `*` in a gateway's config entry means all of these services.
-        if directory.services != before?.services { self.rebuildAll() }
-    }
-
-    /// The services behind a gateway, with `*` replaced by all matching services. Nil as long as the directory is unknown.
-    func services(behindGateway gateway: String, _ policy: Registry) -> [String]? {
-        guard let directory else { return nil }
-        let behind = policy.services(behindIngressGateway: gateway, among: directory.services)
-        return Set(behind.map(\.service.asciiLowercased)).sorted()
     }
 }

@@ -1,50 +1,62 @@
 import MeshPolicy
 import Registry
+import Synchronization
 import Units
 
 /// Reads what many proxies need from one state of the config entries. It decodes each entry once for all of them. With a thousand
 /// proxies, this is the larger part of the work after a change.
-final class PolicyReader {
+final class PolicyReader: Sendable {
+    private struct Cache {
+        var builder: DiscoveryChains
+        var chains: [String: Result<DiscoveryChain, ChainError>] = [:]
+        var rules: [String: DestinationRules] = [:]
+        var settings: [String: ServiceSettings] = [:]
+        var timeouts: [String: RouteTimeouts]?
+    }
+
     let registry: Registry
-    private let facts: MeshFacts
-    private var chains: DiscoveryChains
-    private var knownChains: [String: Result<DiscoveryChain, ChainError>] = [:]
-    private var knownRules: [String: DestinationRules] = [:]
-    private var knownSettings: [String: ServiceSettings] = [:]
-    private lazy var timeouts = self.registry.routeTimeouts(&self.chains)
+    private let fallback: Intention.Action
+    /// The cache only saves work. So copies of a `ProxyCore` may share it.
+    private let cache: Mutex<Cache>
 
     /// - Parameter facts: only those count that are equal for all proxies.
     init(_ registry: Registry, _ facts: MeshFacts) {
         self.registry = registry
-        self.facts = facts
-        self.chains = DiscoveryChains(
-            registry, ChainView(datacenter: facts.datacenter, trustDomain: facts.trustDomain))
+        self.fallback = facts.fallback
+        let view = ChainView(datacenter: facts.datacenter, trustDomain: facts.trustDomain)
+        self.cache = Mutex(Cache(builder: DiscoveryChains(registry, view)))
     }
 
     func settings(of service: String) -> ServiceSettings {
-        self.known(service, \.knownSettings) { self.registry.serviceSettings(service).value }
+        self.known(service, \.settings) { _ in self.registry.serviceSettings(service).value }
     }
 
     func rules(toward service: String) -> DestinationRules {
-        self.known(service, \.knownRules) { self.registry.rules(toward: service, fallback: self.facts.fallback).value }
+        self.known(service, \.rules) { _ in self.registry.rules(toward: service, fallback: self.fallback).value }
     }
 
     func routeTimeouts(toward service: String) -> RouteTimeouts {
-        self.timeouts[service.asciiLowercased] ?? RouteTimeouts()
+        self.cache.withLock { cache in
+            if cache.timeouts == nil { cache.timeouts = self.registry.routeTimeouts(&cache.builder) }
+            return cache.timeouts?[service.asciiLowercased] ?? RouteTimeouts()
+        }
     }
 
-    /// As seen from this datacenter, without overrides.
+    /// The chain as seen from this datacenter, without overrides.
     func chain(of service: String) throws(ChainError) -> DiscoveryChain {
-        try self.known(service, \.knownChains) { self.chains.chain(of: service).value }.get()
+        try self.known(service, \.chains) { $0.chain(of: service).value }.get()
     }
 
-    private func known<Value>(
-        _ name: String, _ place: ReferenceWritableKeyPath<PolicyReader, [String: Value]>, _ read: () -> Value
+    private func known<Value: Sendable>(
+        _ name: String, _ place: WritableKeyPath<Cache, [String: Value]> & Sendable,
+        _ read: (inout DiscoveryChains) -> Value
     ) -> Value {
         let key = name.asciiLowercased
-        if let known = self[keyPath: place][key] { return known }
-        let value = read()
-        self[keyPath: place][key] = value
-        return value
+        return self.cache.withLock { cache in
+            if let known = cache[keyPath: place][key] { return known }
+            let value = read(&cache.builder)
+            cache[keyPath: place][key] = value
+            return value
+        }
     }
 }

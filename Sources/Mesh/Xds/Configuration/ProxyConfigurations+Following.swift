@@ -7,163 +7,72 @@ import MeshPolicy
 import Registry
 import Units
 
-// What is followed: the registrations on this machine, the intentions and other rules, and the roots always; everything
-// else only as long as a proxy needs it.
+// The tasks that bring events to the core.
 
 extension ProxyConfigurations {
-    enum Followed: Hashable, Sendable {
-        /// The certificate of a service.
-        case leaf(String)
-        /// The instances under one of the catalog's names, in lower case.
-        case catalog(String)
-        /// The services of the mesh.
-        case directory
-        /// All services of the catalog.
-        case overview
-        /// The keys of an issuer of tokens.
-        case tokenKeys(TokenProvider.Keys)
-    }
-
-    struct Follower {
-        var users = 1
-        var task: Task<Void, Never>
-    }
-
     func start() async {
         do {
-            if let bytes = try await self.store.load() { self.cachedViews = try CachedViews(bytes: bytes) }
-            self.gates = self.cachedViews.gates ?? [:]
-            self.tokenKeys = self.cachedViews.tokenKeys
+            if let bytes = try await self.world.store.load() { self.core.restore(try CachedViews(bytes: bytes)) }
         } catch {
-            self.logger.warning(
+            self.world.logger.warning(
                 "the saved data for the configuration of proxies can't be read: proxies must wait for a server",
                 metadata: ["reason": "\(error)"])
         }
         self.tasks = [
-            Task { await self.followRegistrations() }, Task { await self.followPolicy() },
+            Task { await self.followRegistrations() },
+            Task { await self.follow(.meshPolicy) { state in await self.pass { $0.update(policy: state) } } },
             Task { await self.followRoots() }, Task { await self.settle() }, Task { await self.followRights() },
         ]
         self.saving = Task { await self.keepSaving() }
     }
 
-    /// A revoked token ends its streams after this time at most. The rights themselves are known here, so this costs little.
-    private func followRights() async {
-        while true {
-            do { try await Task.sleep(nanoseconds: 5_000_000_000) } catch { return }
-            await self.authorizeAgain()
-            self.reportLongWaits()
-        }
-    }
-
     /// Saves what the proxies have, and then ends their streams. Without streams, nothing would be left to save.
     func stop() async {
-        self.isStopping = true
-        for task in self.tasks + self.followers.values.map(\.task) { task.cancel() }
-        self.tasks = []
-        self.followers = [:]
+        self.core.stop()
+        for task in self.tasks + self.followers.values { task.cancel() }
+        (self.tasks, self.followers) = ([], [:])
         self.saving?.cancel()
         await self.saving?.value
         self.saving = nil
         await self.save(within: .zero)
         self.isUnsaved = false
-        for stream in self.proxies.values.flatMap(\.streams.values) { stream.mailbox.end(.shuttingDown) }
+        for stream in self.streams.values { stream.mailbox.end(.shuttingDown) }
     }
 
-    func retain(_ followed: Followed) {
-        if self.followers[followed] != nil {
-            self.followers[followed]?.users += 1
-            return
-        }
-        let task = Task {
-            switch followed {
-            case .leaf(let service): await self.followLeaf(service)
-            case .catalog(let name): await self.followCatalog(name)
-            case .directory: await self.followDirectory()
-            case .overview: await self.followOverview()
-            case .tokenKeys(let source): await self.followKeys(source)
-            }
-        }
-        self.followers[followed] = Follower(task: task)
+    /// Passes an event to the core, unless its task was cancelled.
+    func pass(_ event: @Sendable (inout ProxyCore) -> [ProxyDirective]) {
+        if !Task.isCancelled { self.obey(event(&self.core)) }
     }
 
-    func release(_ followed: Followed) {
-        guard let follower = self.followers[followed] else { return }
-        if follower.users > 1 {
-            self.followers[followed]?.users -= 1
-            return
-        }
-        follower.task.cancel()
-        self.followers[followed] = nil
-        switch followed {
-        case .leaf(let service):
-            // This machine has no more proxies of the service.
-            self.leaves[service] = nil
-            self.encoded[service] = nil
-            self.clear(.leaf(service))
-            self.clear(.callable(service))
-        case .catalog(let name):
-            self.catalog[name] = nil
-            self.clear(.instances(name))
-        case .directory: self.directory = nil
-        case .overview: self.overview = nil
-        case .tokenKeys(let source):
-            self.tokenKeys[source] = nil
-            self.clear(.tokenKeys(source))
-        }
+    func follower(_ topic: ViewTopic) -> ViewFollower { ViewFollower(cluster: self.world.cluster, topic: topic) }
+
+    private func follow(_ topic: ViewTopic, _ receive: @Sendable (Registry?) async -> Void) async {
+        await self.follower(topic).follow(receive) { await self.note($0, of: topic) }
     }
 
-    func follower(_ topic: ViewTopic) -> ViewFollower { ViewFollower(cluster: self.cluster, topic: topic) }
-
-    /// Follows a topic until the task is cancelled, and keeps the reason while it is unknown.
-    func follow(_ topic: ViewTopic, _ take: @Sendable (Registry?) async -> Void) async {
-        await self.follower(topic).follow(take) { await self.note($0, of: topic) }
-        self.viewErrors[topic] = nil
+    private func note(_ error: ClusterError?, of topic: ViewTopic) {
+        if !Task.isCancelled { self.core.note(error, of: topic) }
     }
-
-    private func note(_ error: ClusterError?, of topic: ViewTopic) { self.viewErrors[topic] = error }
 
     // MARK: - For all proxies
 
     private func followRegistrations() async {
         while !Task.isCancelled {
-            let state = await self.agent.state()
-            self.update(state)
-            await self.agent.waitForChange(after: state.generation, timeout: .seconds(60))
+            let state: LocalState = await self.world.agent.state()
+            self.pass { $0.update(state) }
+            await self.world.agent.waitForChange(after: state.generation, timeout: .seconds(60))
             // Collect changes that come together. Also, an agent that is stopping returns at once, so this prevents a
             // busy loop.
             try? await Task.sleep(for: .milliseconds(10))
         }
     }
 
-    private func followPolicy() async {
-        await self.follow(.meshPolicy) { await self.update(policy: $0) }
-    }
-
-    private func update(policy registry: Registry?) {
-        guard let registry = registry ?? self.cachedViews[.meshPolicy] else {
-            self.logger.info(
-                "no server has sent the configuration of the mesh: new proxies must wait for their configuration")
-            return
+    /// A revoked token ends its streams after this time at most. The rights themselves are known here, so this costs little.
+    private func followRights() async {
+        while (try? await Task.sleep(for: .seconds(5))) != nil {
+            await self.authorizeAgain()
+            self.pass { $0.reportLongWaits() }
         }
-        let isFirst = self.policy.registry == nil
-        do {
-            try self.policy.update(registry)
-            self.clear(.policy)
-        } catch {
-            return self.raise(
-                .policy,
-                Problem(
-                    summary: "the new configuration of the mesh can't be read: proxies keep the old one",
-                    reason: "\(error)"))
-        }
-        self.reportUnreadableEntries(in: registry)
-        self.callable = nil
-        self.reader = nil
-        self.isUnsaved = true
-        let hasOtherGateways = self.readGateways(registry)
-        self.rebuildAll()
-        if hasOtherGateways { for cluster in self.destinations.keys { self.look(for: cluster) } }
-        if hasOtherGateways || isFirst { self.permitAll() }
     }
 
     /// How long to wait for a change of a certificate. The first wait is short, because its error says what is missing.
@@ -173,103 +82,75 @@ extension ProxyConfigurations {
         var index: UInt64?
         while !Task.isCancelled {
             do throws(ClusterError) {
-                let roots = try await self.credentials.roots(after: index ?? 0, timeout: Self.waitingTime(after: index))
-                if roots.index != index { self.update(roots) }
+                let roots: MeshRoots = try await self.world.credentials.roots(
+                    after: index ?? 0, timeout: Self.waitingTime(after: index))
+                if roots.index != index { self.pass { $0.update(roots) } }
                 index = roots.index
             } catch {
-                self.rootsError = error
+                self.core.rootsNotLoaded(error)
                 try? await Task.sleep(for: .seconds(1))
             }
-        }
-    }
-
-    private func update(_ roots: MeshRoots) {
-        do {
-            let resource = try EncodedResource.roots(roots)
-            self.roots = resource
-            self.clear(.roots)
-            self.publish(.secret, resource) { _ in true }
-        } catch {
-            self.raise(
-                .roots,
-                Problem(summary: "new root certificates can't be used: proxies keep the old ones", reason: "\(error)"))
-        }
-        if self.trustDomain != roots.trustDomain {
-            self.trustDomain = roots.trustDomain
-            self.reader = nil
-            self.rebuildAll()
         }
     }
 
     // MARK: - For some proxies
 
+    func follow(_ source: ProxySource, after pause: Duration) async {
+        if pause > .zero { try? await Task.sleep(for: pause) }
+        if Task.isCancelled { return }
+        switch source {
+        case .leaf(let service): await self.followLeaf(service)
+        case .catalog(let name):
+            await self.follow(.service(named: name)) { state in await self.pass { $0.update(state, instancesOf: name) }
+            }
+        case .directory:
+            await self.follow(.meshNames) { state in
+                await self.pass { $0.update(directory: state) }
+                // Collect services that appear together.
+                try? await Task.sleep(for: .milliseconds(20))
+            }
+        case .overview:
+            await self.follow(.services) { state in
+                let began: ContinuousClock.Instant = .now
+                let overview: CatalogOverview? = state.map { CatalogOverview($0) }
+                let took: Duration = .now - began
+                await self.pass { $0.update(overview: overview) }
+                // Collect services that appear together. In a large catalog, reading takes at most a twentieth of the time.
+                try? await Task.sleep(for: max(.milliseconds(100), took * 20))
+            }
+        case .tokenKeys(let source):
+            do {
+                let keys: String = try await self.world.loadKeys(source)
+                self.pass { $0.keysLoaded(keys, from: source) }
+            } catch {
+                self.pass { $0.keysNotLoaded(from: source, error) }
+            }
+        }
+    }
+
     private func followLeaf(_ service: String) async {
         var index: UInt64?
         while !Task.isCancelled {
             do throws(ClusterError) {
-                let leaf = try await self.credentials.leaf(
+                let leaf: MeshLeaf = try await self.world.credentials.leaf(
                     of: service, after: index ?? 0, timeout: Self.waitingTime(after: index))
-                if leaf.index != index { self.update(leaf, of: service) }
+                if leaf.index != index { self.pass { $0.update(leaf, of: service) } }
                 index = leaf.index
             } catch {
-                if Task.isCancelled || error == .shuttingDown { return }
+                if error == .shuttingDown { return }
                 index = nil
-                self.raise(
-                    .leaf(service),
-                    Problem(summary: "a service could not get a new certificate", service: service, reason: "\(error)"))
+                self.pass { $0.leafNotLoaded(of: service, error) }
                 try? await Task.sleep(for: .seconds(1))
             }
         }
     }
 
-    private func update(_ leaf: MeshLeaf, of service: String) {
-        guard self.followers[.leaf(service)] != nil else { return }
+    func fetch(_ reference: CertificateReference, of gateway: String) async {
         do {
-            let secrets = LeafSecrets(
-                own: try EncodedResource.leaf(leaf),
-                gateways: try EncodedResource.leaf(leaf, as: MeshName.leaf(of: service)))
-            self.leaves[service] = secrets
-            self.clear(.leaf(service))
-            self.publish(.secret, secrets.own) { $0.registration.service == service }
-            self.publish(.secret, secrets.gateways) { $0.snapshot?.represented.contains(service) == true }
+            let found = try await self.world.credentials.certificate(reference.name, ofGateway: gateway)
+            self.obey(self.core.fetched(reference, gateway: gateway, chain: found.chain, key: found.key))
         } catch {
-            self.raise(
-                .leaf(service),
-                Problem(
-                    summary: "a new certificate can't be used: the proxy keeps the old one", service: service,
-                    reason: "\(error)"))
+            self.obey(self.core.notFetched(reference, gateway: gateway, error))
         }
-    }
-
-    private func followCatalog(_ name: String) async {
-        await self.follow(.service(named: name)) { await self.update($0, instancesOf: name) }
-    }
-
-    func update(_ registry: Registry?, instancesOf name: String) {
-        guard !Task.isCancelled, self.catalog[name] != nil else { return }
-        // If the instances are unknown, send nothing. The proxies then continue with the instances that they have.
-        guard let registry = registry ?? self.cachedViews[.service(named: name)] else { return }
-        let all = self.instances(name, in: registry)
-        self.catalog[name]?.instances = all.compactMap { CatalogService.Instance($0) }
-        let before = self.catalog[name]?.all ?? []
-        self.catalog[name]?.all = all
-        self.reportHostNames(among: all, of: name)
-        self.takePlaces(of: name, all, before: before)
-        self.isUnsaved = true
-        for cluster in self.catalog[name]?.users ?? [] { self.refreshEndpoints(cluster) }
-    }
-
-    /// Envoy takes only IP addresses as endpoints.
-    private func reportHostNames(among instances: [ServiceHealth], of name: String) {
-        let named = instances.first {
-            (!$0.service.kind.isEmpty || $0.service.isMeshNative) && MeshInstance(outside: $0)?.hasName == true
-        }
-        guard let named else { return self.clear(.instances(name)) }
-        self.raise(
-            .instances(name),
-            Problem(
-                summary: "an instance in the mesh gets no calls from Envoy", service: name, node: named.node.name,
-                reason: "the address of \"\(named.service.id)\" on \(named.node.name) is a host name. "
-                    + "Register it with an IP address"))
     }
 }

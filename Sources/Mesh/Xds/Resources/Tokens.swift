@@ -14,11 +14,8 @@ public struct TokenIssuer: Sendable, Equatable {
 
 extension ProxySnapshot {
     /// Where the keys of the issuers come from, apart from those that are in a config entry.
-    var followedKeys: Set<TokenProvider.Keys> {
-        Set(
-            self.issuers.map(\.provider.keys).filter { keys in
-                if case .written = keys { false } else { true }
-            })
+    var followedKeys: [TokenProvider.Keys] {
+        self.issuers.map(\.provider.keys).filter { if case .written = $0 { false } else { true } }
     }
 
     /// The filter for the tokens that the rules of a destination need. Nothing if they need none.

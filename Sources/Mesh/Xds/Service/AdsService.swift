@@ -7,7 +7,7 @@ import Synchronization
 import Units
 
 /// Envoy's aggregated discovery service (`envoy.service.discovery.v3`). Each proxy gets all its resources over one
-/// stream. `AdsSession` decides what to send, and `ProxyConfigurations` what a proxy should have.
+/// stream. `AdsSession` decides what to send, and `ProxyCore` what a proxy should have.
 final class AdsService: Sendable {
     private let configurations: ProxyConfigurations
     private let logger: Logger

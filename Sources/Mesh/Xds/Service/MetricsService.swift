@@ -1,10 +1,8 @@
 import GRPC
-import LocalAgent
 
 /// Envoy's metrics service. Each proxy reports its counters over one stream, and the agent counts who calls whom.
 struct MetricsService: Sendable {
     let configurations: ProxyConfigurations
-    let tally: TrafficTally
 
     var methods: [String: GRPCServer.Handler] {
         [
@@ -27,11 +25,9 @@ struct MetricsService: Sendable {
             guard let proxy else {
                 throw .status(.invalidArgument, "the first message does not contain the proxy's id")
             }
-            guard await self.configurations.mayReport(proxy, token: token) else {
+            guard await self.configurations.report(message, of: proxy, token: token) else {
                 throw .status(.permissionDenied, "this token can't report for the proxy \"\(proxy)\"")
             }
-            await self.configurations.count(message.counts, of: proxy, in: self.tally)
-            await self.configurations.reportUnresolvedNames(of: proxy, in: message)
         }
     }
 }

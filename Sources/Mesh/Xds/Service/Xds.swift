@@ -37,6 +37,9 @@ public typealias ProxyAuthorizer =
 public typealias WritableServices =
     @Sendable (_ token: String, _ services: [String]) async throws(XdsError) -> Set<String>
 
+/// Loads the keys of an issuer of tokens, as a JSON Web Key Set.
+public typealias TokenKeyLoader = @Sendable (TokenProvider.Keys) async throws -> String
+
 /// Configures the Envoy proxies on this machine.
 public final class Xds: Sendable {
     private let configurations: ProxyConfigurations
@@ -62,14 +65,17 @@ public final class Xds: Sendable {
         tally: TrafficTally = TrafficTally(), isSettled: @escaping @Sendable () async -> Bool = { true }, logger: Logger
     ) {
         self.configurations = ProxyConfigurations(
-            cluster: cluster, agent: agent, credentials: credentials, store: store, domain: domain, fallback: fallback,
-            authorizer: authorizer, writable: writable, loadKeys: loadKeys, isSettled: isSettled, hasIPv6: hasIPv6,
-            logger: logger)
+            ProxyCore(
+                identity: cluster.identity, domain: domain, fallback: fallback, hasIPv6: hasIPv6,
+                seed: .random(in: 0...UInt64.max)),
+            .init(
+                cluster: cluster, agent: agent, credentials: credentials, store: store, authorizer: authorizer,
+                writable: writable, loadKeys: loadKeys, tally: tally, isSettled: isSettled, logger: logger))
         self.service = AdsService(self.configurations, streamsMax: streamsMax, logger: logger)
         var settings = GRPCServer.Settings()
         // A proxy that reconnects may arrive before its old connection is known to be dead.
         settings.connectionsMax = 2 * streamsMax
-        let metrics = MetricsService(configurations: self.configurations, tally: tally)
+        let metrics = MetricsService(configurations: self.configurations)
         self.server = GRPCServer(
             self.service.methods.merging(metrics.methods) { first, _ in first }, settings: settings, logger: logger)
     }

@@ -23,18 +23,18 @@ enum InstanceFilter: Sendable {
     }
 }
 
-extension ProxyConfigurations.CatalogService.Instance {
-    /// The instance as it is reached through this port. Nil if it has no such port. "" means the default port.
-    func reaching(port name: String) -> Self? {
-        if name.isEmpty { return self }
-        guard let port = self.health.service.meshPort(named: name) else { return nil }
-        var reached = self
-        reached.instance.port = Int(port)
-        return reached
-    }
-}
+/// Where a cluster leads.
+struct Reach: Sendable {
+    var endpoints: EncodedResource
+    /// All instances, if some of them have a host name as address. Only services outside of the mesh may.
+    var hosts: [MeshInstance]
+    /// The server name of a failover target, if the terminating gateways among the endpoints lead to that one.
+    var serverName: String?
+    /// The first target with an instance.
+    var active: Int?
+    /// What the proxy's token keeps from it.
+    var problems: Set<ProxySnapshot.Problem>
 
-extension ProxyConfigurations.Reach {
     /// True if the cluster itself changes.
     func hasOtherSettings(than other: Self?) -> Bool {
         self.hosts != other?.hosts ?? [] || self.serverName != other?.serverName
@@ -45,34 +45,37 @@ extension ProxyConfigurations.Reach {
     }
 }
 
-extension ProxyConfigurations {
-    func retain(_ cluster: String, _ targets: [MeshCluster.Target]) {
-        self.destinations[cluster, default: Destination(targets: [], filters: [], names: [])].users += 1
-        if self.destinations[cluster]?.targets == targets { return }
+extension ProxyCore {
+    /// The source of one cluster's endpoints.
+    struct Destination {
+        /// The first target with an instance gets all traffic.
+        var targets: [MeshCluster.Target] = []
+        /// One filter for each target.
+        var filters: [InstanceFilter] = []
+        /// The reach of proxies that may see all instances. Nil until these are known.
+        var reach: Reach?
+        /// The target that the log has named last. Nil if none has an instance.
+        var active: Int?
+    }
+
+    mutating func setTargets(_ targets: [MeshCluster.Target], of cluster: String) {
+        var destination: Destination = self.catalog.destinations[cluster] ?? Destination()
+        if destination.targets == targets { return }
         self.clear(.filter(cluster))
-        let filters = targets.map { self.filter($0, of: cluster) }
-        self.destinations[cluster]?.targets = targets
-        self.destinations[cluster]?.filters = filters
+        (destination.targets, destination.filters) = (targets, targets.map { self.filter($0, of: cluster) })
+        self.catalog.destinations[cluster] = destination
         self.look(for: cluster)
     }
 
-    func release(_ cluster: String) {
-        guard let destination = self.destinations[cluster] else { return }
-        if destination.users > 1 {
-            self.destinations[cluster]?.users -= 1
-            return
-        }
-        // Proxies may still have routes to this cluster. So its endpoints stay as they are until the new routes arrive.
-        self.destinations[cluster] = nil
+    /// Proxies may still have routes to this cluster. So its endpoints stay as they are until the new routes arrive.
+    mutating func removeDestination(_ cluster: String) {
+        self.catalog.destinations[cluster] = nil
         self.clear(.filter(cluster))
         self.clear(.endpoints(cluster))
-        for name in destination.names {
-            self.catalog[name]?.users.remove(cluster)
-            self.release(.catalog(name))
-        }
+        self.setNames([], of: cluster)
     }
 
-    private func filter(_ target: MeshCluster.Target, of cluster: String) -> InstanceFilter {
+    private mutating func filter(_ target: MeshCluster.Target, of cluster: String) -> InstanceFilter {
         if target.filter.isEmpty { return .all }
         do throws(FilterError) {
             return .some(try FilterSchema.health.filter(try FilterExpression(target.filter)))
@@ -81,69 +84,68 @@ extension ProxyConfigurations {
                 .filter(cluster),
                 Problem(
                     summary: "the filter of a service's subset can't be read: the subset has no instances",
-                    service: target.service.service, reason: error.text), ["filter": "\(target.filter)"])
+                    service: target.service.service, reason: error.text), ["filter": target.filter])
             return .none
         }
     }
 
+    mutating func lookForAll() {
+        for cluster in self.catalog.destinations.keys.sorted() { self.look(for: cluster) }
+    }
+
     /// Follows the instances of all targets of the cluster.
-    func look(for cluster: String) {
+    private mutating func look(for cluster: String) {
         var names: Set<String> = []
-        for target in self.destinations[cluster]?.targets ?? []
+        for target in self.catalog.destinations[cluster]?.targets ?? []
         // Other datacenters are reached through mesh gateways, which this version does not support.
-        where sameName(target.service.datacenter, self.cluster.identity.datacenter) {
+        where sameName(target.service.datacenter, self.identity.datacenter) {
             let service = target.service.service
             if target.isOutside {
                 names.insert(service)
             } else {
-                names.formUnion(MeshDirectory.names(of: service, in: self.directory))
+                names.formUnion(MeshDirectory.names(of: service, in: self.catalog.directory))
                 names.formUnion(self.gateways(to: service))
             }
         }
-        self.look(under: names, for: cluster)
-    }
-
-    /// Follows the cluster's instances under these catalog names from now on.
-    private func look(under names: Set<String>, for cluster: String) {
-        guard let before = self.destinations[cluster]?.names else { return }
-        for name in names.subtracting(before) {
-            self.catalog[name, default: CatalogService()].users.insert(cluster)
-            self.retain(.catalog(name))
-        }
-        self.destinations[cluster]?.names = names
-        for name in before.subtracting(names) {
-            self.catalog[name]?.users.remove(cluster)
-            self.release(.catalog(name))
-        }
+        self.setNames(names.sorted(), of: cluster)
         self.refreshEndpoints(cluster)
     }
 
-    func refreshEndpoints(_ cluster: String) {
-        let before = self.destinations[cluster]?.reach
+    private mutating func setNames(_ names: [String], of cluster: String) {
+        let (added, dropped) = self.catalog.names.replace(names, of: cluster)
+        for name in added { self.follow(.catalog(name)) }
+        for name in dropped { self.unfollow(.catalog(name)) }
+    }
+
+    mutating func refreshEndpoints(_ cluster: String) {
+        let before = self.catalog.destinations[cluster]?.reach
         guard let reach = self.reach(of: cluster, CatalogVisibility(), after: before) else { return }
-        self.destinations[cluster]?.reach = reach
-        let hasOtherSettings = reach.hasOtherSettings(than: before)
-        if hasOtherSettings || before == nil {
-            for (id, proxy) in self.proxies where proxy.clusters[cluster] != nil {
-                if hasOtherSettings { self.outdated.insert(id) }
-                if proxy.resources == nil { self.undelivered.insert(id) }
-            }
+        self.catalog.destinations[cluster]?.reach = reach
+        let users: Set<String> = self.needs.users(of: .cluster(cluster))
+        if reach.hasOtherSettings(than: before) { self.work.outdated.formUnion(users) }
+        if before == nil || reach.hasOtherSettings(than: before) {
+            self.work.unassembled.formUnion(users.filter { self.proxies[$0]?.resources == nil })
         }
-        for id in self.limited where self.proxies[id]?.clusters[cluster] != nil { self.refreshReach(cluster, of: id) }
-        self.finishBuilding()
+        for id in self.needs.users(of: .ownEndpoints).filter(users.contains).sorted() {
+            self.refreshReach(cluster, of: id)
+        }
         guard reach.hasOtherEndpoints(than: before) else { return }
         self.report(reach.active, of: cluster)
-        self.publish(.endpoint, reach.endpoints) { !$0.visibility.isLimited && $0.resources?[.cluster][cluster] != nil }
+        self.replace(.endpoint, reach.endpoints, in: users) {
+            !$0.visibility.isLimited && $0.resources?[.cluster][cluster] != nil
+        }
     }
 
     /// Where the cluster leads with the instances that the proxy may see. Nil until all instances are known.
-    func reach(of cluster: String, _ visibility: CatalogVisibility, after last: Reach?) -> Reach? {
-        guard let destination = self.destinations[cluster], destination.names.isEmpty || self.directory != nil else {
+    mutating func reach(of cluster: String, _ visibility: CatalogVisibility, after last: Reach?) -> Reach? {
+        let names: [String] = self.catalog.names.of(cluster)
+        guard let destination = self.catalog.destinations[cluster], names.isEmpty || self.catalog.directory != nil
+        else {
             return nil
         }
         var instances: [CatalogService.Instance] = []
-        for name in destination.names.sorted() {
-            guard let known = self.catalog[name]?.instances else { return nil }
+        for name in names {
+            guard let known = self.catalog.services[name]?.instances else { return nil }
             instances += known
         }
         let problems = visibility.removeHidden(from: &instances, of: destination.targets)
@@ -159,7 +161,7 @@ extension ProxyConfigurations {
         let serverName = if let leading { destination.targets[leading].serverName } else { last?.serverName }
         // The addresses of a `Destination` are a part of the gateway's cluster.
         let isWritten = destination.targets.contains {
-            $0.isOutside && self.withDestination.contains($0.service.service)
+            $0.isOutside && self.policy.withDestination.contains($0.service.service)
         }
         do {
             var endpoints = try EncodedResource.endpoints(of: cluster, inOrder: lists.map { $0.filter { !$0.hasName } })
@@ -172,7 +174,7 @@ extension ProxyConfigurations {
             self.raise(
                 .endpoints(cluster),
                 Problem(summary: "the list of a service's instances can't be encoded", reason: "\(error)"),
-                ["cluster": "\(cluster)"])
+                ["cluster": cluster])
             return nil
         }
     }
@@ -181,7 +183,7 @@ extension ProxyConfigurations {
     private func endpoints(
         of target: MeshCluster.Target, _ filter: InstanceFilter, among instances: [CatalogService.Instance]
     ) -> (own: [MeshInstance], gateways: [MeshInstance]) {
-        guard sameName(target.service.datacenter, self.cluster.identity.datacenter) else { return ([], []) }
+        guard sameName(target.service.datacenter, self.identity.datacenter) else { return ([], []) }
         let service = target.service.service
         func fitting(_ endpointKind: CatalogService.EndpointKind) -> [MeshInstance] {
             instances.filter { $0.endpointKind == endpointKind }.compactMap { $0.reaching(port: target.port) }
@@ -192,7 +194,8 @@ extension ProxyConfigurations {
         let own = fitting(.mesh(service))
         let gateways = target.port.isEmpty ? self.gateways(to: service) : []
         // A gateway without a healthy instance behind it would keep the calls from the next failover target.
-        guard !gateways.isEmpty, self.withDestination.contains(service) || !fitting(.plain(service)).isEmpty else {
+        guard !gateways.isEmpty, self.policy.withDestination.contains(service) || !fitting(.plain(service)).isEmpty
+        else {
             return (own, [])
         }
         let leading = instances.filter {
@@ -203,24 +206,22 @@ extension ProxyConfigurations {
 
     /// Logs which target has taken over.
     /// - Parameter position: of the target that gets the traffic. Nil if no target has an instance.
-    private func report(_ position: Int?, of cluster: String) {
-        guard let destination = self.destinations[cluster], let first = destination.targets.first else { return }
-        let before = destination.active
-        self.destinations[cluster]?.active = position
-        guard let position else {
-            self.logger.warning(
-                "an upstream of proxies has no healthy instance in the mesh",
-                metadata: ["service": "\(first.service.service)", "cluster": "\(cluster)"])
+    private mutating func report(_ position: Int?, of cluster: String) {
+        guard let destination = self.catalog.destinations[cluster], let first = destination.targets.first else {
             return
         }
+        let before = destination.active
+        self.catalog.destinations[cluster]?.active = position
+        var details: [String: String] = ["service": first.service.service, "cluster": cluster]
+        guard let position else {
+            return self.direct(.log(.warning, "an upstream of proxies has no healthy instance in the mesh", details))
+        }
         if position == before ?? 0 { return }
-        self.logger.notice(
+        details["target"] = destination.targets[position].service.service
+        let text =
             position == 0
-                ? "a service has a healthy instance again: its traffic returns from the failover target"
-                : "a service has no healthy instance: its traffic goes to a failover target",
-            metadata: [
-                "service": "\(first.service.service)", "cluster": "\(cluster)",
-                "target": "\(destination.targets[position].service.service)",
-            ])
+            ? "a service has a healthy instance again: its traffic returns from the failover target"
+            : "a service has no healthy instance: its traffic goes to a failover target"
+        self.direct(.log(.notice, text, details))
     }
 }

@@ -1,5 +1,6 @@
 import LocalAgent
 import MeshPolicy
+import Units
 
 /// Which host names a terminating gateway can't resolve. Only its Envoy knows that, so this follows its metrics.
 struct HostLookups: Sendable {
@@ -10,11 +11,11 @@ struct HostLookups: Sendable {
         /// Since the version has changed.
         var reports: Int = 0
         /// The first of the latest reports that had too few addresses.
-        var failsSince: ContinuousClock.Instant?
+        var failsSince: Instant?
     }
 
     /// A lookup may take this long without a warning.
-    private static let timeLimit: Duration = .seconds(4)
+    private static let timeLimit: Nanoseconds = .seconds(4)
     /// A changed cluster may wait a minute for a silent name server, and the old one serves until then.
     private static let oldReports: Int = 15
 
@@ -25,7 +26,7 @@ struct HostLookups: Sendable {
     /// - Parameter sent: the gateway's clusters, by name.
     mutating func update(
         _ report: MetricsMessage, _ services: [ExternalService], sent: [String: EncodedResource],
-        at now: ContinuousClock.Instant
+        at now: Instant
     ) -> Set<ProxySnapshot.Problem> {
         let old: HostLookups = self
         self = HostLookups()
@@ -43,7 +44,7 @@ struct HostLookups: Sendable {
                 cluster.failsSince = cluster.isCounted && found.count >= hosts ? nil : cluster.failsSince ?? now
             }
             self.clusters[name] = cluster
-            if let since = cluster.failsSince, now - since >= Self.timeLimit, let problem = Self.problem(service) {
+            if let since = cluster.failsSince, now.since(since) >= Self.timeLimit, let problem = Self.problem(service) {
                 self.problems.insert(problem)
             }
         }

@@ -1,5 +1,4 @@
 import AccessPolicy
-import Logging
 import MeshPolicy
 import Registry
 import Units
@@ -9,7 +8,7 @@ import Units
 
 /// What a proxy may see. All its streams get the same resources, so it sees what all their tokens do.
 struct CatalogVisibility: Sendable {
-    /// By stream. Those that see the whole catalog are left out.
+    /// The callers by stream. Those that see the whole catalog are left out.
     var callers: [UInt64: Caller] = [:]
 
     var isLimited: Bool { !self.callers.isEmpty }
@@ -44,7 +43,7 @@ struct CatalogVisibility: Sendable {
 
     /// - Returns: what the proxy lacks.
     func removeHidden(
-        from instances: inout [ProxyConfigurations.CatalogService.Instance], of targets: [MeshCluster.Target]
+        from instances: inout [CatalogService.Instance], of targets: [MeshCluster.Target]
     ) -> Set<ProxySnapshot.Problem> {
         guard self.isLimited else { return [] }
         let count = instances.count
@@ -59,49 +58,40 @@ struct CatalogVisibility: Sendable {
     }
 }
 
-extension ProxyConfigurations {
-    /// Throws if the stream's token has lost its right for the service.
-    func authorizeAgain(_ stream: AdsStream, of service: String, at id: String) async throws(XdsError) {
-        let caller = try await self.authorizer(stream.token, service, "")
-        // The stream may have ended meanwhile.
-        if self.proxies[id]?.streams[stream.id] != nil, self.update(caller, of: stream.id, at: id) { self.rebuild(id) }
-    }
-
+extension ProxyCore {
     /// - Parameter caller: nil for a stream that has ended.
-    /// - Returns: true if the proxy must be built again.
-    func update(_ caller: Caller?, of stream: UInt64, at id: String) -> Bool {
+    mutating func setCaller(_ caller: Caller?, of stream: UInt64, at id: String) {
         // A terminating gateway has only the services that it may represent. It gets their keys, and so their instances, too.
-        guard let proxy = self.proxies[id], proxy.registration.kind != .terminatingGateway else { return false }
+        guard let proxy = self.proxies[id], proxy.registration.kind != .terminatingGateway else { return }
         let (before, limited) = (proxy.visibility.callers[stream], caller.flatMap { $0.seesCatalog ? nil : $0 })
-        if before === limited { return false }
+        if before === limited { return }
         self.proxies[id]?.visibility.callers[stream] = limited
-        if before?.wire == limited?.wire { return false }
+        if before?.wire == limited?.wire { return }
         // No stream may get what was made for other rights.
         self.proxies[id]?.resources = nil
-        self.undelivered.insert(id)
+        self.work.unassembled.insert(id)
+        self.work.outdated.insert(id)
+        self.updateNeeds(of: id)
         if self.proxies[id]?.visibility.isLimited == true {
-            self.limited.insert(id)
-            for cluster in proxy.clusters.keys { self.refreshReach(cluster, of: id) }
+            for cluster in proxy.clusters.keys.sorted() { self.refreshReach(cluster, of: id) }
         } else {
-            self.limited.remove(id)
             self.proxies[id]?.reaches = [:]
         }
-        return true
     }
 
     func reach(of cluster: String, for proxy: Proxy) -> Reach? {
-        proxy.visibility.isLimited ? proxy.reaches[cluster] : self.destinations[cluster]?.reach
+        proxy.visibility.isLimited ? proxy.reaches[cluster] : self.catalog.destinations[cluster]?.reach
     }
 
-    /// For a proxy with a limited visibility. `finishBuilding` passes the result on.
-    func refreshReach(_ cluster: String, of id: String) {
+    /// Makes the own reach of a proxy with a limited visibility.
+    mutating func refreshReach(_ cluster: String, of id: String) {
         guard let visibility = self.proxies[id]?.visibility else { return }
         let before = self.proxies[id]?.reaches[cluster]
         let reach = self.reach(of: cluster, visibility, after: before)
         self.proxies[id]?.reaches[cluster] = reach
         guard let reach else { return }
-        for problem in reach.problems.subtracting(before?.problems ?? []) { self.log(problem, ["proxy": "\(id)"]) }
-        if reach.hasOtherSettings(than: before) { self.outdated.insert(id) }
-        if reach.hasOtherEndpoints(than: before) { self.undelivered.insert(id) }
+        self.log(reach.problems.subtracting(before?.problems ?? []), ["proxy": id])
+        if reach.hasOtherSettings(than: before) { self.work.outdated.insert(id) }
+        if reach.hasOtherEndpoints(than: before) { self.work.unassembled.insert(id) }
     }
 }

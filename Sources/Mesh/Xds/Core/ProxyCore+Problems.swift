@@ -6,8 +6,18 @@ import Registry
 
 // What keeps proxies from working. Each problem is a warning in the log, once, and `connect status` shows it while it lasts.
 
-extension ProxyConfigurations {
+extension ProxyCore {
     typealias Problem = ProxySnapshot.Problem
+
+    struct Problems {
+        /// The problems that are in no snapshot. The log contains all of them.
+        var raised: [Concern: Problem] = [:]
+        /// The problems of snapshots that the log contains.
+        var reported: Set<Problem> = []
+        /// Why a followed topic is unknown.
+        var views: [ViewTopic: ClusterError] = [:]
+        var rootsError: ClusterError?
+    }
 
     /// What a problem is about. This decides which proxies have it.
     enum Concern: Hashable {
@@ -31,26 +41,28 @@ extension ProxyConfigurations {
 
     /// Logs the problem unless it is known already.
     /// - Parameter details: only for the log.
-    func raise(_ concern: Concern, _ problem: Problem, _ details: Logger.Metadata = [:]) {
-        if self.problems.updateValue(problem, forKey: concern) != problem { self.log(problem, details) }
+    mutating func raise(_ concern: Concern, _ problem: Problem, _ details: [String: String] = [:]) {
+        if self.problems.raised.updateValue(problem, forKey: concern) != problem { self.log([problem], details) }
     }
 
-    func clear(_ concern: Concern) { self.problems[concern] = nil }
+    mutating func clear(_ concern: Concern) { self.problems.raised[concern] = nil }
 
-    func log(_ problem: Problem, _ details: Logger.Metadata = [:]) {
-        var metadata = details
-        if !problem.service.isEmpty { metadata["service"] = "\(problem.service)" }
-        metadata["reason"] = "\(problem.reason)"
-        self.logger.warning("\(problem.summary)", metadata: metadata)
+    mutating func log(_ problems: Set<Problem>, _ details: [String: String] = [:]) {
+        for problem in problems.sorted(by: { $0.text < $1.text }) {
+            var details: [String: String] = details
+            if !problem.service.isEmpty { details["service"] = problem.service }
+            details["reason"] = problem.reason
+            self.direct(.log(.warning, problem.summary, details))
+        }
     }
 
     /// The problems of each connected proxy, by id.
-    func status() -> [String: [ProxyStream.Problem]] {
+    public var status: [String: [ProxyStream.Problem]] {
         var found: [String: [ProxyStream.Problem]] = [:]
         for (id, proxy) in self.proxies {
             var all = Set(proxy.snapshot?.problems ?? []).union(proxy.grants.values.flatMap(\.problems))
             all.formUnion(proxy.reaches.values.flatMap(\.problems))
-            all.formUnion(self.problems.filter { self.concerns($0.key, id, proxy) }.values)
+            all.formUnion(self.problems.raised.filter { self.concerns($0.key, id, proxy) }.values)
             all.formUnion(proxy.lookups.problems)
             all.formUnion(self.refusedViews(of: proxy) + self.waits(of: proxy))
             found[id] = all.map { ProxyStream.Problem(service: $0.service, node: $0.node, text: $0.text) }.sorted {
@@ -64,70 +76,26 @@ extension ProxyConfigurations {
         switch concern {
         case .registration(let other), .encoding(let other): other == id
         case .callable(let service): proxy.registration.service == service && proxy.snapshot?.redirected != nil
-        case .leaf(let service):
-            proxy.registration.service == service || proxy.snapshot?.represented.contains(service) == true
+        case .leaf(let service): self.needs.users(of: .source(.leaf(service))).contains(id)
         case .roots, .policy, .entry: true
-        case .certificate(let reference): proxy.snapshot?.gatewayCertificates.contains(reference) == true
-        case .tokenKeys(let source): proxy.snapshot?.followedKeys.contains(source) == true
+        case .certificate(let reference): self.needs.users(of: .certificate(reference)).contains(id)
+        case .tokenKeys(let source): self.needs.users(of: .source(.tokenKeys(source))).contains(id)
         case .filter(let cluster), .endpoints(let cluster): proxy.clusters[cluster] != nil
-        case .instances(let name): self.catalog[name]?.users.contains { proxy.clusters[$0] != nil } == true
-        }
-    }
-
-    // MARK: - Entries
-
-    /// An earlier version may have stored an entry that can't be read. This decodes only the entries that have changed.
-    func reportUnreadableEntries(in registry: Registry) {
-        for kind in ConfigEntry.Kind.allCases {
-            let known: [String: UInt64] = self.checkedEntries[kind] ?? [:]
-            var (readable, unreadable): ([String: UInt64], [String]) = ([:], [])
-            for document in registry.documents(kind.rawValue).value {
-                if known[document.name] == document.modifyIndex || ConfigEntry(document) != nil {
-                    readable[document.name] = document.modifyIndex
-                } else {
-                    unreadable.append(document.name)
-                }
-            }
-            self.checkedEntries[kind] = readable
-            guard !unreadable.isEmpty else {
-                self.clear(.entry(kind))
-                continue
-            }
-            let effect: String =
-                kind == .serviceIntentions ? "all calls to its service are denied" : "proxies ignore it"
-            self.raise(
-                .entry(kind),
-                Problem(
-                    summary: "a stored config entry can't be read: \(effect)",
-                    reason:
-                        "write or delete the \(kind.rawValue) entry \(unreadable.prefix(10).joined(separator: ", "))"))
-        }
-    }
-
-    // MARK: - Host names
-
-    func reportUnresolvedNames(of id: String, in report: MetricsMessage) {
-        guard case .terminating(let services)? = self.proxies[id]?.snapshot?.role else { return }
-        // After a restart of the agent, Envoy may report before its clusters are made again.
-        guard let sent: [String: EncodedResource] = self.proxies[id]?.resources?[.cluster] else { return }
-        for problem in self.proxies[id]?.lookups.update(report, services, sent: sent, at: .now) ?? [] {
-            self.log(problem, ["proxy": "\(id)"])
+        case .instances(let name): self.catalog.names.users(of: name).contains { proxy.clusters[$0] != nil }
         }
     }
 
     // MARK: - Waiting
 
     /// Logs what proxies have been waiting for since the last call. A short wait is normal at a start.
-    func reportLongWaits() {
-        for id in Array(self.proxies.keys) {
+    public mutating func reportLongWaits() -> [ProxyDirective] {
+        for id in self.proxies.keys.sorted() {
             guard let proxy = self.proxies[id] else { continue }
-            var waits: [Problem: Bool] = [:]
-            for problem in self.waits(of: proxy) {
-                if proxy.waits[problem] == false { self.log(problem, ["proxy": "\(id)"]) }
-                waits[problem] = proxy.waits[problem] != nil
-            }
-            self.proxies[id]?.waits = waits
+            let waits = Set(self.waits(of: proxy))
+            self.log(waits.filter { proxy.waits[$0] == false }, ["proxy": id])
+            self.proxies[id]?.waits = Dictionary(uniqueKeysWithValues: waits.map { ($0, proxy.waits[$0] != nil) })
         }
+        return self.finish()
     }
 
     private func waits(of proxy: Proxy) -> [Problem] {
@@ -135,9 +103,9 @@ extension ProxyConfigurations {
         var reasons = self.missingViews(of: proxy).filter { !$0.error.isRefusal }.map {
             "the agent does not get \($0.topic.text): \($0.error)"
         }
-        if self.trustDomain == nil {
+        if self.secrets.trustDomain == nil {
             reasons.append(
-                "the agent does not get the root certificates: \(self.rootsError?.description ?? "no answer")")
+                "the agent does not get the root certificates: \(self.problems.rootsError?.description ?? "no answer")")
         }
         let registration = proxy.registration
         if let registry = self.policy.registry {
@@ -160,16 +128,16 @@ extension ProxyConfigurations {
     }
 
     private func missingViews(of proxy: Proxy) -> [(topic: ViewTopic, error: ClusterError)] {
-        if self.viewErrors.isEmpty { return [] }
+        if self.problems.views.isEmpty { return [] }
         var topics: Set<ViewTopic> = [.meshPolicy, .meshNames]
-        if proxy.followsOverview { topics.insert(.services) }
+        if proxy.needsOverview { topics.insert(.services) }
         for cluster in proxy.clusters.keys {
-            for name in self.destinations[cluster]?.names ?? [] { topics.insert(.service(named: name)) }
+            for name in self.catalog.names.of(cluster) { topics.insert(.service(named: name)) }
         }
         // Without servers, the saved state serves the proxy.
         let hasAll =
-            proxy.resources != nil && proxy.clusters.keys.allSatisfy { self.destinations[$0]?.reach != nil }
-        return self.viewErrors.filter { topics.contains($0.key) && ($0.value.isRefusal || !hasAll) }
+            proxy.resources != nil && proxy.clusters.keys.allSatisfy { self.catalog.destinations[$0]?.reach != nil }
+        return self.problems.views.filter { topics.contains($0.key) && ($0.value.isRefusal || !hasAll) }
             .map { ($0.key, $0.value) }
     }
 }

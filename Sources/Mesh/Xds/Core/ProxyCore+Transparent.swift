@@ -1,5 +1,4 @@
 import APIModel
-import Logging
 import MeshPolicy
 import NIOCore
 import Registry
@@ -7,20 +6,20 @@ import Units
 
 // Proxies that get all connections of their machine know every service that they may call.
 
-extension ProxyConfigurations {
+extension ProxyCore {
     /// Each service is a part of the proxy's listener. Envoy gets all of it after a change.
     private static let mostCallable = 2_000
 
     /// Returns false as long as the services are unknown. So a proxy never gets only some of them.
-    func addCallable(
+    mutating func addCallable(
         by proxy: ProxyRegistration, _ visibility: CatalogVisibility, _ registry: Registry, _ facts: inout MeshFacts
     )
         -> Bool
     {
-        guard let directory, let overview else { return false }
-        let callable = self.callable ?? CallableServices(registry, fallback: self.fallback)
-        self.callable = callable
-        let outside = self.terminatingGateways.contains(where: \.hasWildcard) ? self.servicesOutsideOfMesh : []
+        guard let directory = self.catalog.directory, let overview = self.catalog.overview else { return false }
+        let callable = self.policy.callable ?? CallableServices(registry, fallback: self.fallback)
+        self.policy.callable = callable
+        let outside = self.policy.gateways.contains(where: \.hasWildcard) ? self.servicesOutsideOfMesh : []
         let services = registry.services(
             callableBy: proxy.service, among: directory.services + outside, callable,
             ChainView(datacenter: facts.datacenter, trustDomain: facts.trustDomain)
@@ -43,8 +42,8 @@ extension ProxyConfigurations {
 
     private func places(of service: String, _ visibility: CatalogVisibility) -> TransparentConnections.Places {
         var places = TransparentConnections.Places()
-        for name in MeshDirectory.names(of: service, in: self.directory) {
-            guard let found = self.catalog[name] else { continue }
+        for name in MeshDirectory.names(of: service, in: self.catalog.directory) {
+            guard let found = self.catalog.services[name] else { continue }
             let known =
                 visibility.isLimited ? TransparentConnections.Places(found.all.filter(visibility.shows)) : found.places
             // Under the other names, the service has only its sidecars.
@@ -56,17 +55,14 @@ extension ProxyConfigurations {
         return places
     }
 
-    func takePlaces(of name: String, _ all: [ServiceHealth], before: [ServiceHealth]) {
-        let places = TransparentConnections.Places(all)
-        let isSame = self.catalog[name]?.places == places
+    /// Marks the transparent proxies for which the addresses of a service may have changed.
+    mutating func outdateRedirected(for service: CatalogService, before: CatalogService) {
+        let isSame: Bool = service.places == before.places
+        let ids: Set<String> = self.needs.users(of: isSame ? .ownEndpoints : .source(.overview))
         // An address may have moved to a node that a proxy does not see. A change of checks moves nothing.
-        let hasSameRows = { all.elementsEqual(before) { $0.node == $1.node && $0.service == $1.service } }
-        if isSame, self.limited.isEmpty || hasSameRows() { return }
-        self.catalog[name]?.places = places
-        for (id, proxy) in self.proxies
-        where proxy.snapshot?.redirected != nil && (!isSame || proxy.visibility.isLimited) {
-            self.rebuild(id)
-        }
+        let hasSameRows = { service.all.elementsEqual(before.all) { $0.node == $1.node && $0.service == $1.service } }
+        if isSame, ids.isEmpty || hasSameRows() { return }
+        self.work.outdated.formUnion(ids.filter { self.proxies[$0]?.snapshot?.redirected != nil })
     }
 }
 

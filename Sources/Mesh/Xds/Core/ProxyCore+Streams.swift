@@ -1,0 +1,158 @@
+import AccessPolicy
+import LocalAgent
+import MeshPolicy
+import Protocol
+import Units
+
+// The proxies of this machine: their registrations, their streams and their reports.
+
+extension ProxyCore {
+    struct Registrations {
+        private var state = LocalState(generation: 0, services: [], checks: [])
+        /// The ids of the proxies that were deregistered last, the oldest first. Their Envoys may still run for a while.
+        private(set) var deregistered: [String] = []
+        private static let mostDeregistered: Int = 1024
+
+        func hasService(_ id: String) -> Bool { self.state.service(id) != nil }
+
+        /// The row of a proxy or a gateway.
+        subscript(id: String) -> LogService? { self.state.service(id).flatMap { $0.kind.isEmpty ? nil : $0 } }
+
+        /// Returns the ids of the proxies that have changed, in order.
+        mutating func update(_ state: LocalState) -> [String] {
+            // A stream and the follower both ask for the state, and their answers may overtake each other.
+            if state.generation < self.state.generation { return [] }
+            let old: Registrations = self
+            self.state = state
+            let changed: [String] = state.changedServices(since: old.state).filter { self[$0] != old[$0] }
+            self.deregistered += changed.filter { self[$0] == nil }
+            self.deregistered.removeFirst(max(0, self.deregistered.count - Self.mostDeregistered))
+            return changed
+        }
+    }
+
+    public mutating func update(_ state: LocalState) -> [ProxyDirective] {
+        for id in self.registrations.update(state) {
+            guard let row = self.registrations[id] else {
+                self.gates.forget(id)
+                self.remove(id, because: .deregistered(id))
+                continue
+            }
+            guard let known = self.proxies[id]?.registration else { continue }
+            do throws(XdsError) {
+                let registration = try ProxyRegistration(row)
+                // The tokens of the streams were checked for the old service. They must not get the new one's key.
+                guard registration.hasIdentity(of: known) else {
+                    self.remove(id, because: .changed(id))
+                    continue
+                }
+                self.clear(.registration(id))
+                self.proxies[id]?.registration = registration
+                self.work.outdated.insert(id)
+            } catch {
+                self.raise(.registration(id), .keepsOld(error), ["proxy": id])
+            }
+        }
+        return self.finish()
+    }
+
+    func isRegistered(_ id: String) -> Bool { self.registrations[id] != nil }
+
+    /// The registration for which the token of a new stream must be checked.
+    public func registration(of id: String) throws(XdsError) -> ProxyRegistration {
+        if self.isStopping { throw .shuttingDown }
+        guard let row = self.registrations[id] else {
+            if self.registrations.deregistered.contains(id) { throw .deregistered(id) }
+            throw .unknownProxy("no proxy with the id \"\(id)\" is registered at this agent")
+        }
+        return if let known = self.proxies[id]?.registration { known } else { try ProxyRegistration(row) }
+    }
+
+    // MARK: - Streams
+
+    /// Sends every configuration to the stream from now on, beginning with the current one.
+    /// - Parameters:
+    ///   - checked: the registration for which `caller` and `grant` were found. It may have changed meanwhile.
+    ///   - grant: the result of `grantCheck`. All streams of a proxy get the same keys, so it must be known first.
+    public mutating func open(
+        _ stream: UInt64, at id: String, as checked: ProxyRegistration, _ caller: Caller, _ grant: Grant?
+    ) throws(XdsError) -> [ProxyDirective] {
+        let registration: ProxyRegistration = try self.registration(of: id)
+        guard registration.hasIdentity(of: checked) else { throw .changed(id) }
+        if self.proxies[id] == nil {
+            self.proxies[id] = Proxy(registration: registration)
+            self.updateNeeds(of: id)
+            self.work.outdated.insert(id)
+        }
+        self.setGrant(grant, of: stream, at: id)
+        self.setCaller(caller, of: stream, at: id)
+        let directives: [ProxyDirective] = self.finish()
+        self.proxies[id]?.streams.append(stream)
+        guard let resources = self.proxies[id]?.resources else { return directives }
+        return directives + [.send(resources, streams: [stream])]
+    }
+
+    public mutating func close(_ stream: UInt64, at id: String) -> [ProxyDirective] {
+        guard let place = self.proxies[id]?.streams.firstIndex(of: stream) else { return [] }
+        self.proxies[id]?.streams.remove(at: place)
+        if self.proxies[id]?.streams.isEmpty == true {
+            self.remove(id, because: nil)
+        } else {
+            self.setGrant(nil, of: stream, at: id)
+            self.setCaller(nil, of: stream, at: id)
+        }
+        return self.finish()
+    }
+
+    /// Handles a later check of a stream's token. Unknown rights end the stream, too. The proxy keeps what it has, and
+    /// connects again.
+    public mutating func authorized(_ stream: UInt64, at id: String, _ result: Result<Caller, XdsError>)
+        -> [ProxyDirective]
+    {
+        guard self.proxies[id]?.streams.contains(stream) == true else { return [] }
+        switch result {
+        case .success(let caller): self.setCaller(caller, of: stream, at: id)
+        case .failure(let error): self.direct(.end(streams: [stream], error))
+        }
+        return self.finish()
+    }
+
+    private mutating func remove(_ id: String, because reason: XdsError?) {
+        guard let proxy = self.proxies.removeValue(forKey: id) else { return }
+        if let reason { self.direct(.end(streams: proxy.streams, reason)) }
+        self.updateNeeds(of: id)
+        self.clear(.registration(id))
+        self.clear(.encoding(id))
+    }
+
+    // MARK: - Metrics
+
+    /// Assigns the counters of a proxy to pairs of services. A terminating gateway's callers have counted its calls already,
+    /// so its report only says which host names it can't resolve.
+    mutating func reported(_ report: MetricsMessage, by id: String, at now: Instant) -> [ProxyDirective] {
+        guard let snapshot = self.proxies[id]?.snapshot else { return [] }
+        if case .terminating(let services) = snapshot.role {
+            // After a restart of the agent, Envoy may report before its clusters are made again.
+            guard let sent: [String: EncodedResource] = self.proxies[id]?.resources?[.cluster] else { return [] }
+            self.log(self.proxies[id]?.lookups.update(report, services, sent: sent, at: now) ?? [], ["proxy": id])
+            return self.finish()
+        }
+        for cluster in snapshot.clusters {
+            // Envoy counts for a whole cluster. So calls that fail over count for the target that they were meant for.
+            guard let target = cluster.targets.first else { continue }
+            let pair = TrafficPair(
+                source: snapshot.identity.service.asciiLowercased, destination: target.service.service.asciiLowercased,
+                subset: target.subset.asciiLowercased)
+            for name in [cluster.name, MeshName.passthrough(cluster.name)] {
+                if let counts = report.counts[name] { self.direct(.count(counts, pair)) }
+            }
+        }
+        return self.finish()
+    }
+}
+
+extension ProxyRegistration {
+    fileprivate func hasIdentity(of other: ProxyRegistration) -> Bool {
+        self.service == other.service && self.kind == other.kind
+    }
+}

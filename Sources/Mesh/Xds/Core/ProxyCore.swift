@@ -1,0 +1,164 @@
+import ClusterAPI
+import LocalAgent
+import MeshPolicy
+import Registry
+
+/// Decides the configuration of each proxy that has a stream to this agent. It is a value. It reads no clock and does no I/O.
+///
+/// The shell calls a function for each event and then carries out the returned directives in order. It always follows this
+/// machine's registrations, the config entries and the roots. These rules always hold:
+///
+/// - Every other source is followed exactly while a proxy needs it. What several proxies need is read and encoded only once.
+/// - A stream gets at most one configuration for an event, and never one that was made for other rights.
+/// - A proxy keeps what it has while something is unknown or can't be used.
+public struct ProxyCore: Sendable {
+    let identity: LocalIdentity
+    /// The domain of the mesh's DNS names.
+    let domain: String
+    let fallback: Intention.Action
+    let isOnIPv6: Bool
+
+    var registrations = Registrations()
+    var policy = KnownPolicy()
+    var catalog = Catalog()
+    var secrets = Secrets()
+    var gates: GateHistory
+    var problems = Problems()
+    /// The saved state, from before the start or from the last save.
+    var saved = CachedViews()
+    var isSettling: Bool = true
+    public private(set) var isStopping: Bool = false
+
+    /// The proxies with a stream, by id.
+    var proxies: [String: Proxy] = [:]
+    /// The `needs` of all proxies. A change finds its proxies here.
+    var needs = Needs<Need>()
+    /// The last encoded resources, by service. Instances share what is equal.
+    var encoded: [String: EncodedParts] = [:]
+    var work = Work()
+
+    /// What is left to do for the current event. A proxy passes the three sets in their order.
+    struct Work {
+        /// The proxies whose snapshots must be made again.
+        var outdated: Set<String> = []
+        /// The proxies whose resources must be put together again.
+        var unassembled: Set<String> = []
+        /// The proxies whose streams must get their resources.
+        var unsent: Set<String> = []
+        var isUnsaved: Bool = false
+        var directives: [ProxyDirective] = []
+    }
+
+    enum Need: Hashable {
+        case source(ProxySource)
+        case cluster(String)
+        case certificate(CertificateReference)
+        /// The proxy's tokens may not see the whole catalog.
+        case ownEndpoints
+    }
+
+    struct Proxy {
+        var registration: ProxyRegistration
+        var streams: [UInt64] = []
+        /// The encoded snapshot.
+        var parts: EncodedParts?
+        var snapshot: ProxySnapshot? { self.parts?.snapshot }
+        /// The parts with endpoints and secrets.
+        var resources: ResourceSet?
+        /// The targets of the snapshot's clusters, by cluster.
+        var clusters: [String: [MeshCluster.Target]] = [:]
+        var needsOverview: Bool = false
+        var visibility = CatalogVisibility()
+        /// The replacements of the shared reaches, by cluster, if `visibility` is limited.
+        var reaches: [String: Reach] = [:]
+        /// What each stream of a terminating gateway may represent.
+        var grants: [UInt64: Grant] = [:]
+        /// The number of the latest check of the grants. An older check must not overwrite its result.
+        var grantRound: Int = 0
+        /// What the proxy was waiting for at the last look. True if the log contains it.
+        var waits: [Problem: Bool] = [:]
+        var lookups = HostLookups()
+
+        var needs: [Need] {
+            var sources: [ProxySource] = [.leaf(self.registration.service), .directory]
+            if self.needsOverview { sources.append(.overview) }
+            sources += (self.snapshot?.represented ?? []).sorted().map(ProxySource.leaf)
+            sources += (self.snapshot?.followedKeys ?? []).map(ProxySource.tokenKeys)
+            var needs: [Need] = sources.map(Need.source) + self.clusters.keys.sorted().map(Need.cluster)
+            needs += (self.snapshot?.gatewayCertificates ?? []).map(Need.certificate)
+            return needs + (self.visibility.isLimited ? [.ownEndpoints] : [])
+        }
+    }
+
+    /// - Parameters:
+    ///   - hasIPv6: true if the node advertises an IPv6 address beside its usual one.
+    ///   - seed: a random number. It must differ from that of the last start.
+    public init(identity: LocalIdentity, domain: String, fallback: Intention.Action, hasIPv6: Bool, seed: UInt64) {
+        self.identity = identity
+        self.domain = domain
+        self.fallback = fallback
+        self.isOnIPv6 = hasIPv6 || identity.advertiseAddress.contains(":")
+        self.gates = GateHistory(origin: seed)
+    }
+
+    /// Refuses new streams, and freezes what is followed. So the last save has what the proxies had, even if their streams end.
+    public mutating func stop() { self.isStopping = true }
+
+    // MARK: - Used by all parts
+
+    mutating func direct(_ directive: ProxyDirective) { self.work.directives.append(directive) }
+
+    /// Ends each event. Does the work that is left, and returns all directives.
+    mutating func finish() -> [ProxyDirective] {
+        self.buildOutdated()
+        for id in self.work.unassembled.sorted() { self.assemble(id) }
+        for id in self.work.unsent.sorted() {
+            guard let proxy = self.proxies[id], let resources = proxy.resources else { continue }
+            if !proxy.streams.isEmpty { self.direct(.send(resources, streams: proxy.streams)) }
+        }
+        if self.work.isUnsaved { self.direct(.save) }
+        defer { self.work = Work() }
+        return self.work.directives
+    }
+
+    /// Follows what the proxy needs now, and drops what nobody needs any more.
+    /// - Parameter between: runs after the first step. What it begins to need stays followed without a gap.
+    mutating func updateNeeds(of id: String, between: (inout ProxyCore) -> Void = { _ in }) {
+        let (added, dropped) = self.needs.replace(self.proxies[id]?.needs ?? [], of: id)
+        for case .source(let source) in added { self.follow(source) }
+        between(&self)
+        for need in dropped {
+            switch need {
+            case .source(let source): self.unfollow(source)
+            case .cluster(let cluster): self.removeDestination(cluster)
+            case .certificate, .ownEndpoints: break
+            }
+        }
+    }
+
+    mutating func follow(_ source: ProxySource) {
+        if self.isStopping { return }
+        if case .catalog(let name) = source { self.catalog.services[name] = CatalogService() }
+        self.direct(.follow(source))
+    }
+
+    mutating func unfollow(_ source: ProxySource) {
+        if self.isStopping { return }
+        self.direct(.unfollow(source))
+        switch source {
+        case .leaf(let service):
+            // This machine has no more proxies of the service.
+            (self.secrets.leaves[service], self.encoded[service]) = (nil, nil)
+            self.clear(.leaf(service))
+            self.clear(.callable(service))
+        case .catalog(let name):
+            (self.catalog.services[name], self.problems.views[.service(named: name)]) = (nil, nil)
+            self.clear(.instances(name))
+        case .directory: (self.catalog.directory, self.problems.views[.meshNames]) = (nil, nil)
+        case .overview: (self.catalog.overview, self.problems.views[.services]) = (nil, nil)
+        case .tokenKeys(let keys):
+            (self.secrets.tokenKeys[keys], self.secrets.keyPauses[keys]) = (nil, nil)
+            self.clear(.tokenKeys(keys))
+        }
+    }
+}

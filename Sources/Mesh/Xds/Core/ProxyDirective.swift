@@ -1,0 +1,41 @@
+import LocalAgent
+import Logging
+import MeshPolicy
+
+/// An action for the shell of `ProxyCore`.
+public enum ProxyDirective: Sendable {
+    /// Pass each state of the source to the core, after a pause. Keys are loaded once for each directive.
+    case follow(ProxySource, after: Duration = .zero)
+    /// Pass on nothing more from the source, not even an answer that is under way.
+    case unfollow(ProxySource)
+    /// Give the streams their whole configuration.
+    case send(ResourceSet, streams: [UInt64])
+    /// End the streams. Each then calls `close`.
+    case end(streams: [UInt64], XdsError)
+    /// Carry out the `grantChecks` of this terminating gateway. Then call `granted`.
+    case checkGrants(proxy: String)
+    /// Ask a server for the certificate. Then call `fetched` or `notFetched`.
+    case fetch(CertificateReference, gateway: String)
+    /// Wait. Then call `resumeFetching`.
+    case pauseFetching(CertificateReference, gateway: String, Duration)
+    /// Ask for these host names in the certificate of a service.
+    case nameLeaf(service: String, [String])
+    case count(TrafficCounts, TrafficPair)
+    /// Save the state soon, because it has changed.
+    case save
+    case log(Logger.Level, String, [String: String] = [:])
+}
+
+/// Something that is followed only while a proxy needs it.
+public enum ProxySource: Hashable, Sendable {
+    /// The certificate of a service.
+    case leaf(String)
+    /// The instances under one of the catalog's names, in lower case.
+    case catalog(String)
+    /// The services of the mesh.
+    case directory
+    /// All services of the catalog. This view is as large as the catalog.
+    case overview
+    /// The keys of an issuer of tokens.
+    case tokenKeys(TokenProvider.Keys)
+}
