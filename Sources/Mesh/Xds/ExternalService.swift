@@ -10,9 +10,9 @@ public struct ExternalService: Sendable, Equatable {
     /// Who may talk to the service.
     public var rules: DestinationRules
     public var tls: TerminatingGatewayTLS
-    /// For a whole request. Nil means the proxy's default, and zero means no timeout.
+    /// The timeout of a whole request. Nil means the proxy's default, and zero means no timeout.
     public var requestTimeout: Nanoseconds?
-    /// Without data in either direction. Nil and zero have the same meaning.
+    /// The timeout without data in either direction. Nil and zero have the same meaning.
     public var idleTimeout: Nanoseconds?
     /// All instances, if some have a host name as address. Then Envoy finds their addresses itself. Otherwise empty, and the
     /// instances are sent as endpoints.

@@ -6,7 +6,7 @@ import Units
 /// Where a gateway listens: at the address of its registration, and at those that `Config` adds (see Consul's documentation on
 /// the gateway options of Envoy proxies). Within a network namespace, the registered address may not exist.
 struct GatewayAddresses {
-    /// Each once. Only a terminating gateway uses the ports: the others have theirs in their config entry.
+    /// Each place once. Only a terminating gateway uses the ports: the others have theirs in their config entry.
     private(set) var places: [MeshInstance.Place] = []
     /// A sentence for each setting that can't be used.
     private(set) var problems: [String] = []

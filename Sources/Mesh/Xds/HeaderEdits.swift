@@ -13,7 +13,7 @@ public struct HeaderEdits: Sendable, Equatable {
     public private(set) var removed: [String] = []
     public private(set) var values: [Value] = []
 
-    /// In the order in which they apply.
+    /// - Parameter changes: in the order in which they apply.
     public init(_ changes: [HeaderChanges]) {
         for change in changes {
             for name in change.remove {

@@ -35,10 +35,10 @@ extension ProxyRegistration {
         self.problems = config.withoutEffect
         self.read(gateway: block.take(\.meshGateway), at: block.path)
         if kind == .sidecar {
-            self.takeService(&block)
-            self.takeRedirection(&block)
+            self.readService(&block)
+            self.readRedirection(&block)
             for upstream in try block.list(\.upstreams) { try self.read(upstream: upstream) }
-            try self.takeExposedPaths(&block)
+            try self.readExposedPaths(&block)
         }
         if let address = self.config["bind_address"]?.text, listeningAddress(address) == nil {
             throw .notAProxy("Proxy.Config.bind_address must be an IP address, not \"\(address)\"")
@@ -49,7 +49,7 @@ extension ProxyRegistration {
         self.problems += block.unread
     }
 
-    private mutating func takeService(_ block: inout Block) {
+    private mutating func readService(_ block: inout Block) {
         let (service, address) = (block.take(\.destinationServiceName), block.take(\.localServiceAddress))
         if !service.isEmpty { self.service = service }
         if !address.isEmpty { self.localAddress = address }
@@ -66,7 +66,7 @@ extension ProxyRegistration {
         }
     }
 
-    private mutating func takeRedirection(_ block: inout Block) {
+    private mutating func readRedirection(_ block: inout Block) {
         let mode = block.take(\.mode).asciiLowercased
         if ["direct", "transparent"].contains(mode) {
             self.isRedirected = mode == "transparent"
@@ -86,7 +86,7 @@ extension ProxyRegistration {
         }
     }
 
-    private mutating func takeExposedPaths(_ block: inout Block) throws(XdsError) {
+    private mutating func readExposedPaths(_ block: inout Block) throws(XdsError) {
         var expose = block.object(\.expose)
         if expose.take(\.checks) {
             self.problems.append("Proxy.Expose.Checks has no effect: agents check services directly")
@@ -114,7 +114,7 @@ extension ProxyRegistration {
         upstream.datacenter = block.take(\.datacenter)
         let config = ProxyConfig(block.take(\.config), of: .upstream, at: block.path + "Config.")
         upstream.config = config.values
-        upstream.bind = try self.takeBind(&block, of: upstream.service)
+        upstream.bind = try self.readBind(&block, of: upstream.service)
         if let why = Self.whyUnreachable(&block, upstream) {
             return self.unusableUpstreams.append(.unusable(upstream: upstream.service, why))
         }
@@ -144,7 +144,7 @@ extension ProxyRegistration {
         return upstream.service.isEmpty ? "it has no DestinationName" : nil
     }
 
-    private mutating func takeBind(_ block: inout UpstreamBlock, of service: String) throws(XdsError)
+    private mutating func readBind(_ block: inout UpstreamBlock, of service: String) throws(XdsError)
         -> ProxySnapshot.Bind
     {
         if case let path = block.take(\.localBindSocketPath), !path.isEmpty {

@@ -25,7 +25,7 @@ public struct ProxyRegistration: Sendable, Equatable {
 
     /// A port of the service that callers can name.
     public struct LocalPort: Sendable, Equatable {
-        /// In lower case.
+        /// The name, in lower case.
         public var name: String
         public var port: Int
 
@@ -64,7 +64,7 @@ public struct ProxyRegistration: Sendable, Equatable {
     public var localPort = 0
     public var localPorts: [LocalPort] = []
     public var localSocketPath = ""
-    /// Without those that can't be reached.
+    /// The upstreams, without those that can't be reached.
     public var upstreams: [Upstream] = []
     public var exposedPaths: [ExposedPath] = []
     /// The values of its `ProxyConfig`.

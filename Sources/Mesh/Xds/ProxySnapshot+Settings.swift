@@ -27,7 +27,7 @@ extension RouteTimeouts {
         return self.request.flatMap { isLonger($0, than: normal) ? $0 : nil }
     }
 
-    /// The same for pauses. Any limit would also end WebSockets, which have none by default. So it is left to the callers.
+    /// The limit for pauses. Any limit would also end WebSockets, which have none by default. So it is left to the callers.
     fileprivate var pause: Nanoseconds? {
         self.idle.flatMap { isLonger($0, than: ProxyDefaults.idleTimeout) ? Nanoseconds.zero : nil }
     }
@@ -125,7 +125,7 @@ extension ProxySnapshot {
         self.settings.localIdleTimeout = self.settings.localIdleTimeout ?? routes.pause
     }
 
-    /// The same for a service behind a terminating gateway, which also gets the gateway's own limit for connecting.
+    /// Completes the settings of a service behind a terminating gateway. It also gets the gateway's own limit for connecting.
     private mutating func completed(_ service: ExternalService, _ reader: PolicyReader) -> ExternalService {
         var service = service
         let name = service.identity.service

@@ -10,11 +10,11 @@ public struct ProxySnapshot: Sendable, Equatable {
     /// The settings of the service behind the proxy, or of the gateway itself.
     public var settings: ServiceSettings
     public var role: Role
-    /// In the order of the registration, one for each listening address.
+    /// The upstreams in the order of the registration, one for each listening address.
     public var upstreams: [Upstream]
     /// The connections that the machine redirects to the proxy. Nil if the proxy expects none.
     public var redirected: TransparentConnections?
-    /// Those whose tokens requests to or through this proxy must carry.
+    /// The issuers whose tokens requests to or through this proxy must carry.
     public var issuers: [TokenIssuer] = []
     /// The clusters of services that the proxy's token may not read. They have no endpoints.
     var hiddenClusters: Set<String> = []
@@ -41,7 +41,7 @@ public struct ProxySnapshot: Sendable, Equatable {
         case sidecar(DestinationRules)
         /// A gateway from outside into the mesh. The rules of the destinations say which services it may reach.
         case ingress([IngressGateway.Listener])
-        /// The same with routes of its own.
+        /// A gateway into the mesh with routes of its own.
         case api([APIGateway.Port])
         /// A gateway from the mesh to services outside of it.
         case terminating([ExternalService])
@@ -156,7 +156,7 @@ public struct ProxySnapshot: Sendable, Equatable {
         return Set(ports.flatMap(\.certificates))
     }
 
-    /// Each name once. Several upstreams can lead to the same cluster. It has the settings of the one that names the
+    /// The clusters, each name once. Several upstreams can lead to the same cluster. It has the settings of the one that names the
     /// service, or else of the first.
     public var clusters: [MeshCluster] {
         if case .terminating(let services) = self.role { return services.map(\.cluster) }

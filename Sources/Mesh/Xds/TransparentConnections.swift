@@ -22,7 +22,7 @@ public struct TransparentConnections: Sendable, Equatable {
     public enum Destination: Sendable, Hashable {
         /// Any instance of a service, in lower case.
         case service(String)
-        /// The same at one of the service's ports. Both names are in lower case.
+        /// A service at one of its ports. Both names are in lower case.
         case port(String, of: String)
         /// The instance that the address belongs to.
         case instance(of: String)
@@ -132,7 +132,7 @@ extension ProxySnapshot {
 
 /// The services that each address belongs to.
 private struct AddressClaims {
-    /// By address, then by service.
+    /// The destinations by address, then by service.
     private(set) var all: [MeshInstance.Place: [String: TransparentConnections.Destination]] = [:]
 
     /// The first claim of a service counts.

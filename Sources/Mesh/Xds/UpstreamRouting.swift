@@ -3,7 +3,7 @@ import Units
 
 /// Where a proxy sends the traffic to one upstream: its discovery chain, reduced to what a proxy needs.
 public struct UpstreamRouting: Sendable, Equatable {
-    /// Each name once, in order.
+    /// The clusters, each name once, in order.
     public var clusters: [MeshCluster]
     /// The first match decides. The last route takes everything.
     public var routes: [Route]
@@ -11,13 +11,13 @@ public struct UpstreamRouting: Sendable, Equatable {
     public struct Route: Sendable, Equatable {
         public var match = RouteMatch()
         public var prefixRewrite = ""
-        /// For a whole request. Nil means the proxy's default, and zero means no timeout.
+        /// The timeout of a whole request. Nil means the proxy's default, and zero means no timeout.
         public var requestTimeout: Nanoseconds?
-        /// Without data in either direction. Nil means the proxy's default, and zero means no timeout.
+        /// The timeout without data in either direction. Nil means the proxy's default, and zero means no timeout.
         public var idleTimeout: Nanoseconds?
         public var retries = RouteAction.Retries()
         public var hashPolicies: [LoadBalancer.HashPolicy] = []
-        /// At least one. Chance decides, by weight.
+        /// A route has at least one leg. Chance decides, by weight.
         public var legs: [Leg]
     }
 
@@ -38,7 +38,7 @@ public struct MeshCluster: Sendable, Equatable {
     public var `protocol`: ServiceProtocol
     public var settings: UpstreamSettings
     public var loadBalancer: LoadBalancer?
-    /// At least one. The first target with a healthy instance gets all traffic.
+    /// A cluster has at least one target. The first target with a healthy instance gets all traffic.
     public var targets: [Target]
 
     /// Some of the instances of a service.
@@ -232,6 +232,6 @@ extension ProxySnapshot.Upstream {
         return UpstreamRouting(clusters: [cluster], routes: [route])
     }
 
-    /// In force: the chain's, or the direct one.
+    /// The routing in force: the chain's, or the direct one.
     public var effectiveRouting: UpstreamRouting { self.routing ?? self.directRouting }
 }

@@ -46,7 +46,7 @@ public struct CachedViews: Codable, Sendable {
     private var keys: [Keys]?
     /// Nil if no proxy has needed it.
     var overview: CatalogOverview?
-    /// By proxy and service. Nil if an older version has saved the state.
+    /// The gates by proxy and service. Nil if an older version has saved the state.
     var gates: [String: [String: ConnectionGate]]?
     /// The topics that were too large.
     private(set) var omitted: [String]?

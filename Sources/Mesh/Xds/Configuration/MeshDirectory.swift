@@ -6,7 +6,7 @@ import Units
 struct MeshDirectory: Sendable, Equatable {
     static let suffix = "-sidecar-proxy"
 
-    /// By service.
+    /// The names by service.
     private var names: [String: Set<String>]
 
     /// - Parameter registries: they complement each other.
@@ -15,13 +15,13 @@ struct MeshDirectory: Sendable, Equatable {
         for registry in registries { self.names.merge(registry.meshNames().value) { $0.union($1) } }
     }
 
-    /// In order.
+    /// The services, in order.
     var services: [String] { self.names.keys.sorted() }
 
     /// - Parameter service: in lower case.
     func contains(_ service: String) -> Bool { self.names[service] != nil }
 
-    /// Also contains the default name of a sidecar, because nearly all sidecars have it. So it is followed even before
+    /// The result includes the default name of a sidecar, because nearly all sidecars have it. So it is followed even before
     /// there is a sidecar.
     static func names(of service: String, in directory: MeshDirectory?) -> Set<String> {
         Set([service, service + self.suffix]).union(directory?.names[service] ?? [])

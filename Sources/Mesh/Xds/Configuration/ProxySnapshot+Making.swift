@@ -20,7 +20,7 @@ public struct MeshFacts: Sendable, Equatable {
     public var hidden: Set<String> = []
     /// The instances of clusters outside of the mesh, if some of them have a host name as address.
     public var hosts: [String: [MeshInstance]] = [:]
-    /// By cluster: the server name of the failover target that is reached through a terminating gateway.
+    /// The server name of the failover target that is reached through a terminating gateway, by cluster.
     public var serverNames: [String: String] = [:]
     /// The keys of issuers of tokens, as key sets. Empty if they could not be loaded.
     public var tokenKeys: [TokenProvider.Keys: String] = [:]
@@ -94,7 +94,7 @@ extension ProxySnapshot {
         self.noteMissingIssuers(self.tokenProviders)
     }
 
-    /// In lower case.
+    /// The names of the issuers that the rules need, in lower case.
     private var tokenProviders: Set<String> {
         switch self.role {
         case .sidecar(let rules): rules.tokenProviders
@@ -152,7 +152,7 @@ extension MeshFacts {
 }
 
 extension ProxySnapshot.Upstream {
-    /// For a gateway and for redirected connections.
+    /// An upstream of a gateway, or of redirected connections.
     init(toward service: String, _ own: ServiceSettings, _ reader: PolicyReader, _ facts: MeshFacts) {
         let target = facts.hides(service) ? ServiceSettings() : reader.settings(of: service)
         self.init(

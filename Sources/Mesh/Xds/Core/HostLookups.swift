@@ -8,7 +8,7 @@ struct HostLookups: Sendable {
         var version: String?
         /// False while Envoy's count of addresses may be that of an earlier version.
         var isCounted: Bool
-        /// Since the version has changed.
+        /// The number of reports since the version has changed.
         var reports: Int = 0
         /// The first of the latest reports that had too few addresses.
         var failsSince: Instant?

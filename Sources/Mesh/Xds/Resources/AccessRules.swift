@@ -81,7 +81,7 @@ extension DestinationRules {
     }
 }
 
-/// For example `(?:a|b)`.
+/// A pattern for any of the names, such as `(?:a|b)`.
 private func alternatives(_ names: [String]) -> String {
     "(?:" + names.flatMap(ServiceIdentity.spellings).map(quotedExpression).joined(separator: "|") + ")"
 }

@@ -33,7 +33,7 @@ extension UpstreamRouting.Route {
         }
     }
 
-    /// One for WebSockets and one for all other requests.
+    /// One route for WebSockets and one for all other requests.
     private func messages(_ rewrite: RouteMatch.Rewrite, _ crossing: Set<String>) throws -> [EnvoyRoute] {
         var both = try EnvoyRoute.all(
             to: self.legs.first?.cluster ?? "", timeout: self.requestTimeout, idle: self.idleTimeout)

@@ -97,7 +97,7 @@ extension EnvoyCluster {
 }
 
 extension EnvoyOutlierDetection {
-    /// Without a check, the message is empty, which means Envoy's defaults: failing instances are ejected, but at most
+    /// The message is empty without a check, which means Envoy's defaults: failing instances are ejected, but at most
     /// 10% of all.
     fileprivate init(_ check: PassiveHealthCheck?) {
         self.init()

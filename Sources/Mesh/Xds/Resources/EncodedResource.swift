@@ -55,11 +55,11 @@ public struct EncodedResource: Sendable {
     public var version: String { self.message.version }
     /// The clusters that a client needs before it can use this resource.
     public let clusters: [String]
-    /// For endpoints: true if there is no instance that accepts connections.
+    /// True for endpoints without an instance that accepts connections.
     var isEmptyList = false
-    /// For secrets: true if the certificate and its key are files on the proxy's machine.
+    /// True for a secret whose certificate and key are files on the proxy's machine.
     var namesFiles = false
-    /// For clusters: true if the proxy looks up the addresses.
+    /// True for a cluster whose addresses the proxy looks up.
     public var namesHosts: Bool = false
     /// The same resource without settings that the proxy or its machine may not allow. A client that refuses the normal
     /// form gets these in turn.

@@ -10,7 +10,7 @@ public struct MeshInstance: Sendable, Hashable {
     /// An IP address. A service outside of the mesh may also have a host name.
     public var address: String
     public var port: Int
-    /// At least 1.
+    /// The weight is at least 1.
     public var weight: UInt32
 
     public init(address: String, port: Int, weight: UInt32) {
@@ -26,7 +26,7 @@ public struct MeshInstance: Sendable, Hashable {
         if self.hasName { return nil }
     }
 
-    /// The same for an instance outside of the mesh, whose address may be a host name.
+    /// An instance outside of the mesh, whose address may be a host name.
     public init?(outside health: ServiceHealth) {
         let service = health.service
         self.weight = health.callWeight()

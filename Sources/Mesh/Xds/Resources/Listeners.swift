@@ -78,13 +78,13 @@ extension ProxySnapshot {
         return (own ?? self.registeredAddress, port)
     }
 
-    /// Without an IP address of its own, a proxy is reached at the address of its node.
+    /// A proxy without an IP address of its own is reached at the address of its node.
     var registeredAddress: String {
         let written: String = self.registration.address
         return (written.isEmpty ? nil : listeningAddress(written)) ?? (self.isOnIPv6 ? "::" : "0.0.0.0")
     }
 
-    /// On a node with IPv6, `::` stands for both families, because checks come to 127.0.0.1. A gateway may have listeners for IPv4.
+    /// `::` stands for both families on a node with IPv6, because checks come to 127.0.0.1. A gateway may have listeners for IPv4.
     func listening(_ address: String, _ port: Int) -> EnvoyAddress {
         var result: EnvoyAddress = EnvoyAddress(address, port)
         result.socketAddress.ipv4Compat =

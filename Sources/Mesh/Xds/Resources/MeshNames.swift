@@ -93,7 +93,7 @@ enum MeshName {
 
     static func listener(_ name: String, socketPath: String) -> String { "\(name):\(socketPath)" }
 
-    /// For example, `/health/live` on port 21500 becomes `exposed_path_healthlive21500`.
+    /// The path `/health/live` on port 21500 becomes `exposed_path_healthlive21500`.
     static func exposedPath(_ path: ProxyRegistration.ExposedPath) -> String {
         let letters = path.path.unicodeScalars.filter {
             ("a"..."z").contains($0) || ("A"..."Z").contains($0) || ("0"..."9").contains($0) || $0 == "_" || $0 == "-"

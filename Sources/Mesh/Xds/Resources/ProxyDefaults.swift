@@ -6,15 +6,15 @@ import Units
 /// Values that Envoy would choose by default. All defaults that we rely on are set in the configuration. The
 /// documentation promises them, and another version of Envoy may have other defaults.
 enum ProxyDefaults {
-    /// For a whole request: from its last byte to the last byte of the response.
+    /// The timeout of a whole request: from its last byte to the last byte of the response.
     static let requestTimeout = Nanoseconds.seconds(15)
-    /// For the TLS handshake of a caller.
+    /// The timeout of a caller's TLS handshake.
     static let handshakeTimeout = Nanoseconds.seconds(10)
-    /// Without data in either direction, for requests that have a time limit.
+    /// The timeout without data in either direction, for requests that have a time limit.
     static let idleTimeout = Nanoseconds.seconds(300)
     /// The limits for an upstream: connections, requests that wait for a connection, and active requests.
     static let limit = 1024
-    /// By default, Envoy retries only three requests at a time and lets the others fail.
+    /// Envoy retries only three requests at a time by default, and lets the others fail.
     static let unlimited = UInt32.max
     /// The number of retries after the first attempt.
     static let retries: UInt32 = 2
@@ -53,7 +53,7 @@ extension EnvoyCircuitBreakers {
         self.thresholds = [thresholds]
     }
 
-    /// For the service itself. Only its listener limits connections (`MaxInboundConnections`).
+    /// The limits for the service itself. Only its listener limits connections (`MaxInboundConnections`).
     static var unlimited: EnvoyCircuitBreakers {
         var thresholds = Thresholds()
         thresholds.maxConnections = Google_Protobuf_UInt32Value(ProxyDefaults.unlimited)

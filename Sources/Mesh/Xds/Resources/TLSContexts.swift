@@ -53,7 +53,7 @@ extension EnvoyUpstreamTlsContext {
 }
 
 extension EnvoyUpstreamTlsContext {
-    /// For a service outside of the mesh. Envoy reads the files itself, so only Envoy's user needs access to them.
+    /// The context for a service outside of the mesh. Envoy reads the files itself, so only Envoy's user needs access to them.
     init(to service: ExternalService, _ settings: TLSParameters) {
         self.init()
         self.sni = service.serverName

@@ -24,7 +24,7 @@ extension ProxySnapshot {
                     name: place.address, upstream: self.upstreams.first { $0.bind == nil && $0.chainName == chain })
             }.sorted { $0.name < $1.name }
             var spoken: [String: EnvoyMatcher.OnMatch] = [:]
-            for version in HTTPVersion.allCases where hosts.contains(where: { $0.takes(version) }) {
+            for version in HTTPVersion.allCases where hosts.contains(where: { $0.accepts(version) }) {
                 let name = "hosts_\(port)_\(version)"
                 let routes = try self.routes(name, to: hosts, version, closesOthers: redirected.closesOthers, &set)
                 set.insert(.route, routes)
@@ -60,7 +60,7 @@ extension ProxySnapshot {
             var virtual = others
             virtual.name = host.name
             virtual.domains = [host.name]
-            if let upstream = host.upstream, host.takes(version) {
+            if let upstream = host.upstream, host.accepts(version) {
                 if upstream.protocol.isHTTP {
                     virtual.routes = try upstream.routes()
                 } else if let cluster = upstream.connectionCluster {
@@ -96,7 +96,7 @@ private struct NamedHost {
     var upstream: ProxySnapshot.Upstream?
 
     /// Toward a TCP service, Envoy would turn requests of HTTP/2 into HTTP/1.1.
-    func takes(_ version: HTTPVersion) -> Bool { version == .http1 || self.upstream?.protocol.isHTTP == true }
+    func accepts(_ version: HTTPVersion) -> Bool { version == .http1 || self.upstream?.protocol.isHTTP == true }
 }
 
 extension EnvoyListener {

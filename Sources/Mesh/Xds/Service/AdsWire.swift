@@ -13,7 +13,7 @@ struct AdsMessage: Sendable {
 struct ProxyNode: Sendable, Equatable {
     /// The id of its registration.
     var id: String
-    /// For example `1.40.0`. "" if the proxy does not report it.
+    /// Envoy's version, such as `1.40.0`. "" if the proxy does not report it.
     var version = ""
 
     init(id: String) { self.id = id }

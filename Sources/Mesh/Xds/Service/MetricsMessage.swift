@@ -8,16 +8,16 @@ import Units
 public struct MetricsMessage: Sendable {
     /// Nil if the message does not say whose metrics these are. Only the first one of a stream must.
     public private(set) var proxy: String?
-    /// By the names of clusters.
+    /// The counts by the names of clusters.
     public private(set) var counts: [String: TrafficCounts] = [:]
 
-    /// By the names of a terminating gateway's clusters.
+    /// The addresses by the names of a terminating gateway's clusters.
     public private(set) var addresses: [String: Addresses] = [:]
 
     public struct Addresses: Sendable, Equatable {
         /// Envoy sets it only when addresses come or go. Until then, a changed cluster has the count of the old one.
         public var count: Int = 0
-        /// Since the last report.
+        /// True if they have changed since the last report.
         public var haveChanged: Bool = false
     }
 
@@ -93,11 +93,11 @@ public struct MetricsMessage: Sendable {
             self.counts[Self.cluster(in: name, before: counter.suffix), default: TrafficCounts()][
                 keyPath: counter.path] &+= value
         } else if Self.has(Self.outsidePrefix, at: 0, in: name) {
-            self.takeAddresses(family, name)
+            self.readAddresses(family, name)
         }
     }
 
-    private mutating func takeAddresses(_ family: Bytes, _ name: Bytes) {
+    private mutating func readAddresses(_ family: Bytes, _ name: Bytes) {
         func change(_ suffix: StaticString, _ type: MetricType, _ act: (inout Addresses, UInt64) -> Void) {
             guard Self.has(suffix: suffix, name), let value = Self.value(of: family, type) else { return }
             act(&self.addresses[Self.cluster(in: name, before: suffix), default: Addresses()], value)
@@ -112,7 +112,7 @@ public struct MetricsMessage: Sendable {
     private enum MetricType: UInt64 {
         case counter, gauge
 
-        /// In a `Metric`.
+        /// The number of the value's field in a `Metric`.
         var field: UInt64 { self == .counter ? 3 : 2 }
     }
 
@@ -132,7 +132,7 @@ public struct MetricsMessage: Sendable {
     }
 }
 
-/// The fields of a message in Protocol Buffers' wire format. `take` and `number` are the only readers, and check the bounds.
+/// The fields of a message in Protocol Buffers' wire format. `read` and `number` are the only readers, and check the bounds.
 private struct WireFields {
     enum Value {
         case number(UInt64)

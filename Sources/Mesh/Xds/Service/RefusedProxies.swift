@@ -6,12 +6,12 @@ public struct RefusedProxies: Sendable {
     private struct Refusal {
         var error: XdsError
         var envoyVersion: String
-        /// In nanoseconds since 1970.
+        /// The time of the first refusal, in nanoseconds since 1970.
         var first: UInt64
         var last: UInt64
     }
 
-    /// By id. "" stands for all clients that have not sent one.
+    /// The refusals by id. "" stands for all clients that have not sent one.
     private var refusals: [String: Refusal] = [:]
 
     /// Envoy pauses at most 30 s between its attempts. After a longer silence, it has stopped.
@@ -39,7 +39,7 @@ public struct RefusedProxies: Sendable {
 
     public mutating func accepted(_ id: String) { self.refusals[id] = nil }
 
-    /// Those that still try, without the normal ends of streams.
+    /// The proxies that still try, without the normal ends of streams.
     public func status(at now: UInt64) -> [ProxyStream] {
         self.refusals.filter { Self.isRecent($0.value, at: now) && !$0.value.error.isNormal }.map { id, refusal in
             var stream = ProxyStream(

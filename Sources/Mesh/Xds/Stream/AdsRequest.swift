@@ -37,7 +37,7 @@ public struct AdsRequest: Sendable, Equatable {
         if request.hasErrorDetail { self.refusal = Self.text(request.errorDetail) }
     }
 
-    /// One line. A client may send a text of any length, so limit what is kept.
+    /// The reason, in one line. A client may send a text of any length, so limit what is kept.
     private static func text(_ status: GoogleStatus) -> String {
         let lines = status.message.split(whereSeparator: \.isNewline)
         if lines.isEmpty { return "refused with code \(status.code)" }

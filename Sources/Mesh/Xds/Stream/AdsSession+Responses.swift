@@ -55,7 +55,7 @@ extension AdsSession {
         self.withoutEndpoints.subtract(waiting)
     }
 
-    /// In order of the names. `missing` are resources that were requested but don't exist.
+    /// The changes, in order of the names. `missing` are resources that were requested but don't exist.
     private func changes(
         _ kind: ResourceType, _ wanted: [String: EncodedResource]
     ) -> (changed: [EncodedResource], missing: [String]) {

@@ -14,7 +14,7 @@
 ///   and the resources one at a time. The bad one is not sent again until it or its `Needs` change, or until `retry`.
 public struct AdsSession: Sendable {
     public enum Variant: String, Sendable {
-        /// Only the differences (`DeltaAggregatedResources`).
+        /// The client gets only the differences (`DeltaAggregatedResources`).
         case incremental
         /// All clusters and all listeners each time (`StreamAggregatedResources`).
         case whole
@@ -29,7 +29,7 @@ public struct AdsSession: Sendable {
 
     public enum Directive: Sendable {
         case send(AdsResponse)
-        /// For the log. The client keeps what it had.
+        /// A refusal, for the log. The client keeps what it had.
         case refused(ResourceType, names: [String], reason: String)
     }
 

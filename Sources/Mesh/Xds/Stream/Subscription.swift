@@ -54,7 +54,7 @@ extension AdsSession {
     struct Needs: Sendable {
         /// When each of its clusters was accepted. Versions would hide a cluster that changed and changed back.
         var clusters: [Int?]
-        /// For listeners: it grows with each new secret, and when another listener frees its address.
+        /// A number for listeners that grows with each new secret, and when another listener frees its address.
         var surroundings: Int
     }
 
