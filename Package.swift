@@ -23,7 +23,9 @@ struct Module {
     var kind: Kind = .library
 
     var name: String { self.path.split(separator: "/").suffix(1).joined() }
-    var folder: String { self.path.hasPrefix("Benchmarks/") ? self.path : "Sources/\(self.path)" }
+    var folder: String {
+        ["Benchmarks/", "Tests/"].contains(where: self.path.hasPrefix) ? self.path : "Sources/\(self.path)"
+    }
 
     enum Kind {
         case library, executable, c
@@ -130,7 +132,7 @@ let modules: [Module] = [
         testImports: ["Processes"]),
     Module(
         path: "Network/AWS", imports: ["Units", "TextFiles", "JSON", "Cryptography", "WebClient", "Files", "Sockets"],
-        products: [nioCore, nioPosix, nioSSL], tested: false, optimized: false),
+        products: [nioCore, nioPosix, nioSSL], optimized: false),
     Module(
         path: "Cluster/ServerDiscovery",
         imports: ["Units", "TextFiles", "JSON", "Processes", "Transport", "WebClient", "AWS"],
@@ -190,7 +192,7 @@ let modules: [Module] = [
         products: [logging], optimized: false),
     Module(
         path: "Cluster/Views", imports: ["Units", "Protocol", "Registry", "Certificates", "ClusterAPI"],
-        products: [logging], tested: false),
+        products: [logging], testImports: ["AgentLink"]),
     Module(path: "Cluster/Leases", imports: ["Units", "Registry"]),
     Module(
         path: "Cluster/NodeParts",
@@ -277,33 +279,30 @@ let modules: [Module] = [
             "Authentication", "LocalAgent", "Gzip", "Files",
         ],
         products: [nioCore, nioPosix, nioHTTP1, nioHTTP2, hpack, nioSSL, nioTLS, logging, protobuf],
-        testImports: [
-            "Backups", "Cryptography", "Journal", "MeshCA", "ACLRoutes", "AgentRoutes", "MeshRoutes", "OperatorRoutes",
-            "AllRoutes", "Compatibility", "CZlib", "VaultCA",
-        ],
+        testImports: ["APIFixtures", "AllRoutes", "CZlib", "Cryptography"],
         testProducts: [product("NIOEmbedded", "swift-nio")]),
-    // The other routes, by topic. The tests of HTTPAPI test all of them together.
+    // The other routes, by topic. The tests of AllRoutes test all of them together.
     Module(
         path: "FrontEnds/ACLRoutes",
         imports: [
             "Units", "TextFiles", "JSON", "Protocol", "Registry", "AccessPolicy", "Cryptography", "WebClient",
             "ClusterAPI", "Authentication", "LocalAgent", "HTTPAPI",
         ],
-        products: [nioCore, logging], tested: false, optimized: false),
+        products: [nioCore, logging], testImports: ["APIFixtures"], optimized: false),
     Module(
         path: "FrontEnds/AgentRoutes",
         imports: [
             "Units", "JSON", "APIModel", "Pattern", "Filter", "Protocol", "Registry", "MeshPolicy", "AccessPolicy",
             "ClusterAPI", "LocalAgent", "HTTPAPI", "CatalogFilters", "Certificates",
         ],
-        products: [nioCore, nioPosix, logging], tested: false, optimized: false),
+        products: [nioCore, nioPosix, logging], testImports: ["APIFixtures"], optimized: false),
     Module(
         path: "FrontEnds/MeshRoutes",
         imports: [
             "Units", "JSON", "Filter", "HCL", "Protocol", "Registry", "MeshPolicy", "AccessPolicy", "Cryptography",
             "Certificates", "ClusterAPI", "MeshCA", "VaultCA", "LocalAgent", "HTTPAPI",
         ],
-        products: [nioCore, nioSSL, logging], tested: false, optimized: false),
+        products: [nioCore, nioSSL, logging], testImports: ["APIFixtures"], optimized: false),
     Module(
         path: "FrontEnds/OperatorRoutes",
         imports: [
@@ -311,15 +310,14 @@ let modules: [Module] = [
             "Units", "JSON", "Protocol", "Registry", "AccessPolicy", "ClusterAPI", "MeshCA", "LocalAgent", "HTTPAPI",
             "Backups", "RestorePreview", "Admission",
         ],
-        products: [nioCore, nioPosix, logging], tested: false, optimized: false),
+        products: [nioCore, nioPosix, logging], testImports: ["APIFixtures"], optimized: false),
     // Discovery runs through these all the time.
     Module(
         path: "FrontEnds/QueryRoutes",
         imports: [
             "Units", "JSON", "Registry", "PreparedQueries", "AccessPolicy", "ClusterAPI", "Authentication",
             "LocalAgent", "HTTPAPI",
-        ], products: [nioCore],
-        tested: false),
+        ], products: [nioCore], testImports: ["APIFixtures", "Protocol"]),
     // These read the whole catalog.
     Module(
         path: "FrontEnds/UIRoutes",
@@ -327,7 +325,7 @@ let modules: [Module] = [
             "Units", "JSON", "APIModel", "Filter", "Registry", "CatalogFilters", "MeshPolicy", "AccessPolicy",
             "ClusterAPI", "LocalAgent", "WebUI", "HTTPAPI", "MeshRoutes", "Gzip",
         ],
-        products: [nioCore], tested: false),
+        products: [nioCore], testImports: ["APIFixtures"]),
     // It reads Consul's records with the decoders of the routes.
     Module(
         path: "Migration/ConsulImport",
@@ -349,7 +347,10 @@ let modules: [Module] = [
             "AccessPolicy", "LocalAgent", "HTTPAPI", "ACLRoutes", "AgentRoutes", "MeshRoutes", "OperatorRoutes",
             "QueryRoutes", "UIRoutes", "Doctor", "Migration",
         ],
-        tested: false, optimized: false),
+        testImports: [
+            "APIFixtures", "Authentication", "ClusterAPI", "Compatibility", "JSON", "PreparedQueries", "Protocol",
+            "Registry", "Units",
+        ], testProducts: [logging], optimized: false),
     Module(
         path: "FrontEnds/DNSServer",
         imports: [
@@ -371,7 +372,7 @@ let modules: [Module] = [
             "Certificates", "WebClient", "HealthChecks", "ClusterAPI", "Audit", "LocalAgent", "HTTPAPI",
             "DNSServer", "AWS", "Backups", "ServerDiscovery", "VaultCA", "AutoConfig", "ConsulTakeover", "Statsd",
             "Sockets", "Files", "Raft",
-        ], products: [nioCore, nioSSL], tested: false, optimized: false),
+        ], products: [nioCore, nioSSL], optimized: false),
     Module(
         path: "Program/Agent",
         imports: [
@@ -427,6 +428,15 @@ let modules: [Module] = [
         path: "Testing/FakeServer", imports: ["Units", "Protocol", "Registry", "Certificates", "ClusterAPI"],
         tested: false,
         optimized: false),
+    // For the tests of HTTPAPI and of the routes.
+    Module(
+        path: "Tests/APIFixtures",
+        imports: [
+            "ACLRoutes", "APIModel", "AccessPolicy", "AgentRoutes", "AllRoutes", "Audit", "Authentication", "Backups",
+            "Certificates", "ClusterAPI", "FakeServer", "HTTPAPI", "Journal", "LocalAgent", "MeshCA", "MeshRoutes",
+            "OperatorRoutes", "Protocol", "Registry", "TestSupport", "Units", "VaultCA", "MeshPolicy",
+        ],
+        products: [logging, nioCore, nioPosix], tested: false, optimized: false),
     Module(path: "Testing/Linearizability", imports: ["JSON"], testsCompute: true),
     Module(path: "Testing/RaftInvariants", imports: ["Units", "Raft"], tested: false, skipsAccessChecks: true),
     Module(
@@ -533,7 +543,8 @@ for module in modules where wanted?.contains(module.name) ?? true {
                 name: "\(module.name)Tests",
                 dependencies: [own] + more.map { Target.Dependency(stringLiteral: $0) } + module.products
                     + module.testProducts,
-                path: "Tests/\(module.path)Tests", exclude: module.name == "Raft" ? ["README.md", "Scenarios"] : [],
+                path: "Tests/\(module.path)Tests",
+                exclude: ["Raft": ["README.md", "Scenarios"], "Xds": ["Scenarios"]][module.name] ?? [],
                 swiftSettings: testSettings(of: module)))
     }
 }

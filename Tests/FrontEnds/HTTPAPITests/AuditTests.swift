@@ -1,3 +1,4 @@
+import APIFixtures
 import Audit
 import Foundation
 import HTTPAPI
@@ -118,7 +119,7 @@ import Units
         let trail = try self.trail("own")
         let access = AccessFixture(audit: trail)
         let root = await access.bootstrap()
-        let method = #"{"Name":"ci",\#(LoginTests.jwt)}"#
+        let method = #"{"Name":"ci",\#(TrustingProviders.jwt)}"#
         #expect(await access.ask("PUT", "acl/auth-method", method, as: root).status == 200)
         let rule = #"{"AuthMethod":"ci","BindType":"service","BindName":"web"}"#
         #expect(await access.ask("PUT", "acl/binding-rule", rule, as: root).status == 200)

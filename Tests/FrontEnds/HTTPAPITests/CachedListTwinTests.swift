@@ -1,3 +1,4 @@
+import APIFixtures
 import Authentication
 import ClusterAPI
 import HTTPAPI

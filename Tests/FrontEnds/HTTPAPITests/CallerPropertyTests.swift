@@ -1,3 +1,4 @@
+import APIFixtures
 import AccessPolicy
 import Authentication
 import ClusterAPI

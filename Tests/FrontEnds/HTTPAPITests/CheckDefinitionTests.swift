@@ -1,3 +1,4 @@
+import APIFixtures
 import APIModel
 import HTTPAPI
 import LocalAgent

@@ -1,3 +1,4 @@
+import APIFixtures
 import CZlib
 import HTTPAPI
 import NIOCore

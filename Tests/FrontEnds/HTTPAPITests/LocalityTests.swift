@@ -1,3 +1,4 @@
+import APIFixtures
 import APIModel
 import Registry
 import TestSupport

@@ -1,3 +1,4 @@
+import APIFixtures
 import AllRoutes
 import ClusterAPI
 import HTTPAPI

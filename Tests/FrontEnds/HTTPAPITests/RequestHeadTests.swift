@@ -1,3 +1,4 @@
+import APIFixtures
 import TestSupport
 import Testing
 

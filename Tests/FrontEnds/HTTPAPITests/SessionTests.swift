@@ -1,3 +1,4 @@
+import APIFixtures
 import Protocol
 import TestSupport
 import Testing

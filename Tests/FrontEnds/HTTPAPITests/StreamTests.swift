@@ -1,3 +1,4 @@
+import APIFixtures
 import HTTPAPI
 import Protocol
 import TestSupport

@@ -1,3 +1,4 @@
+import APIFixtures
 import Certificates
 import Cryptography
 import Foundation

@@ -1,3 +1,4 @@
+import APIFixtures
 import TestSupport
 
 /// Random requests around the fast paths.

@@ -1,3 +1,4 @@
+import APIFixtures
 import ClusterAPI
 import Protocol
 import TestSupport

@@ -1,3 +1,4 @@
+import APIFixtures
 import ClusterAPI
 import HTTPAPI
 import Protocol
