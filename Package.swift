@@ -281,6 +281,12 @@ let modules: [Module] = [
         products: [nioCore, nioPosix, nioHTTP1, nioHTTP2, hpack, nioSSL, nioTLS, logging, protobuf],
         testImports: ["APIFixtures", "AllRoutes", "CZlib", "Cryptography"],
         testProducts: [product("NIOEmbedded", "swift-nio")]),
+    Module(
+        path: "FrontEnds/APIAnswers",
+        imports: [
+            "Units", "JSON", "APIModel", "Protocol", "Registry", "MeshPolicy", "Certificates", "ClusterAPI",
+            "LocalAgent",
+        ], optimized: false),
     // The other routes, by topic. The tests of AllRoutes test all of them together.
     Module(
         path: "FrontEnds/ACLRoutes",
@@ -293,14 +299,14 @@ let modules: [Module] = [
         path: "FrontEnds/AgentRoutes",
         imports: [
             "Units", "JSON", "APIModel", "Pattern", "Filter", "Protocol", "Registry", "MeshPolicy", "AccessPolicy",
-            "ClusterAPI", "LocalAgent", "HTTPAPI", "CatalogFilters", "Certificates",
+            "ClusterAPI", "LocalAgent", "HTTPAPI", "CatalogFilters", "Certificates", "APIAnswers",
         ],
         products: [nioCore, nioPosix, logging], testImports: ["APIFixtures"], optimized: false),
     Module(
         path: "FrontEnds/MeshRoutes",
         imports: [
             "Units", "JSON", "Filter", "HCL", "Protocol", "Registry", "MeshPolicy", "AccessPolicy", "Cryptography",
-            "Certificates", "ClusterAPI", "MeshCA", "VaultCA", "LocalAgent", "HTTPAPI",
+            "Certificates", "ClusterAPI", "MeshCA", "VaultCA", "LocalAgent", "HTTPAPI", "APIAnswers",
         ],
         products: [nioCore, nioSSL, logging], testImports: ["APIFixtures"], optimized: false),
     Module(
@@ -308,7 +314,7 @@ let modules: [Module] = [
         imports: [
             "Diagnosis", "Certificates", "Doctor",
             "Units", "JSON", "Protocol", "Registry", "AccessPolicy", "ClusterAPI", "MeshCA", "LocalAgent", "HTTPAPI",
-            "Backups", "RestorePreview", "Admission",
+            "Backups", "RestorePreview", "Admission", "APIAnswers",
         ],
         products: [nioCore, nioPosix, logging], testImports: ["APIFixtures"], optimized: false),
     // Discovery runs through these all the time.
@@ -360,7 +366,8 @@ let modules: [Module] = [
         products: [nioCore, nioPosix, logging], testImports: ["APIModel", "Compatibility", "Certificates"]),
     // A program of its own, beside the agent.
     Module(
-        path: "Mesh/SidecarProxy", imports: ["Units", "JSON", "APIModel", "MeshPolicy", "Threads", "APIClient"],
+        path: "Mesh/SidecarProxy",
+        imports: ["Units", "JSON", "APIModel", "MeshPolicy", "Threads", "APIClient", "APIAnswers"],
         products: [nioCore, nioPosix, nioSSL, nioTLS, logging],
         testImports: ["Certificates"]),
     // whole
@@ -397,7 +404,7 @@ let modules: [Module] = [
         imports: [
             "Units", "TextFiles", "JSON", "APIModel", "HCL", "MeshPolicy", "Processes", "APIClient", "LocalAgent",
             "SidecarProxy",
-            "AgentConfig", "Terminal", "Files",
+            "AgentConfig", "Terminal", "Files", "APIAnswers",
         ], products: [arguments, nioCore, nioPosix, logging], optimized: false),
     Module(
         path: "Migration/MigrationCommands",
@@ -415,7 +422,7 @@ let modules: [Module] = [
             "AWS", "Backups", "RestorePreview", "Admission",
             "Processes", "Allocator", "Gzip", "Storage", "Certificates", "WebClient", "APIClient", "ClusterAPI",
             "Audit", "NodeParts", "Server", "SnapshotArchive", "AgentConfig", "Agent", "Terminal",
-            "MeshCommands", "ConsulImport", "MigrationCommands", "Files", "HTTPAPI",
+            "MeshCommands", "ConsulImport", "MigrationCommands", "Files", "HTTPAPI", "APIAnswers",
         ],
         products: [arguments, nioCore, nioPosix, nioHTTP1, nioSSL, protobuf, logging],
         testImports: ["Compatibility", "HTTPAPI"], optimized: false, kind: .executable),

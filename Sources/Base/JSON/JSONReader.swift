@@ -119,17 +119,17 @@ public struct JSONReader {
     private mutating func number() throws(JSONSyntaxError) -> String {
         let start = self.position
         _ = self.accept("-")
-        if !self.accept("0"), !self.takeDigits() { throw self.error(.integer) }
-        if self.accept("."), !self.takeDigits() { throw self.error(.fraction) }
+        if !self.accept("0"), !self.skipDigits() { throw self.error(.integer) }
+        if self.accept("."), !self.skipDigits() { throw self.error(.fraction) }
         if self.accept("e") || self.accept("E") {
             _ = self.accept("+") || self.accept("-")
-            if !self.takeDigits() { throw self.error(.exponent) }
+            if !self.skipDigits() { throw self.error(.exponent) }
         }
         return String(decoding: self.bytes[start..<self.position], as: UTF8.self)
     }
 
     /// False if there is none.
-    private mutating func takeDigits() -> Bool {
+    private mutating func skipDigits() -> Bool {
         let start = self.position
         while let byte = self.peek, (UInt8(ascii: "0")...UInt8(ascii: "9")).contains(byte) { self.position += 1 }
         return self.position > start

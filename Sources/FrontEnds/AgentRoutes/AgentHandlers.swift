@@ -1,3 +1,4 @@
+import APIAnswers
 import AccessPolicy
 import Certificates
 import ClusterAPI
@@ -28,10 +29,8 @@ struct AgentHandlers {
                 } else {
                     writer.null()
                 }
-                writer.key("Member")
-                if let member { writer.member(member) } else { writer.null() }
-                writer.key("Stats")
-                self.stats(description, &writer)
+                writer.field("Member") { $0.encode(member.map { MemberRow($0) }) }
+                writer.field("Stats") { $0.encode(JSONMap(description.stats.map { ($0.section, JSONMap($0.values)) })) }
                 writer.key("Meta")
                 writer.mapOrEmpty(.init(description.nodeMeta))
                 writer.key("xDS")
@@ -137,20 +136,6 @@ struct AgentHandlers {
         }
     }
 
-    private func stats(_ description: AgentDescription, _ writer: inout JSONWriter) {
-        writer.object { writer in
-            for (section, values) in description.stats {
-                writer.key(text: section)
-                writer.object { writer in
-                    for (name, value) in values {
-                        writer.key(text: name)
-                        writer.string(value)
-                    }
-                }
-            }
-        }
-    }
-
     func version(_ api: HTTPAPI, _ request: APIRequest) async throws(APIError) -> APIResponse {
         let description = await self.agent.description()
         return .json(request) { writer in
@@ -179,7 +164,7 @@ struct AgentHandlers {
                 .read(.node, $0.name.hasSuffix(suffix) ? String($0.name.dropLast(suffix.count)) : $0.name))
         }
         var response: APIResponse = .json(request, capacity: members.count * 400) { writer in
-            writer.array(members.filtered(by: filter)) { $0.member($1) }
+            writer.array(members.filtered(by: filter)) { $0.encode(MemberRow($1)) }
         }
         // Only a leader notices that a member is gone.
         if let view = try? api.server.currentView, !view.knownLeader {

@@ -61,37 +61,6 @@ extension JSONWriter {
     }
 
     mutating func agentCheck(_ check: LogCheck, in state: LocalState) { self.check(check.row(in: state)) }
-
-    mutating func member(_ member: Member) {
-        self.object { writer in
-            writer.field("Name", member.name)
-            writer.field("Addr", member.address)
-            writer.key("Port")
-            writer.number(member.port)
-            writer.key("Tags")
-            writer.object { writer in
-                for tag in member.tags {
-                    writer.key(text: tag.name)
-                    writer.string(tag.value)
-                }
-            }
-            writer.key("Status")
-            writer.number(UInt64(member.status.rawValue))
-            // The versions of Serf's protocol in Consul. They are constants, because Serai does not use Serf.
-            writer.versions(
-                [
-                    ("ProtocolMin", 1), ("ProtocolMax", 5), ("ProtocolCur", 2), ("DelegateMin", 2), ("DelegateMax", 5),
-                    ("DelegateCur", 4),
-                ])
-        }
-    }
-
-    private mutating func versions(_ versions: [(StaticString, UInt64)]) {
-        for (name, version) in versions {
-            self.key(name)
-            self.number(version)
-        }
-    }
 }
 
 extension LogService {

@@ -113,6 +113,13 @@ public struct APIResponse: Sendable {
         return APIResponse(status: status, content: .json, body: writer.finish(), mark: mark)
     }
 
+    /// An answer that has a type, such as those of `APIAnswers`.
+    public static func json(
+        _ request: APIRequest, mark: ReadHeaders? = nil, encoding answer: some Encodable
+    ) -> APIResponse {
+        self.json(request, mark: mark, capacity: 2048) { $0.encode(answer) }
+    }
+
     /// The body `true` or `false`.
     public static func bool(_ request: APIRequest, _ value: Bool) -> APIResponse {
         self.json(request, capacity: 8) { $0.bool(value) }

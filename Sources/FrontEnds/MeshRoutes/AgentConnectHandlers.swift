@@ -1,3 +1,4 @@
+import APIAnswers
 import AccessPolicy
 import Certificates
 import ClusterAPI
@@ -23,7 +24,7 @@ struct AgentConnectHandlers {
             return (roots, roots.index)
         }
         if isPEM { return AuthorityHandlers.pem(roots, mark) }
-        return .json(request, mark: mark, capacity: 4096) { AuthorityJSON.roots(roots, &$0) }
+        return .json(request, mark: mark, encoding: AgentRoots(roots))
     }
 
     func leaf(_ api: HTTPAPI, _ request: APIRequest) async throws(APIError) -> APIResponse {
@@ -39,18 +40,7 @@ struct AgentConnectHandlers {
         if ByteKey(leaf.service) != ByteKey(service.asciiLowercased) {
             try request.require(.write(.service, leaf.service))
         }
-        return .json(request, mark: mark, capacity: 4096) { writer in
-            writer.object { writer in
-                writer.field("SerialNumber", leaf.serial)
-                writer.field("CertPEM", leaf.certificateChain)
-                writer.field("PrivateKeyPEM", leaf.privateKey)
-                writer.field("Service", leaf.service)
-                writer.field("ServiceURI", leaf.identity)
-                writer.field("ValidAfter", HTTPDate.rfc3339(second: Int(leaf.notBefore.rawValue)))
-                writer.field("ValidBefore", HTTPDate.rfc3339(second: Int(leaf.notAfter.rawValue)))
-                writer.indexes(leaf.index, leaf.index)
-            }
-        }
+        return .json(request, mark: mark, encoding: AgentLeaf(leaf))
     }
 
     /// Gets a value from this node's credentials and waits if the request is a blocking query. A client that
@@ -87,22 +77,10 @@ struct AgentConnectHandlers {
     /// A route of our own: where proxies get their configuration. `/v1/agent/self` says so too, but the token of a service
     /// may not read it.
     func xds(_ api: HTTPAPI, _ request: APIRequest) async throws(APIError) -> APIResponse {
-        let listeners = await self.agent.description().xdsListeners
         let identity = api.cluster.identity
-        return .json(request) { writer in
-            writer.object { writer in
-                writer.field("Datacenter", identity.datacenter)
-                if request.caller.permits(.read(.node, identity.nodeName)) { writer.field("Node", identity.nodeName) }
-                writer.key("Listeners")
-                writer.array(listeners) { writer, listener in
-                    writer.object { writer in
-                        writer.field("Address", listener.address)
-                        writer.key("TLS")
-                        writer.bool(listener.usesTLS)
-                    }
-                }
-            }
-        }
+        let node: String? = request.caller.permits(.read(.node, identity.nodeName)) ? identity.nodeName : nil
+        let answer = XdsListeners(await self.agent.description(), datacenter: identity.datacenter, node: node)
+        return .json(request, encoding: answer)
     }
 
     // MARK: - Authorization
@@ -143,22 +121,7 @@ struct AgentConnectHandlers {
         request.topic = .meshPolicy
         let fallback = api.settings.intentionFallback
         return try await api.read(request, { $0.rules(toward: service, fallback: fallback).map { Shown($0) } }) {
-            shown, mark in
-            let rules = shown.value
-            func allows(_ source: String) -> Bool { rules.decide(from: source, request: nil) == .allow }
-            return .json(request, mark: mark) { writer in
-                writer.object { writer in
-                    writer.key("Sources")
-                    writer.object { writer in
-                        for intention in rules.intentions where intention.source != Intention.anyone {
-                            writer.key(text: intention.source)
-                            writer.bool(allows(intention.source))
-                        }
-                    }
-                    writer.key("Others")
-                    writer.bool(allows(Intention.anyone))
-                }
-            }
+            .json(request, mark: $1, encoding: ConnectionRules($0.value))
         }
     }
 
@@ -222,8 +185,8 @@ struct AgentConnectHandlers {
                     writer.object { writer in
                         writer.field("Kind", certificate.kind.rawValue)
                         writer.field("Name", certificate.name)
-                        writer.field("NotBefore", HTTPDate.rfc3339(second: Int(certificate.notBefore.rawValue)))
-                        writer.field("NotAfter", HTTPDate.rfc3339(second: Int(certificate.notAfter.rawValue)))
+                        writer.field("NotBefore", certificate.notBefore.inAPI)
+                        writer.field("NotAfter", certificate.notAfter.inAPI)
                         writer.key("SecondsLeft")
                         writer.number(Int(certificate.notAfter.rawValue - now))
                     }

@@ -1,3 +1,4 @@
+import APIAnswers
 import AccessPolicy
 import Certificates
 import ClusterAPI
@@ -26,7 +27,7 @@ struct AuthorityHandlers {
         }
         return try await self.read(api, request) { roots, mark in
             if isPEM { return Self.pem(roots, mark) }
-            return .json(request, mark: mark, capacity: 4096) { AuthorityJSON.roots(roots, &$0) }
+            return .json(request, mark: mark, encoding: AgentRoots(roots))
         }
     }
 
@@ -146,20 +147,9 @@ struct AuthorityHandlers {
         let registry = try await api.view(ReadOptions(request.query, api.settings).consistency).registry
         let authority = (try? service.authority(in: registry))?.authority
         let trouble = VaultTrouble(in: registry)
-        let seesReason = request.caller.permits(.read(.operator))
-        func text(_ time: UnixSeconds?) -> String { time.map { RFC3339.format(second: Int($0.rawValue)) } ?? "" }
-        return .json(request) { writer in
-            writer.object { writer in
-                let isInVault = authority?.state.isInVault ?? (trouble != nil)
-                writer.field("Provider", isInVault ? "vault" : "consul")
-                writer.field("IntermediateNotAfter", text(authority?.signerExpiry))
-                writer.key("SecondsLeft")
-                writer.number(Int(max(0, (authority?.signerExpiry?.rawValue ?? 0) - service.clock().rawValue)))
-                writer.field("VaultRenewal", text(authority?.plannedRenewal))
-                writer.field("VaultFailsSince", text(trouble?.since))
-                writer.field("VaultError", seesReason ? trouble?.reason ?? "" : "")
-            }
-        }
+        let reason: String = request.caller.permits(.read(.operator)) ? trouble?.reason ?? "" : ""
+        let status = AuthorityStatus(authority, failsSince: trouble?.since, reason: reason, now: service.clock())
+        return .json(request, encoding: status)
     }
 
     // MARK: - Signing

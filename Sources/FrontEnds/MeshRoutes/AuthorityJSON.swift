@@ -5,49 +5,8 @@ import Registry
 import Units
 import VaultCA
 
-/// The JSON of the mesh's CA in Consul's API.
+/// The configuration of the mesh's CA in Consul's API.
 enum AuthorityJSON {
-    static func roots(_ roots: MeshRoots, _ writer: inout JSONWriter) {
-        writer.object { writer in
-            writer.field("ActiveRootID", roots.activeID)
-            writer.field("TrustDomain", roots.trustDomain)
-            writer.key("Roots")
-            // With only one root, no intermediate certificates are needed here, because every leaf comes with its chain.
-            let showsPath = roots.roots.count > 1
-            writer.array(roots.roots) { self.root($1, of: roots.trustDomain, showsPath: showsPath, &$0) }
-        }
-    }
-
-    private static func root(
-        _ root: MeshRoot, of trustDomain: String, showsPath: Bool, _ writer: inout JSONWriter
-    ) {
-        writer.object { writer in
-            writer.field("ID", root.id)
-            writer.field("Name", root.name)
-            writer.key("SerialNumber")
-            writer.number(root.serialNumber)
-            writer.field("SigningKeyID", root.signingKeyID)
-            writer.field("ExternalTrustDomain", String(trustDomain.prefix { $0 != "." }))
-            writer.field("NotBefore", HTTPDate.rfc3339(second: Int(root.notBefore.rawValue)))
-            writer.field("NotAfter", HTTPDate.rfc3339(second: Int(root.notAfter.rawValue)))
-            writer.field("RootCert", root.certificate)
-            writer.key("IntermediateCerts")
-            if showsPath, !root.intermediates.isEmpty {
-                writer.array(root.intermediates) { $0.string($1) }
-            } else {
-                writer.null()
-            }
-            writer.key("Active")
-            writer.bool(root.isActive)
-            writer.field("PrivateKeyType", root.keyType)
-            writer.key("PrivateKeyBits")
-            writer.number(root.keyBits)
-            writer.indexes(root.createIndex, root.modifyIndex)
-        }
-    }
-
-    // MARK: - Configuration
-
     static func configuration(_ config: JSONValue, isInVault: Bool, _ document: Document, _ writer: inout JSONWriter) {
         writer.object { writer in
             writer.field("Provider", isInVault ? "vault" : "consul")

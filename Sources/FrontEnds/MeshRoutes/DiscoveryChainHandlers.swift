@@ -1,3 +1,4 @@
+import APIAnswers
 import AccessPolicy
 import Certificates
 import ClusterAPI
@@ -32,12 +33,7 @@ struct DiscoveryChainHandlers {
         return try await api.read(request, isCatalog: true, query) { shown, mark throws(APIError) in
             let chain: DiscoveryChain
             do throws(ChainError) { chain = try shown.value.get() } catch { throw APIError(500, error.text) }
-            return .json(request, mark: mark, capacity: 2048) { writer in
-                writer.object { writer in
-                    writer.key("Chain")
-                    writer.chain(chain)
-                }
-            }
+            return .json(request, mark: mark, encoding: AgentChain.Reply(chain))
         }
     }
 

@@ -6,8 +6,6 @@ import MeshPolicy
 import Registry
 import Units
 
-// Decodes and encodes intentions.
-
 /// The intention in a request's body.
 struct IntentionBody {
     var id: String
@@ -39,38 +37,6 @@ struct IntentionBody {
             description: try fields.string("Description"), meta: try fields.stringMap("Meta"),
             permissions: HCLValue(json: fields["Permissions"] ?? .null))
     }
-}
-
-// MARK: - Responses
-
-extension JSONWriter {
-    mutating func intention(_ intention: Intention) {
-        self.object { writer in
-            writer.optionalField("ID", intention.legacyID)
-            writer.field("Description", intention.description)
-            writer.field("SourceNS", "default")
-            writer.field("SourceName", intention.source)
-            writer.field("DestinationNS", "default")
-            writer.field("DestinationName", intention.destination)
-            writer.field("SourceType", "consul")
-            switch intention.rule {
-            case .action(let action): writer.field("Action", action.rawValue)
-            case .permissions(let permissions):
-                writer.key("Permissions")
-                writer.array(permissions) { $0.raw(json: $1.json) }
-            }
-            writer.key("Meta")
-            writer.mapOrEmpty(StringMap(intention.meta))
-            writer.key("Precedence")
-            writer.number(intention.precedence)
-            writer.field("CreatedAt", intention.createdAt.isEmpty ? Self.noTime : intention.createdAt)
-            writer.field("UpdatedAt", intention.updatedAt.isEmpty ? Self.noTime : intention.updatedAt)
-            writer.indexes(intention.createIndex, intention.modifyIndex)
-        }
-    }
-
-    /// Go's zero time.
-    private static let noTime = "0001-01-01T00:00:00Z"
 }
 
 extension FilterSchema<Intention> {

@@ -1,3 +1,4 @@
+import APIAnswers
 import AccessPolicy
 import ClusterAPI
 import HCL
@@ -13,7 +14,7 @@ enum IntentionHandlers {
         let filter = try request.filter(.intention)
         return try await api.read(request, { $0.intentions() }) { intentions, mark in
             .json(request, mark: mark, capacity: intentions.count * 400) { writer in
-                writer.array(intentions.filtered(by: filter)) { $0.intention($1) }
+                writer.array(intentions.filtered(by: filter)) { $0.encode(IntentionRow($1)) }
             }
         }
     }
@@ -46,7 +47,7 @@ enum IntentionHandlers {
                 writer.object { writer in
                     for (name, intentions) in zip(names, found.value) {
                         writer.key(text: name)
-                        writer.array(intentions) { $0.intention($1) }
+                        writer.array(intentions) { $0.encode(IntentionRow($1)) }
                     }
                 }
             }
@@ -70,19 +71,14 @@ enum IntentionHandlers {
                 }
             }
             return try await api.read(request, query) { explanation, mark in
-                .json(request, mark: mark) { $0.intentionExplanation(explanation.value) }
+                .json(request, mark: mark, encoding: IntentionVerdict(explanation.value))
             }
         }
         let query: (Registry) throws(APIError) -> Answer<Shown<Intention.Action>> = {
             $0.decision(from: source, to: destination, request: facts, fallback: fallback).map { Shown($0) }
         }
         return try await api.read(request, query) { action, mark in
-            .json(request, mark: mark) { writer in
-                writer.object { writer in
-                    writer.key("Allowed")
-                    writer.bool(action.value == .allow)
-                }
-            }
+            .json(request, mark: mark, encoding: IntentionVerdict(action.value))
         }
     }
 
@@ -134,7 +130,7 @@ enum IntentionHandlers {
     }
 
     private static func answer(_ found: Intention?, _ request: APIRequest, _ mark: ReadHeaders) -> APIResponse {
-        if let found { return .json(request, mark: mark) { $0.intention(found) } }
+        if let found { return .json(request, mark: mark, encoding: IntentionRow(found)) }
         var missing = APIResponse.text(404, "Intention not found")
         missing.mark = mark
         return missing

@@ -1,3 +1,4 @@
+import APIAnswers
 import AccessPolicy
 import HTTPAPI
 import JSON
@@ -36,9 +37,7 @@ struct ProxyHandlers {
             return request.caller.permits(
                 state.service(stream.proxyID).map { .read(.service, $0.name) } ?? .read(.operator))
         }
-        return .json(request, capacity: 4096) { writer in
-            writer.array(streams) { writer, stream in self.write(stream.seen(by: request.caller), &writer) }
-        }
+        return .json(request, encoding: streams.map { ProxyStatus($0.seen(by: request.caller)) })
     }
 
     /// These have no problems: the agent can't know whether the built-in proxy runs in place of an Envoy.
@@ -50,53 +49,5 @@ struct ProxyHandlers {
             stream.isConnected = false
             return stream
         }
-    }
-
-    private func write(_ stream: ProxyStream, _ writer: inout JSONWriter) {
-        writer.object { writer in
-            writer.field("ProxyID", stream.proxyID)
-            writer.field("Envoy", stream.envoyVersion)
-            writer.key("Incremental")
-            writer.bool(stream.isIncremental)
-            writer.field("Since", stream.since == 0 ? "" : self.time(stream.since))
-            writer.field("LastAnswer", stream.lastAnswer.map(self.time) ?? "")
-            writer.key("Unreachable")
-            writer.strings(stream.unreachable)
-            writer.key("Connected")
-            writer.bool(stream.isConnected)
-            writer.key("Problems")
-            writer.array(stream.problems) { writer, problem in
-                writer.object { writer in
-                    writer.field("Service", problem.service)
-                    writer.field("Text", problem.text)
-                }
-            }
-            writer.key("Resources")
-            writer.array(stream.resources) { writer, resources in
-                writer.object { writer in
-                    writer.field("Type", resources.type)
-                    for (name, number) in [
-                        ("Wanted" as StaticString, resources.wanted), ("Accepted", resources.accepted),
-                        ("Answers", resources.answers),
-                    ] {
-                        writer.key(name)
-                        writer.number(number)
-                    }
-                    writer.key("Waiting")
-                    writer.bool(resources.isWaiting)
-                    writer.key("Refusals")
-                    writer.array(resources.refusals) { writer, refusal in
-                        writer.object { writer in
-                            writer.field("Name", refusal.name)
-                            writer.field("Reason", refusal.reason)
-                        }
-                    }
-                }
-            }
-        }
-    }
-
-    private func time(_ nanoseconds: UInt64) -> String {
-        HTTPDate.rfc3339(second: Int(clamping: nanoseconds / 1_000_000_000))
     }
 }

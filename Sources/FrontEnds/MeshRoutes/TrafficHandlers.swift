@@ -1,3 +1,4 @@
+import APIAnswers
 import AccessPolicy
 import ClusterAPI
 import HTTPAPI
@@ -50,25 +51,7 @@ public struct TrafficHandlers: Sendable {
             request.caller.permits(.read(.service, pair.source))
                 && request.caller.permits(.read(.service, pair.destination))
         }
-        func names(_ pair: TrafficPair) -> (String, String, String) { (pair.source, pair.destination, pair.subset) }
-        let rows = seen.sorted { names($0.key) < names($1.key) }
-        return .json(request, capacity: rows.count * 128 + 128) { writer in
-            writer.object { writer in
-                writer.key("Seconds")
-                writer.number(seconds)
-                writer.key("MissingServers")
-                writer.strings(missing)
-                writer.key("Pairs")
-                writer.array(rows) { writer, row in
-                    writer.object { writer in
-                        writer.field("Source", row.key.source)
-                        writer.field("Destination", row.key.destination)
-                        writer.optionalField("Subset", row.key.subset)
-                        writer.traffic(row.value)
-                    }
-                }
-            }
-        }
+        return .json(request, encoding: TrafficList(seen, seconds: seconds, missing: missing))
     }
 
     /// Each server knows the traffic of the agents that use it. Servers that do not answer are `missing`.
@@ -86,18 +69,5 @@ public struct TrafficHandlers: Sendable {
             }
         }
         return (traffic, missing)
-    }
-}
-
-extension JSONWriter {
-    public mutating func traffic(_ counts: TrafficCounts) {
-        let numbers: [(StaticString, UInt64)] = [
-            ("Requests", counts.requests), ("Failures", counts.failures), ("Refusals", counts.refusals),
-            ("Connections", counts.connections),
-        ]
-        for (name, number) in numbers {
-            self.key(name)
-            self.number(number)
-        }
     }
 }

@@ -1,3 +1,4 @@
+import APIAnswers
 import AccessPolicy
 import ClusterAPI
 import HTTPAPI
@@ -11,23 +12,7 @@ enum AutopilotHandlers {
     static func configuration(_ api: HTTPAPI, _ request: APIRequest) async throws(APIError) -> APIResponse {
         let options = try ReadOptions(request.query, api.settings)
         let (settings, document) = AutopilotSettings.stored(in: try await api.view(options.consistency).registry)
-        return .json(request) { writer in
-            writer.object { writer in
-                writer.key("CleanupDeadServers")
-                writer.bool(settings.cleanupDeadServers)
-                writer.field("LastContactThreshold", GoDuration.format(settings.lastContactThreshold))
-                writer.key("MaxTrailingLogs")
-                writer.number(settings.maxTrailingLogs)
-                writer.key("MinQuorum")
-                writer.number(settings.minQuorum)
-                writer.field("ServerStabilizationTime", GoDuration.format(settings.serverStabilizationTime))
-                writer.field("RedundancyZoneTag", settings.redundancyZoneTag)
-                writer.key("DisableUpgradeMigration")
-                writer.bool(settings.disableUpgradeMigration)
-                writer.field("UpgradeVersionTag", settings.upgradeVersionTag)
-                writer.indexes(document?.createIndex ?? 0, document?.modifyIndex ?? 0)
-            }
-        }
+        return .json(request, encoding: AutopilotConfiguration(settings, document))
     }
 
     /// The body replaces all settings. As in Consul, missing fields become zero.
@@ -80,65 +65,11 @@ enum AutopilotHandlers {
         )
     }
 
-    private static let kinds = [
-        "api-gateway", "connect-native", "connect-proxy", "ingress-gateway", "mesh-gateway", "terminating-gateway",
-    ]
-
     static func usage(_ api: HTTPAPI, _ request: APIRequest) async throws(APIError) -> APIResponse {
         let options = try ReadOptions(request.query, api.settings)
         let view = try await api.view(options.consistency)
-        let counts = view.registry.catalogCounts
-        let meshed = view.registry.meshCounts
-        let mark = ReadHeaders(view, index: view.registry.shownIndex)
-        return .json(request, mark: mark) { writer in
-            writer.object { writer in
-                writer.key("Usage")
-                writer.object { writer in
-                    writer.key(text: api.cluster.identity.datacenter)
-                    writer.object { writer in
-                        writer.key("Nodes")
-                        writer.number(counts.nodes)
-                        writer.key("Services")
-                        writer.number(counts.services)
-                        writer.key("ServiceInstances")
-                        writer.number(counts.instances)
-                        writer.key("ConnectServiceInstances")
-                        writer.object { writer in
-                            for kind in self.kinds {
-                                writer.key(text: kind)
-                                writer.number(meshed[kind] ?? 0)
-                            }
-                        }
-                        writer.key("BillableServiceInstances")
-                        writer.number(meshed["billable"] ?? 0)
-                    }
-                }
-                writer.key("Index")
-                writer.number(mark.index ?? 0)
-                writer.key("LastContact")
-                writer.number(mark.lastContact.rawValue)
-                writer.key("KnownLeader")
-                writer.bool(mark.knownLeader)
-                writer.field("ConsistencyLevel", options.consistencyName.description)
-            }
-        }
-    }
-}
-
-extension Registry {
-    /// Counts the instances by their role in the mesh. `billable` counts all without a kind, except Consul's own service.
-    fileprivate var meshCounts: [String: Int] {
-        var counts: [String: Int] = [:]
-        for node in self.allNodes().value {
-            for service in self.nodeServices(node.name).value?.services ?? [] {
-                if !service.kind.isEmpty {
-                    counts[service.kind, default: 0] += 1
-                } else if service.name != "consul" {
-                    counts["billable", default: 0] += 1
-                }
-                if service.isMeshNative { counts["connect-native", default: 0] += 1 }
-            }
-        }
-        return counts
+        let usage = CatalogUsage(
+            view, datacenter: api.cluster.identity.datacenter, consistency: options.consistencyName.description)
+        return .json(request, mark: ReadHeaders(view, index: view.registry.shownIndex), encoding: usage)
     }
 }

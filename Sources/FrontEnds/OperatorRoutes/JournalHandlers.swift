@@ -1,3 +1,4 @@
+import APIAnswers
 import AccessPolicy
 import ClusterAPI
 import HTTPAPI
@@ -59,7 +60,7 @@ enum JournalHandlers {
         }
         let names = self.names(of: rows, request.caller, registry)
         return .json(request, mark: mark, capacity: rows.count * 300) { writer in
-            writer.array(rows) { writer, row in writer.journal(row, by: names[row.by] ?? "") }
+            writer.array(rows) { $0.encode(JournalChange($1, by: names[$1.by] ?? "")) }
         }
     }
 
@@ -138,38 +139,5 @@ enum JournalHandlers {
             names[accessor] = token.map { $0.description.isEmpty ? $0.name : $0.description }
         }
         return names
-    }
-}
-
-extension JSONWriter {
-    /// - Parameter name: what the author's token is called; "" if it has no name or is no token.
-    fileprivate mutating func journal(_ row: JournalRow, by name: String) {
-        self.object { writer in
-            writer.key("ID")
-            writer.number(row.id)
-            writer.key("Index")
-            writer.number(row.index.rawValue)
-            writer.field("Time", RFC3339.format(row.wallTime))
-            writer.field("Kind", row.kind.rawValue)
-            writer.field("Action", row.action.rawValue)
-            writer.key("Name")
-            writer.string(bytes: row.name.bytes)
-            writer.field("Service", row.service)
-            writer.field("ServiceID", row.instance)
-            writer.field("Node", row.node)
-            writer.field("Before", row.before)
-            writer.field("After", row.after)
-            writer.key("Fields")
-            writer.array(row.fields) { $0.string($1) }
-            writer.field("Text", row.text)
-            writer.field("By", row.by)
-            writer.field("ByName", name)
-            writer.key("Count")
-            writer.number(row.count)
-            if let value = row.value {
-                writer.key("Value")
-                writer.base64(value)
-            }
-        }
     }
 }

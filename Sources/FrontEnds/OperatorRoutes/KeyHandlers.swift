@@ -1,5 +1,4 @@
 import ClusterAPI
-import FoundationEssentials
 import HTTPAPI
 import JSON
 import Protocol
@@ -33,9 +32,6 @@ enum KeyHandlers {
         guard let keys = try api.server as? any KeyAPI else { throw APIError(501, "this server has no cluster key") }
         let status: KeyStatus
         do throws(ClusterError) { status = try await keys.keyStatus(after: order) } catch { throw APIError(error) }
-        let encoder = JSONEncoder()
-        encoder.outputFormatting = .sortedKeys
-        let json = (try? JSONValue.parse([UInt8](encoder.encode(status)))) ?? .null
-        return .json(request) { $0.value(json) }
+        return .json(request, sorting: status)
     }
 }

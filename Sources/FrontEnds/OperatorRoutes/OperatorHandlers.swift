@@ -1,5 +1,7 @@
+import APIAnswers
 import ClusterAPI
 import HTTPAPI
+import JSON
 import LocalAgent
 import Protocol
 import Units
@@ -25,33 +27,7 @@ enum OperatorHandlers {
     }
 
     static func raftConfiguration(_ api: HTTPAPI, _ request: APIRequest) async throws(APIError) -> APIResponse {
-        let status = try await self.status(api)
-        return .json(request) { writer in
-            writer.object { writer in
-                writer.key("Servers")
-                writer.array(ServerHealth.all(status)) { writer, server in
-                    writer.object { writer in
-                        writer.field("ID", server.uuid)
-                        writer.field("Node", server.member.name)
-                        writer.field("Address", server.member.address)
-                        writer.key("Leader")
-                        writer.bool(server.isLeader)
-                        writer.field("ProtocolVersion", "3")
-                        writer.key("Voter")
-                        writer.bool(server.isVoter)
-                        writer.key("LastIndex")
-                        writer.number(server.lastIndex)
-                        // Consul does not answer this request without a leader, so this field is an addition.
-                        if status.leader == 0 {
-                            writer.field("LastContact", GoDuration.format(server.lastContact))
-                        }
-                    }
-                }
-                // Consul's library does not set this field, so clients expect 0.
-                writer.key("Index")
-                writer.number(0)
-            }
-        }
+        .json(request, encoding: RaftPeers(try await self.status(api)))
     }
 
     static func removePeer(_ api: HTTPAPI, _ request: APIRequest) async throws(APIError) -> APIResponse {
@@ -91,17 +67,10 @@ enum OperatorHandlers {
             admin.name = target.member.name
         }
         try await self.perform(admin, api)
-        return .json(request) { writer in
-            writer.object {
-                $0.key("Success")
-                $0.bool(true)
-            }
-        }
+        return .json(request) { writer in writer.object { $0.field("Success", true) } }
     }
 }
 
 extension ServerHealth {
-    var uuid: String { NodeID(self.member.id).uuid }
-
     fileprivate func isCalled(_ id: String) -> Bool { id == self.uuid || id == NodeID(self.member.id).description }
 }

@@ -1,3 +1,4 @@
+import APIAnswers
 import ClusterAPI
 import HTTPAPI
 import JSON

@@ -80,19 +80,12 @@ struct SnapshotHandlers {
             }
             (preview.index, preview.imported) = (report.index, report)
         }
-        return Self.answer(preview, request)
+        return .json(request, sorting: preview)
     }
 
     /// `GET /v1/operator/backups`. It needs no leader.
     func scheduled(_ api: HTTPAPI, _ request: APIRequest) async throws(APIError) -> APIResponse {
-        Self.answer(self.snapshot.scheduled, request)
-    }
-
-    private static func answer(_ value: some Encodable, _ request: APIRequest) -> APIResponse {
-        let encoder = JSONEncoder()
-        encoder.outputFormatting = .sortedKeys
-        let json = try? JSONValue.parse([UInt8](encoder.encode(value)))
-        return .json(request) { $0.value(json ?? .null) }
+        .json(request, sorting: self.snapshot.scheduled)
     }
 
     /// Consul's response is empty, and its clients don't read it. An operator must know when the certificates of the
@@ -112,5 +105,15 @@ struct SnapshotHandlers {
             api.logger.warning("the mesh's CA could not be checked", metadata: ["reason": "\(error)"])
             return .text(200, "The backup is restored, but the mesh's CA could not be checked: \(error)\n")
         }
+    }
+}
+
+extension APIResponse {
+    /// An answer whose keys are sorted.
+    static func json(_ request: APIRequest, sorting answer: some Encodable) -> APIResponse {
+        let encoder = JSONEncoder()
+        encoder.outputFormatting = .sortedKeys
+        let json = try? JSONValue.parse([UInt8](encoder.encode(answer)))
+        return .json(request) { $0.value(json ?? .null) }
     }
 }

@@ -178,7 +178,11 @@ extension JSONWriter {
             writer.field("ExternalSource", "")
         }
         guard let traffic = link.traffic else { return }
-        self.key("Traffic")
-        self.object { $0.traffic(traffic) }
+        self.object("Traffic") { writer in
+            writer.field("Requests", traffic.requests)
+            writer.field("Failures", traffic.failures)
+            writer.field("Refusals", traffic.refusals)
+            writer.field("Connections", traffic.connections)
+        }
     }
 }

@@ -14,7 +14,7 @@ public struct CallWeights: Sendable, Decodable {
     public init(passing: UInt32 = 1, warning: UInt32 = 1) { (self.passing, self.warning) = (passing, warning) }
 
     /// The instance's share of the calls. With 0 it gets none.
-    /// - Parameter onlyPassing: that of the subset which is called.
+    /// - Parameter onlyPassing: the setting of the subset which is called.
     public func weight(in status: CheckStatus, onlyPassing: Bool) -> UInt32 {
         switch status {
         case .passing: self.passing

@@ -1,3 +1,5 @@
+import APIAnswers
+import JSON
 import NIOCore
 import Synchronization
 
@@ -13,7 +15,7 @@ final class OpenConnections: Sendable {
     private struct State {
         var open: [ObjectIdentifier: Connection] = [:]
         /// Nil until the agent has sent the rules. Nobody may connect until then.
-        var rules: ConnectionRules?
+        var allows: (@Sendable (_ source: String) -> Bool)?
     }
 
     private let state = Mutex(State())
@@ -41,7 +43,7 @@ final class OpenConnections: Sendable {
     /// of the rules can't miss the connection.
     func admit(_ channel: any Channel, from source: String) -> Bool {
         self.state.withLock { state in
-            guard state.rules?.allows(source) == true else { return false }
+            guard state.allows?(source) == true else { return false }
             state.open[ObjectIdentifier(channel)]?.source = source
             return true
         }
@@ -50,15 +52,17 @@ final class OpenConnections: Sendable {
     /// - Returns: the number of connections that the change has closed.
     @discardableResult
     func enforce(_ rules: ConnectionRules) -> Int {
+        let sources: [String: Bool] = rules.Sources.dictionary
+        let allows: @Sendable (String) -> Bool = { sources[$0] ?? rules.Others }
         let denied = self.state.withLock { state in
-            state.rules = rules
-            return state.open.values.filter { $0.source.map { !rules.allows($0) } ?? false }.map(\.channel)
+            state.allows = allows
+            return state.open.values.filter { $0.source.map { !allows($0) } ?? false }.map(\.channel)
         }
         for channel in denied { channel.close(promise: nil) }
         return denied.count
     }
 
-    var hasRules: Bool { self.state.withLock { $0.rules != nil } }
+    var hasRules: Bool { self.state.withLock { $0.allows != nil } }
     var count: Int { self.state.withLock { $0.open.count } }
 
     func closeAll() {

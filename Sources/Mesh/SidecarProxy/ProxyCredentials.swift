@@ -1,13 +1,6 @@
-import APIClient
+import APIAnswers
 import MeshPolicy
 import NIOSSL
-
-/// `/v1/agent/connect/ca/leaf/…`
-struct AgentLeaf: Decodable, Sendable {
-    var CertPEM: String
-    var PrivateKeyPEM: String
-    var ServiceURI: String
-}
 
 /// The credentials for new connections. Existing connections keep their old ones.
 struct ProxyCredentials: Sendable {

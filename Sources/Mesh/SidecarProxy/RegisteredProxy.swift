@@ -1,16 +1,12 @@
+import APIAnswers
 import APIClient
 import APIModel
 import JSON
 import MeshPolicy
 import Units
 
-/// A `connect-proxy` service in the agent's API (`/v1/agent/service/…`, `/v1/agent/services`).
-struct RegisteredProxy: Decodable, Sendable {
-    var ID: String
-    var Kind: String?
-    var Port: Int?
-    var Proxy: ProxyBlock?
-
+// What the built-in proxy makes of its registration.
+extension AgentService {
     /// Nil when the service is not a proxy.
     var definition: ProxyDefinition? {
         guard self.Kind == "connect-proxy", let proxy = self.Proxy, !proxy.destinationServiceName.isEmpty else {
@@ -88,7 +84,7 @@ public enum SidecarSearch {
 
     /// - Returns: the proxy's service id.
     public static func proxy(for service: String, _ api: any AgentAPI) async throws -> String {
-        let all = try await api.ask([String: RegisteredProxy].self, "/v1/agent/services").value
+        let all = try await api.ask([String: AgentService].self, "/v1/agent/services").value
         let found = all.values.filter { $0.Kind == "connect-proxy" && $0.Proxy?.destinationServiceID == service }
         guard let proxy = found.first else {
             let isThere = all[service] != nil
@@ -98,10 +94,10 @@ public enum SidecarSearch {
                     : "No sidecar proxy registered for \(service): this agent has no service with that id")
         }
         if found.count > 1 {
-            let ids = found.map(\.ID).sorted().joined(separator: ", ")
+            let ids = found.map(\.id).sorted().joined(separator: ", ")
             throw NotFound(
                 description: "More than one proxy is registered for \(service): \(ids); choose one with -proxy-id")
         }
-        return proxy.ID
+        return proxy.id
     }
 }

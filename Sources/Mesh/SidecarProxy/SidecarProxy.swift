@@ -1,3 +1,4 @@
+import APIAnswers
 import APIClient
 import Logging
 import NIOCore
@@ -26,7 +27,7 @@ public actor SidecarProxy {
         let logger = self.logger
         let follower = BlockingQuery(
             api: self.api, path: "/v1/agent/service/\(PercentEncoding.of(proxyID))", isHashed: true)
-        await follower.run(RegisteredProxy.self) { proxy in
+        await follower.run(AgentService.self) { proxy in
             if let definition = proxy.definition {
                 await self.report(unusable: proxy.unusableUpstreams)
                 await self.report(ignored: proxy.settingsWithoutEffect)

@@ -1,36 +1,22 @@
+import APIAnswers
 import APIModel
-import MeshPolicy
 import Synchronization
 import Units
 
-/// A response of `/v1/health/connect/…`: the address where a service's proxy accepts connections.
-struct AgentInstance: Decodable, Sendable {
-    struct Node: Decodable, Sendable { var Address: String }
-    struct Service: Decodable, Sendable {
-        var Address: String
-        var Port: Int
-        /// Those of an instance that needs no proxy.
-        var Ports: [ProxyBlock.NamedPort]?
-        var Proxy: Proxy?
-        var Weights: CallWeights?
-    }
-    /// Not the whole `ProxyBlock`, which would be decoded for each instance at each change.
-    struct Proxy: Decodable, Sendable {
-        var ports: [ProxyBlock.NamedPort]
+/// An instance in the mesh: the address where a service's proxy accepts connections.
+typealias AgentInstance = InstanceRow<ProxyPorts>
 
-        init(from decoder: any Decoder) throws {
-            self.ports = try ProxyBlock(from: decoder, only: \.localServicePorts).localServicePorts
-        }
-    }
-    struct Check: Decodable, Sendable { var Status: String }
-    var Node: Node
-    var Service: Service
-    /// Those of the node and of the service.
-    var Checks: [Check]?
+/// A part of a `ProxyBlock`. The whole block would be decoded for each instance at each change.
+struct ProxyPorts: Decodable, Sendable {
+    var ports: [ProxyBlock.NamedPort]
 
-    var address: ProxyDefinition.Address {
-        .port(host: self.Service.Address.isEmpty ? self.Node.Address : self.Service.Address, self.Service.Port)
+    init(from decoder: any Decoder) throws {
+        self.ports = try ProxyBlock(from: decoder, only: \.localServicePorts).localServicePorts
     }
+}
+
+extension AgentInstance {
+    var address: ProxyDefinition.Address { .port(host: self.host, self.Service.Port ?? 0) }
 
     /// The instance as it is reached through this port. Nil if it has no such port. "" is the default port.
     func reaching(port name: String) -> AgentInstance? {
@@ -41,13 +27,6 @@ struct AgentInstance: Decodable, Sendable {
         reached.Service.Port = port
         return reached
     }
-
-    func getsCalls(onlyPassing: Bool) -> Bool {
-        (self.Service.Weights ?? CallWeights()).weight(
-            checks: self.Checks?.map(\.Status) ?? [], onlyPassing: onlyPassing) > 0
-    }
-
-    func has(_ status: String) -> Bool { self.Checks?.contains { $0.Status == status } ?? false }
 }
 
 /// The healthy instances of one target. Connections use them in turn. If one is unreachable, the next is tried.

@@ -1,5 +1,5 @@
+import APIAnswers
 import APIClient
-import JSON
 import NIOCore
 
 /// What `connect status` says about a root in Vault.
@@ -8,25 +8,24 @@ enum AuthorityReport {
     static func lines(from client: APIClient) async -> [String] {
         let answer = try? await client.demand(
             .GET, "/v1/connect/ca/status", query: [("stale", nil)], timeout: .seconds(2), failing: "")
-        guard let status = answer.flatMap({ try? JSONValue.parse($0.body) })?.fields else { return [] }
-        func text(_ name: String) -> String { status[name]?.text ?? "" }
-        let (end, left) = (text("IntermediateNotAfter"), status["SecondsLeft"]?.integer ?? 0)
-        guard !text("VaultFailsSince").isEmpty else {
-            guard text("Provider") == "vault" else { return [] }
+        guard let status = try? answer?.decoded(AuthorityStatus.self) else { return [] }
+        let (end, left) = (status.IntermediateNotAfter, status.SecondsLeft)
+        guard !status.VaultFailsSince.isEmpty else {
+            guard status.Provider == "vault" else { return [] }
             let next =
-                text("VaultRenewal").isEmpty
+                status.VaultRenewal.isEmpty
                 ? "ends with the CA in Vault at \(end): give the mount a new CA before"
-                : "is renewed at \(text("VaultRenewal"))"
+                : "is renewed at \(status.VaultRenewal)"
             return ["The mesh's root is in Vault. The intermediate has \(self.words(left)) left, and \(next)."]
         }
-        let reason = text("VaultError").isEmpty ? "a token with operator:read sees the reason" : text("VaultError")
+        let reason = status.VaultError.isEmpty ? "a token with operator:read sees the reason" : status.VaultError
         let effect =
             end.isEmpty
             ? "The mesh has no CA yet, so services get no certificates."
             : left == 0
                 ? "The intermediate has expired at \(end), so services refuse each other."
                 : "The intermediate has \(self.words(left)) left: services get certificates until \(end)."
-        return ["Vault fails since \(text("VaultFailsSince")): \(reason)", effect]
+        return ["Vault fails since \(status.VaultFailsSince): \(reason)", effect]
     }
 
     private static func words(_ seconds: Int64) -> String {

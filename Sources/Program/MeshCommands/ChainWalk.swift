@@ -1,5 +1,6 @@
+import APIAnswers
+import JSON
 import MeshPolicy
-import SidecarProxy
 
 /// The ways that one request, or one connection, may take through a discovery chain.
 public struct ChainWalk: Sendable {
@@ -39,17 +40,17 @@ public struct ChainWalk: Sendable {
             if !targets.isEmpty { self.branches.append(Branch(share: share, targets: targets, request: request)) }
         } else if let splits = node.Splits {
             for split in splits {
-                let changes = split.Definition?.RequestHeaders?.changes ?? HeaderChanges()
+                let changes: HeaderChanges = split.definition.action.requestHeaders
                 self.go(
                     split.NextNode, in: chain, share: share * (split.Weight ?? 0) / 100, request.map(changes.apply),
                     depth: depth + 1)
             }
         } else if let routes = node.Routes, let request {
             for (place, route) in routes.enumerated() {
-                let match = route.Definition?.match ?? RouteMatch()
-                guard match.confined(to: route.Definition?.action.prefixRewrite ?? "").fits(request) else { continue }
+                let (match, action): (RouteMatch, RouteAction) = (route.definition.match, route.definition.action)
+                guard match.confined(to: action.prefixRewrite).fits(request) else { continue }
                 self.route = Route(place: place + 1, count: routes.count, match: match)
-                let changed = route.Definition?.action.apply(to: request, takenBy: match) ?? request
+                let changed = action.apply(to: request, takenBy: match)
                 return self.go(route.NextNode, in: chain, share: share, changed, depth: depth + 1)
             }
         }

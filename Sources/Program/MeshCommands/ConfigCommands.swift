@@ -106,8 +106,7 @@ struct ConfigList: AsyncParsableCommand {
 
     private struct Row: Decodable {
         /// Nil for kinds that have only one entry.
-        var name: String?
-        enum CodingKeys: String, CodingKey { case name = "Name" }
+        var Name: String?
     }
 
     func run() async throws {
@@ -117,7 +116,7 @@ struct ConfigList: AsyncParsableCommand {
             query: Listing.query(self.api, self.filter.map { [("filter", $0)] } ?? []),
             failing: "Error listing config entries for kind \"\(kind)\"")
         if self.api.format == .json { return Output.line(answer.text) }
-        for row in try answer.decoded([Row].self) { Output.line(row.name ?? kind) }
+        for row in try answer.decoded([Row].self) { Output.line(row.Name ?? kind) }
     }
 }
 

@@ -1,3 +1,4 @@
+import APIAnswers
 import APIClient
 import APIModel
 import ArgumentParser
@@ -74,8 +75,8 @@ struct ConnectEnvoy: AsyncParsableCommand {
         let proxy =
             self.gateway.register
             ? try await self.register(addresses, about, agent) : try await self.proxy(kind, agent)
-        self.step("the proxy is \(proxy.ID), for the service \(proxy.source)")
-        (settings.proxyID, settings.service) = (proxy.ID, proxy.source)
+        self.step("the proxy is \(proxy.id), for the service \(proxy.source)")
+        (settings.proxyID, settings.service) = (proxy.id, proxy.source)
         let shared = self.isLocalOnly ? [:] : try await agent.sharedSettings()
         settings.config = EnvoySetting.merged(
             proxy.Proxy?.config.mapValues(EnvoySetting.init(json:)) ?? [:], over: shared)
@@ -84,7 +85,7 @@ struct ConnectEnvoy: AsyncParsableCommand {
         self.step(settings.ready.map { "/ready is served at \($0.text)" } ?? "/ready is not served")
         if proxy.gateway != nil { settings.memory = EnvoyMemory.forGateway }
         if settings.admin.port == 0, settings.callsAdmin { settings.admin.port = try await self.freePort(settings) }
-        for text in proxy.unheard(settings.config) + settings.withoutEffect { Output.error("\(proxy.ID): \(text)") }
+        for text in proxy.unheard(settings.config) + settings.withoutEffect { Output.error("\(proxy.id): \(text)") }
         for text in self.flagsWithoutEffect(settings) { Output.error(text) }
         let text = try settings.json()
         if self.bootstrap { return Output.line(text) }
@@ -127,7 +128,7 @@ struct ConnectEnvoy: AsyncParsableCommand {
 
     // MARK: - Choice of the proxy
 
-    private func proxy(_ kind: EnvoyAgent.GatewayKind?, _ agent: EnvoyAgent) async throws -> EnvoyAgent.Proxy {
+    private func proxy(_ kind: EnvoyAgent.GatewayKind?, _ agent: EnvoyAgent) async throws -> AgentService {
         if let id = self.givenID { return try await agent.proxy(id) }
         if !self.sidecarFor.isEmpty { return try await agent.sidecar(of: self.sidecarFor) }
         let name = self.gateway.service
@@ -144,7 +145,7 @@ struct ConnectEnvoy: AsyncParsableCommand {
 
     private func register(
         _ addresses: GatewayAddresses, _ about: EnvoyAgent.About, _ agent: EnvoyAgent
-    ) async throws -> EnvoyAgent.Proxy {
+    ) async throws -> AgentService {
         var registration = try self.gateway.registration(id: self.givenID, addresses)
         registration.agentReportsConnections = about.reportsConnections
         var local: Set<String> = []
@@ -207,11 +208,11 @@ struct ConnectEnvoy: AsyncParsableCommand {
     /// Where Envoy answers /ready. It never uses a port of the gateway's own listeners, as Nomad registers it, because Envoy
     /// would then refuse that listener.
     private func ready(
-        _ proxy: EnvoyAgent.Proxy, _ addresses: GatewayAddresses, _ agent: EnvoyAgent
+        _ proxy: AgentService, _ addresses: GatewayAddresses, _ agent: EnvoyAgent
     ) async throws -> EnvoyBootstrap.Address? {
         guard let place = try self.wantedReady(proxy, addresses) else { return nil }
         guard let gateway = proxy.gateway, gateway.acceptsOutsideClients else { return place }
-        let visitors = try await agent.listenerPorts(of: gateway, proxy.Service)
+        let visitors = try await agent.listenerPorts(of: gateway, proxy.name)
         let isSaid = (self.readyPort ?? 0) > 0 || addresses.lan != nil
         if visitors.map({ !$0.contains(place.port) }) ?? isSaid { return place }
         Output.error(
@@ -224,8 +225,7 @@ struct ConnectEnvoy: AsyncParsableCommand {
 
     /// Without the ready flags, an ingress or API gateway uses `-address` or its registered port. A terminating gateway has its
     /// listener there.
-    private func wantedReady(_ proxy: EnvoyAgent.Proxy, _ addresses: GatewayAddresses) throws -> EnvoyBootstrap.Address?
-    {
+    private func wantedReady(_ proxy: AgentService, _ addresses: GatewayAddresses) throws -> EnvoyBootstrap.Address? {
         var place = EnvoyBootstrap.Address(host: "0.0.0.0", port: Int(self.readyPort ?? 0))
         if place.port == 0 {
             guard proxy.gateway?.acceptsOutsideClients == true else { return nil }

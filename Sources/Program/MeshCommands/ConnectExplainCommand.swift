@@ -1,3 +1,4 @@
+import APIAnswers
 import APIClient
 import APIModel
 import ArgumentParser
@@ -97,44 +98,21 @@ struct ConnectExplain: AsyncParsableCommand {
     }
 }
 
+extension InstanceRow {
+    fileprivate var isGateway: Bool { self.Service.Kind == "terminating-gateway" }
+
+    fileprivate var instance: ConnectionReport.Instance {
+        .init(Node: self.node, Address: "\(ProxyDefinition.Address.port(host: self.host, self.Service.Port ?? 0))")
+    }
+}
+
 /// Asks the agent for everything that the report needs.
 private struct ExplainingAgent {
     let client: APIClient
 
-    private struct Row: Decodable {
-        struct Node: Decodable {
-            var Node: String
-            var Address: String
-        }
-        struct Service: Decodable {
-            var ID: String
-            var Service: String
-            var Kind: String?
-            var Address: String
-            var Port: Int
-            var Proxy: ProxyBlock?
-            var Weights: CallWeights?
-        }
-        struct Check: Decodable { var Status: String }
-        var Node: Node
-        var Service: Service
-        var Checks: [Check]
+    private typealias Row = InstanceRow<ProxyBlock>
 
-        var isGateway: Bool { self.Service.Kind == "terminating-gateway" }
-
-        func isHealthy(_ onlyPassing: Bool) -> Bool {
-            (self.Service.Weights ?? CallWeights()).weight(checks: self.Checks.map(\.Status), onlyPassing: onlyPassing)
-                > 0
-        }
-
-        var instance: ConnectionReport.Instance {
-            let host = self.Service.Address.isEmpty ? self.Node.Address : self.Service.Address
-            return .init(
-                Node: self.Node.Node, Address: "\(ProxyDefinition.Address.port(host: host, self.Service.Port))")
-        }
-    }
-
-    /// - Parameter datacenter: that of an upstream. Nil for the agent's own.
+    /// - Parameter datacenter: the datacenter of an upstream. Nil for the agent's own.
     func chain(of service: String, in datacenter: String? = nil) async throws -> AgentChain {
         try await self.client.demand(
             .GET, "/v1/discovery-chain/\(PercentEncoding.of(service))",
@@ -171,7 +149,8 @@ private struct ExplainingAgent {
         let all = try await self.rows(of: target.Service, "")
         let inMesh = all.filter { !$0.isGateway }
         let fitting = filter.isEmpty ? inMesh : try await self.rows(of: target.Service, filter).filter { !$0.isGateway }
-        found.Instances = fitting.filter { $0.isHealthy(target.Subset?.OnlyPassing ?? false) }.map(\.instance)
+        found.Instances = fitting.filter { $0.getsCalls(onlyPassing: target.Subset?.OnlyPassing ?? false) }.map(
+            \.instance)
         var problems: [String] = []
         if !fitting.isEmpty {
             problems.append("none of \(fitting.count) instances is healthy" + Self.weights(of: fitting))
@@ -194,7 +173,7 @@ private struct ExplainingAgent {
 
     private static func weights(of rows: [Row]) -> String {
         let isByWeight: Bool = rows.contains { row in
-            !row.isHealthy(false) && !row.Checks.contains { $0.Status == "critical" }
+            !row.getsCalls(onlyPassing: false) && !row.has("critical")
         }
         return isByWeight ? " and has a weight above 0" : ""
     }
@@ -203,9 +182,9 @@ private struct ExplainingAgent {
     private func add(
         _ gateways: [Row], to found: inout ConnectionReport.Target, _ target: AgentChain.Target
     ) async throws -> String? {
-        guard let name = gateways.first?.Service.Service else { return nil }
+        guard let name = gateways.first?.Service.name else { return nil }
         let outside = try await self.outside(target)
-        let healthy = gateways.filter { $0.isHealthy(false) }
+        let healthy = gateways.filter { $0.getsCalls(onlyPassing: false) }
         if outside.count == 0 { return "no instance behind the terminating gateway \(name)" }
         if outside.healthy.isEmpty {
             return "none of \(outside.count) instances behind the terminating gateway \(name) is healthy"
@@ -220,7 +199,7 @@ private struct ExplainingAgent {
         let obstacles: [String] = texts.compactMap { $0.first { !$0.hasPrefix("a terminating gateway can't resolve") } }
         if obstacles.count == healthy.count { return obstacles.first }
         var doubts = texts.flatMap { $0 } + Self.doubts(onHostsOf: outside.healthy)
-        let unknown = zip(healthy, states).filter { $0.1 == nil }.map { $0.0.Node.Node }
+        let unknown = zip(healthy, states).filter { $0.1 == nil }.map { $0.0.node }
         if !unknown.isEmpty, try await self.hasAccessControl() {
             doubts.append(
                 "only its own agent knows whether the gateway \(name) may represent \(target.Service). "
@@ -229,7 +208,7 @@ private struct ExplainingAgent {
         if !doubts.isEmpty { found.Doubts = doubts }
         found.Instances += outside.healthy
         found.Gateways = healthy.map {
-            .init(Service: $0.Service.Service, Node: $0.Node.Node, Address: $0.instance.Address)
+            .init(Service: $0.Service.name, Node: $0.node, Address: $0.instance.Address)
         }
         return nil
     }
@@ -254,17 +233,19 @@ private struct ExplainingAgent {
             return (addresses.count, addresses.map { .init(Node: "", Address: $0) })
         }
         let rows = try await self.rows(of: target.Service, target.Subset?.Filter ?? "", in: "service")
-        return (rows.count, rows.filter { $0.isHealthy(target.Subset?.OnlyPassing ?? false) }.map(\.instance))
+        return (
+            rows.count, rows.filter { $0.getsCalls(onlyPassing: target.Subset?.OnlyPassing ?? false) }.map(\.instance)
+        )
     }
 
     /// What this agent says of each gateway. Nil for one whose Envoy is not connected to it.
-    private func states(of gateways: [Row], among all: [Row]) async throws -> [ConnectStatus.Proxy?] {
+    private func states(of gateways: [Row], among all: [Row]) async throws -> [ProxyStatus?] {
         let proxies = try await self.client.demand(.GET, "/v1/agent/connect/proxies", failing: "Error querying proxies")
-            .decoded([ConnectStatus.Proxy].self)
-        return gateways.map { gateway -> ConnectStatus.Proxy? in
-            let id = gateway.Service.ID
+            .decoded([ProxyStatus].self)
+        return gateways.map { gateway -> ProxyStatus? in
+            let id = gateway.Service.id
             // Gateways on other nodes may have the same id.
-            guard all.filter({ $0.Service.ID == id }).count == 1 else { return nil }
+            guard all.filter({ $0.Service.id == id }).count == 1 else { return nil }
             return proxies.first { $0.ProxyID == id && $0.Connected != false }
         }
     }

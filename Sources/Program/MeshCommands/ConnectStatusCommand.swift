@@ -1,6 +1,6 @@
+import APIAnswers
 import APIClient
 import ArgumentParser
-import FoundationEssentials
 import Terminal
 
 struct ConnectStatus: AsyncParsableCommand {
@@ -9,46 +9,13 @@ struct ConnectStatus: AsyncParsableCommand {
         abstract: "Shows the proxies that the agent configures, and what keeps them from working")
     @OptionGroup(title: "HTTP API") var api: APIOptions
 
-    struct Proxy: Decodable {
-        struct Problem: Decodable {
-            var Service: String
-            var Text: String
-        }
-
-        struct Resources: Decodable {
-            struct Refusal: Decodable {
-                var Name: String
-                var Reason: String
-            }
-
-            var `Type`: String
-            var Wanted: Int
-            var Accepted: Int
-            var Waiting: Bool
-            var Refusals: [Refusal]
-        }
-
-        var ProxyID: String
-        var Envoy: String
-        var Since: String
-        var LastAnswer: String
-        var Unreachable: [String]
-        /// Both are nil from older agents.
-        var Connected: Bool?
-        var Problems: [Problem]?
-        var Resources: [Resources]
-
-        /// True if the proxy is registered, and no Envoy asks for its configuration.
-        var isAbsent: Bool { self.Connected == false && self.Since.isEmpty }
-    }
-
     func run() async throws {
         let client = try self.api.client()
         let answer = try await client.demand(
             .GET, "/v1/agent/connect/proxies", query: Listing.query(self.api, [("refused", nil)]),
             failing: "Error querying proxies")
         if self.api.format == .json { return Output.line(answer.text) }
-        let proxies = try JSONDecoder().decode([Proxy].self, from: Data(answer.body))
+        let proxies = try answer.decoded([ProxyStatus].self)
         for line in await AuthorityReport.lines(from: client) { Output.line(line) }
         if proxies.isEmpty { return Output.line("No Envoy is connected to this agent.") }
         let types = ["clusters", "endpoints", "listeners", "routes", "secrets"]

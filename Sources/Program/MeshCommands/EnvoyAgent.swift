@@ -1,6 +1,6 @@
+import APIAnswers
 import APIClient
 import APIModel
-import FoundationEssentials
 import NIOCore
 import Terminal
 import Units
@@ -22,23 +22,6 @@ struct EnvoyAgent: Sendable {
         var acceptsOutsideClients: Bool { self != .terminating }
     }
 
-    struct Proxy: Decodable, Sendable {
-        var ID: String
-        var Service: String
-        var Kind: String?
-        var Port: Int?
-        var Proxy: ProxyBlock?
-
-        /// Nil for a sidecar.
-        var gateway: GatewayKind? { self.Kind.flatMap { GatewayKind(rawValue: $0) } }
-
-        /// The service that this proxy represents.
-        var source: String {
-            let destination = self.Proxy?.destinationServiceName ?? ""
-            return destination.isEmpty ? self.Service : destination
-        }
-    }
-
     struct About: Sendable {
         var datacenter: String
         /// Nil if the token may not read the agent's node.
@@ -49,19 +32,23 @@ struct EnvoyAgent: Sendable {
         var reportsConnections = false
     }
 
-    func proxy(_ id: String) async throws -> Proxy {
+    func service(_ id: String) async throws -> AgentService {
         let answer = try await self.client.send(.GET, "/v1/agent/service/" + PercentEncoding.of(id))
         guard answer.status != 404 else {
             throw CommandFailure("Error! No proxy with the id \"\(id)\" is registered at the agent")
         }
-        let proxy: Proxy = try Self.read(answer, "the proxy")
+        return try Self.read(answer, "the proxy")
+    }
+
+    func proxy(_ id: String) async throws -> AgentService {
+        let proxy: AgentService = try await self.service(id)
         guard let kind = proxy.Kind, !kind.isEmpty else {
             throw CommandFailure("Error! \"\(id)\" is a service, not a proxy")
         }
         return proxy
     }
 
-    func sidecar(of service: String) async throws -> Proxy {
+    func sidecar(of service: String) async throws -> AgentService {
         let all = try await self.services()
         let alike = all.values.filter {
             $0.Kind == "connect-proxy" && $0.Proxy?.destinationServiceID.asciiLowercased == service.asciiLowercased
@@ -75,44 +62,35 @@ struct EnvoyAgent: Sendable {
             throw CommandFailure("No sidecar proxy registered for \(service): \(why)")
         }
         guard found.count == 1 else {
-            let ids = found.map(\.ID).sorted().joined(separator: ", ")
+            let ids = found.map(\.id).sorted().joined(separator: ", ")
             throw CommandFailure(
                 "More than one sidecar proxy registered for \(service): \(ids); use -proxy-id to choose one")
         }
         return proxy
     }
 
-    func gateway(_ kind: GatewayKind, named name: String?) async throws -> Proxy {
+    func gateway(_ kind: GatewayKind, named name: String?) async throws -> AgentService {
         let found = try await self.services().values.filter {
-            $0.gateway == kind && (name == nil || $0.Service == name)
+            $0.gateway == kind && (name == nil || $0.name == name)
         }
         guard let gateway = found.first else {
             throw CommandFailure("No \(kind.name) is registered at the agent: register one with -register")
         }
         guard found.count == 1 else {
-            let ids = found.map(\.ID).sorted().joined(separator: ", ")
+            let ids = found.map(\.id).sorted().joined(separator: ", ")
             throw CommandFailure("More than one \(kind.name) is registered: \(ids); use -proxy-id to choose one")
         }
         return gateway
     }
 
-    private func services() async throws -> [String: Proxy] {
+    private func services() async throws -> [String: AgentService] {
         try Self.read(try await self.client.send(.GET, "/v1/agent/services"), "the agent's services")
     }
 
     func about() async throws -> About {
-        struct Answer: Decodable {
-            struct Listener: Decodable {
-                var Address: String
-                var TLS: Bool
-            }
-            var Datacenter: String
-            var Node: String?
-            var Listeners: [Listener]
-        }
         let found = try await self.client.send(.GET, "/v1/agent/connect/xds")
         if found.status == 404 { return try await self.aboutOlderAgent() }
-        let answer: Answer = try Self.read(found, "the agent")
+        let answer: XdsListeners = try Self.read(found, "the agent")
         return About(
             datacenter: answer.Datacenter, node: answer.Node,
             addresses: try answer.Listeners.map { try XdsAddress($0.Address, usesTLS: $0.TLS) },
@@ -176,9 +154,20 @@ struct EnvoyAgent: Sendable {
     static func read<Answer: Decodable>(_ answer: AgentReply, _ what: String) throws -> Answer {
         try answer.demandSuccess(failing: "Error reading \(what)")
         do {
-            return try JSONDecoder().decode(Answer.self, from: Data(answer.body))
+            return try answer.decoded(Answer.self)
         } catch {
             throw CommandFailure("Error reading \(what): its answer is not what was expected")
         }
+    }
+}
+
+extension AgentService {
+    /// Nil for a sidecar.
+    var gateway: EnvoyAgent.GatewayKind? { self.Kind.flatMap { EnvoyAgent.GatewayKind(rawValue: $0) } }
+
+    /// The service that this proxy represents.
+    var source: String {
+        let destination = self.Proxy?.destinationServiceName ?? ""
+        return destination.isEmpty ? self.name : destination
     }
 }

@@ -1,7 +1,8 @@
+import APIAnswers
 import APIModel
 
 /// Finds settings of a registration that this version does not support. The user sees them when the proxy starts.
-extension EnvoyAgent.Proxy {
+extension AgentService {
     private static let unread = [
         "envoy_bootstrap_json_tpl", "envoy_stats_config_json", "envoy_public_listener_json", "envoy_local_cluster_json",
         "envoy_telemetry_collector_bind_socket_dir", "envoy_hcp_metrics_bind_socket_dir",

@@ -1,3 +1,4 @@
+import APIAnswers
 import APIClient
 import ArgumentParser
 import Files
@@ -15,48 +16,23 @@ struct IntentionCommand: AsyncParsableCommand {
         ])
 }
 
-/// An intention as the API returns it.
-public struct IntentionRow: Decodable {
-    public struct Permission: Decodable {}
-
-    var id: String?
-    var description: String?
-    var source: String
-    var destination: String
-    var action: String?
-    var permissions: [Permission]?
-    var meta: [String: String]?
-    var precedence: Int?
-    var createdAt: String?
-
-    enum CodingKeys: String, CodingKey {
-        case id = "ID"
-        case description = "Description"
-        case source = "SourceName"
-        case destination = "DestinationName"
-        case action = "Action"
-        case permissions = "Permissions"
-        case meta = "Meta"
-        case precedence = "Precedence"
-        case createdAt = "CreatedAt"
-    }
-
+extension IntentionRow {
     var rule: String {
-        if let action, !action.isEmpty { return action }
-        let count = self.permissions?.count ?? 0
+        if let action = self.Action, !action.isEmpty { return action }
+        let count = self.Permissions?.count ?? 0
         return count == 1 ? "1 permission" : "\(count) permissions"
     }
 
-    public var text: String { "\(self.source) => \(self.destination) (\(self.rule))" }
+    public var text: String { "\(self.SourceName) => \(self.DestinationName) (\(self.rule))" }
 
     /// The output of `intention get`.
     public var details: String {
-        var rows = [["Source:", self.source], ["Destination:", self.destination], ["Action:", self.rule]]
-        for (name, text) in [("ID:", self.id), ("Description:", self.description)] {
+        var rows = [["Source:", self.SourceName], ["Destination:", self.DestinationName], ["Action:", self.rule]]
+        for (name, text) in [("ID:", self.ID), ("Description:", self.Description)] {
             if let text, !text.isEmpty { rows.append([name, text]) }
         }
-        rows += (self.meta ?? [:]).sorted { $0.key < $1.key }.map { ["Meta[\($0.key)]:", $0.value] }
-        if let time = self.createdAt.flatMap(Self.longTime) { rows.append(["Created At:", time]) }
+        rows += (self.Meta?.pairs ?? []).map { ["Meta[\($0.key)]:", $0.value] }
+        if let time = self.CreatedAt.flatMap(Self.longTime) { rows.append(["Created At:", time]) }
         return Output.table(rows)
     }
 
@@ -125,7 +101,7 @@ struct IntentionCreate: AsyncParsableCommand {
                 throw CommandFailure("Error: an intention needs a SourceName and a DestinationName")
             }
             let failing = "Error creating intention \"\(intention.text)\""
-            let pair = IntentionPath.query([intention.source, intention.destination])
+            let pair = IntentionPath.query([intention.SourceName, intention.DestinationName])
             if self.replace {
                 let existing = try await client.send(.GET, IntentionPath.exact, query: pair)
                 if existing.status == 200 {
@@ -213,7 +189,7 @@ struct IntentionList: AsyncParsableCommand {
             failing: "Failed to retrieve the intentions list")
         if self.api.format == .json { return Output.line(answer.text) }
         let rows = try answer.decoded([IntentionRow].self).map { row in
-            [row.id ?? "", row.source, row.rule, row.destination, row.precedence.map { "\($0)" } ?? ""]
+            [row.ID ?? "", row.SourceName, row.rule, row.DestinationName, row.Precedence.map { "\($0)" } ?? ""]
         }
         if rows.isEmpty { return Output.error("There are no intentions.") }
         Output.print(table: [["ID", "Source", "Action", "Destination", "Precedence"]] + rows)

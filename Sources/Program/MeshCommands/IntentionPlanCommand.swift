@@ -1,6 +1,6 @@
+import APIAnswers
 import APIClient
 import ArgumentParser
-import FoundationEssentials
 import HCL
 import MeshPolicy
 import Terminal
@@ -18,18 +18,6 @@ struct IntentionPlan: AsyncParsableCommand {
     @Argument(help: .init("A file, or source and destination.", valueName: "file, or source and destination"))
     var arguments: [String] = []
 
-    private struct Answer: Decodable {
-        struct Pair: Decodable {
-            var Source: String
-            var Destination: String
-            var Requests: UInt64
-            var Connections: UInt64
-        }
-
-        var MissingServers: [String]
-        var Pairs: [Pair]
-    }
-
     private struct Row: Encodable {
         var Source: String
         var Destination: String
@@ -46,7 +34,7 @@ struct IntentionPlan: AsyncParsableCommand {
         let fallback = try await self.fallback(client)
         let answer = try await client.demand(
             .GET, "/v1/internal/traffic", failing: "Error reading the calls of the last day"
-        ).decoded(Answer.self)
+        ).decoded(TrafficList.self)
         let rows = answer.Pairs.compactMap { pair -> Row? in
             let now = Decision(entries, from: pair.Source, to: pair.Destination, fallback)
             let then = Decision(changed, from: pair.Source, to: pair.Destination, fallback)
@@ -55,11 +43,7 @@ struct IntentionPlan: AsyncParsableCommand {
                 Source: pair.Source, Destination: pair.Destination, Requests: pair.Requests,
                 Connections: pair.Connections, Now: now.text, Then: then.text)
         }
-        if self.api.format == .json {
-            let encoder = JSONEncoder()
-            encoder.outputFormatting = [.prettyPrinted, .sortedKeys, .withoutEscapingSlashes]
-            return Output.line(String(decoding: try encoder.encode(rows), as: UTF8.self))
-        }
+        if self.api.format == .json { return Output.line(try JSONText.indented(rows)) }
         for name in answer.MissingServers {
             Output.error("The calls that \(name) knows are missing: it does not answer.")
         }
@@ -124,11 +108,10 @@ struct IntentionPlan: AsyncParsableCommand {
 
     /// Returns the action that applies if no intention matches.
     private func fallback(_ client: APIClient) async throws -> Intention.Action {
-        struct Answer: Decodable { var Default: String? }
         let answer = try await client.demand(
             .GET, "/v1/connect/intentions/check",
             query: [("source", "-"), ("destination", "-"), ("explain", nil)], failing: "Error checking the default"
-        ).decoded(Answer.self)
+        ).decoded(IntentionVerdict.self)
         return answer.Default == "allow" ? .allow : .deny
     }
 }

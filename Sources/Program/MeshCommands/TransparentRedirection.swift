@@ -1,3 +1,4 @@
+import APIAnswers
 import APIClient
 import APIModel
 import JSON
@@ -7,11 +8,6 @@ import Units
 
 /// The ports that a proxy was registered with.
 struct TransparentRedirection: Sendable {
-    private struct Registration: Decodable {
-        var Port: Int?
-        var Proxy: ProxyBlock?
-    }
-
     var inboundPort: Int
     var outboundPort: Int?
     /// Metrics and exposed paths, which clients use without the mesh.
@@ -19,11 +15,7 @@ struct TransparentRedirection: Sendable {
 
     /// Config entries apply where the registration says nothing.
     init(_ id: String, _ agent: EnvoyAgent) async throws {
-        let answer = try await agent.client.send(.GET, "/v1/agent/service/" + PercentEncoding.of(id))
-        guard answer.status != 404 else {
-            throw CommandFailure("Error! No proxy with the id \"\(id)\" is registered at the agent")
-        }
-        let proxy: Registration = try EnvoyAgent.read(answer, "the proxy")
+        let proxy: AgentService = try await agent.service(id)
         guard let block = proxy.Proxy, case let service = block.destinationServiceName, !service.isEmpty else {
             throw CommandFailure("Error! \"\(id)\" is not the proxy of a service")
         }

@@ -12,16 +12,18 @@ public enum JSONText {
     }
 
     public static func indented(_ value: some Encodable) throws -> String {
-        let encoder = JSONEncoder()
-        encoder.outputFormatting = [.prettyPrinted, .sortedKeys, .withoutEscapingSlashes]
-        return String(decoding: try encoder.encode(value), as: UTF8.self)
+        try self.text(value, [.prettyPrinted, .withoutEscapingSlashes])
     }
 
+    public static func line(_ value: some Encodable) throws -> String { try self.text(value, .withoutEscapingSlashes) }
+
     /// In one line, for a request.
-    public static func body(_ value: some Encodable) throws -> [UInt8] {
+    public static func body(_ value: some Encodable) throws -> [UInt8] { Array(try self.text(value, []).utf8) }
+
+    private static func text(_ value: some Encodable, _ format: JSONEncoder.OutputFormatting) throws -> String {
         let encoder = JSONEncoder()
-        encoder.outputFormatting = .sortedKeys
-        return Array(try encoder.encode(value))
+        encoder.outputFormatting = format.union(.sortedKeys)
+        return String(decoding: try encoder.encode(value), as: UTF8.self)
     }
 }
 

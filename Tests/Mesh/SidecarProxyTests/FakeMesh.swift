@@ -95,9 +95,8 @@ final class FakeMesh: AgentAPI {
     // MARK: - Other responses
 
     func tellRules(_ service: String, _ sources: [String: Bool], others: Bool = false) throws {
-        let rules = ConnectionRules(sources: sources, others: others)
-        self.tell(
-            "/v1/agent/connect/rules/\(service)", String(decoding: try JSONEncoder().encode(rules), as: UTF8.self))
+        let sources: String = String(decoding: try JSONEncoder().encode(sources), as: UTF8.self)
+        self.tell("/v1/agent/connect/rules/\(service)", #"{"Sources":\#(sources),"Others":\#(others)}"#)
     }
 
     /// - Parameters:

@@ -1,7 +1,7 @@
+import APIAnswers
 import Foundation
 import MeshCommands
 import MeshPolicy
-import SidecarProxy
 import Testing
 
 /// The chain of `api`: requests with a header go to v2, those to /old/ lose this prefix, and all others are split.

@@ -65,20 +65,6 @@ extension JSONWriter {
         }
     }
 
-    public mutating func field(_ name: StaticString, _ text: String) {
-        self.key(name)
-        self.string(text)
-    }
-
-    /// Omits an empty field, like Go's `omitempty`.
-    public mutating func optionalField(_ name: StaticString, _ text: String) {
-        if !text.isEmpty { self.field(name, text) }
-    }
-
-    public mutating func strings(_ texts: [String]) {
-        self.array(texts) { $0.string($1) }
-    }
-
     /// Writes `null` for an empty map, like Go for a nil map.
     public mutating func map(_ map: StringMap) {
         if map.isEmpty { self.null() } else { self.mapOrEmpty(map) }

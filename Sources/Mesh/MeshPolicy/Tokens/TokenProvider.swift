@@ -147,7 +147,7 @@ extension TokenProvider {
 // MARK: - Finding
 
 extension Registry {
-    /// Those that exist, each once.
+    /// The providers that exist, each once.
     /// - Parameter names: in lower case.
     public func tokenProviders(_ names: some Sequence<String>) -> [TokenProvider] {
         Set(names).sorted().compactMap { name in

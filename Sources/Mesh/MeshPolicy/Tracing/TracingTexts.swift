@@ -9,7 +9,7 @@ public struct TracingTexts: Sendable, Equatable {
     static let keys = [Self.bootstrapKey, Self.listenerKey]
 
     public private(set) var hasBootstrapProvider = false
-    /// That provider if the bootstrap configuration leaves it out, as an encoded `HttpConnectionManager.Tracing`. Else empty.
+    /// The provider if the bootstrap configuration leaves it out, as an encoded `HttpConnectionManager.Tracing`. Else empty.
     public private(set) var uncheckedProvider: [UInt8] = []
     /// The encoded `HttpConnectionManager.Tracing`.
     public private(set) var listener: [UInt8]?

@@ -25,10 +25,7 @@ struct EventCommand: AsyncParsableCommand {
     var tag = ""
     @Argument(help: "Data to send with the event.") var payload: [String] = []
 
-    private struct Fired: Decodable {
-        var id: String
-        enum CodingKeys: String, CodingKey { case id = "ID" }
-    }
+    private struct Fired: Decodable { var ID: String }
 
     func run() async throws {
         if self.name.isEmpty { throw CommandFailure("Event name must be specified") }
@@ -48,7 +45,7 @@ struct EventCommand: AsyncParsableCommand {
             .PUT, "/v1/event/fire/" + PercentEncoding.of(self.name), query: query,
             body: Array((self.payload.first ?? "").utf8), failing: "Error firing event")
         if self.api.format == .json { return Output.line(answer.text) }
-        Output.line("Event ID: \(try answer.decoded(Fired.self).id)")
+        Output.line("Event ID: \(try answer.decoded(Fired.self).ID)")
     }
 }
 

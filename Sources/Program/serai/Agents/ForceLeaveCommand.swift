@@ -1,3 +1,4 @@
+import APIAnswers
 import APIClient
 import ArgumentParser
 import Terminal
@@ -12,11 +13,6 @@ struct ForceLeaveCommand: AsyncParsableCommand {
     var prune = false
     @Flag(name: .customLong("wan"), help: "A server of another datacenter.") var wan = false
     @Argument(help: "The node's name.") var nodes: [String] = []
-
-    private struct Node: Decodable {
-        var name: String
-        enum CodingKeys: String, CodingKey { case name = "Node" }
-    }
 
     func run() async throws {
         guard self.nodes.count == 1 else {
@@ -51,7 +47,7 @@ struct ForceLeaveCommand: AsyncParsableCommand {
 
     private func isInCatalog(_ name: String, _ client: APIClient) async -> Bool {
         let answer = try? await client.send(.GET, "/v1/catalog/nodes")
-        return (try? answer?.decoded([Node].self).contains { $0.name == name }) ?? false
+        return (try? answer?.decoded([NodeRow].self).contains { $0.Node == name }) ?? false
     }
 }
 

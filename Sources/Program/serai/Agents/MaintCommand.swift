@@ -1,3 +1,4 @@
+import APIAnswers
 import APIClient
 import ArgumentParser
 import Terminal
@@ -11,21 +12,6 @@ struct MaintCommand: AsyncParsableCommand {
     @Flag(name: .customLong("disable"), help: "Turn maintenance mode off.") var disable = false
     @Option(name: .customLong("reason"), help: "The reason. It is shown with the check.") var reason = ""
     @Option(name: .customLong("service"), help: "A service's id; the whole node by default.") var service: String?
-
-    private struct Check: Decodable {
-        var node: String
-        var name: String
-        var notes: String
-        var serviceID: String
-        var serviceName: String
-        enum CodingKeys: String, CodingKey {
-            case node = "Node"
-            case name = "Name"
-            case notes = "Notes"
-            case serviceID = "ServiceID"
-            case serviceName = "ServiceName"
-        }
-    }
 
     func run() async throws {
         let client = try self.api.client()
@@ -50,18 +36,18 @@ struct MaintCommand: AsyncParsableCommand {
 
     private func list(_ client: APIClient) async throws {
         let answer = try await client.demand(.GET, "/v1/agent/checks", failing: "Error querying checks")
-        let checks = try answer.decoded([String: Check].self).sorted { $0.key < $1.key }
+        let checks = try answer.decoded([String: CheckRow].self).sorted { $0.key < $1.key }
         if self.api.format == .json {
             let shown = checks.filter { $0.key == "_node_maintenance" || $0.key.hasPrefix("_service_maintenance:") }
             return Output.line(
                 try JSONText.of(
-                    shown.map { ["Node": $1.node, "ServiceID": $1.serviceID, "Reason": $1.notes] }))
+                    shown.map { ["Node": $1.Node, "ServiceID": $1.ServiceID, "Reason": $1.Notes] }))
         }
         for (id, check) in checks {
             if id == "_node_maintenance" {
-                Output.line("Node:\n  Name:   \(check.node)\n  Reason: \(check.notes)\n")
+                Output.line("Node:\n  Name:   \(check.Node)\n  Reason: \(check.Notes)\n")
             } else if id.hasPrefix("_service_maintenance:") {
-                Output.line("Service:\n  ID:     \(check.serviceID)\n  Reason: \(check.notes)\n")
+                Output.line("Service:\n  ID:     \(check.ServiceID)\n  Reason: \(check.Notes)\n")
             }
         }
     }

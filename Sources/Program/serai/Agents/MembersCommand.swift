@@ -1,3 +1,4 @@
+import APIAnswers
 import APIClient
 import ArgumentParser
 import JSON
@@ -15,44 +16,6 @@ struct MembersCommand: AsyncParsableCommand {
     @Option(name: .customLong("segment"), help: .hidden) var segment = ""
     @Option(name: .customLong("filter"), help: "Only what matches this expression.") var filter: String?
 
-    private struct Member: Decodable {
-        var name: String
-        var address: String
-        var port: Int
-        var tags: [String: String]
-        var status: Int
-        var protocolVersion: Int?
-        enum CodingKeys: String, CodingKey {
-            case name = "Name"
-            case address = "Addr"
-            case port = "Port"
-            case tags = "Tags"
-            case status = "Status"
-            case protocolVersion = "ProtocolCur"
-        }
-        /// The numbers are Serf's.
-        var statusText: String {
-            switch self.status {
-            case 1: "alive"
-            case 2: "leaving"
-            case 3: "left"
-            case 4: "failed"
-            default: "none"
-            }
-        }
-        var segment: String {
-            guard let segment = self.tags["segment"], !segment.isEmpty else {
-                return self.isServer ? "<all>" : "<default>"
-            }
-            return segment
-        }
-        var shownTags: [String: String] { self.tags.merging(["segment": self.segment]) { _, new in new } }
-        var isServer: Bool { self.tags["role"] == "consul" }
-        var place: String {
-            self.address.contains(":") ? "[\(self.address)]:\(self.port)" : "\(self.address):\(self.port)"
-        }
-    }
-
     func run() async throws {
         guard let pattern = try? Pattern(self.status) else {
             throw CommandFailure("Failed to compile status regexp: \(self.status)")
@@ -64,15 +27,15 @@ struct MembersCommand: AsyncParsableCommand {
         if let filter { query.append(("filter", filter)) }
         let answer = try await self.api.client().demand(
             .GET, "/v1/agent/members", query: query, failing: "Error retrieving members")
-        let members = try answer.decoded([Member].self).filter { pattern.matches(in: $0.statusText) }
+        let members = try answer.decoded([MemberRow].self).filter { pattern.matches(in: $0.statusText) }
         // Consul exits with 2 when no member matches.
         if members.isEmpty { throw CommandFailure("", code: 2) }
-        if self.api.format == .json { return try self.printJSON(answer, Set(members.map(\.name))) }
-        let sorted = members.sorted { (!$0.isServer ? 1 : 0, $0.name) < (!$1.isServer ? 1 : 0, $1.name) }
+        if self.api.format == .json { return try self.printJSON(answer, Set(members.map(\.Name))) }
+        let sorted = members.sorted { (!$0.isServer ? 1 : 0, $0.Name) < (!$1.isServer ? 1 : 0, $1.Name) }
         if self.detailed {
             let rows = sorted.map { member in
                 [
-                    member.name, member.place, member.statusText,
+                    member.Name, member.place, member.statusText,
                     Listing.pairs(member.shownTags).replacing(", ", with: ","),
                 ]
             }
@@ -80,9 +43,9 @@ struct MembersCommand: AsyncParsableCommand {
         }
         let rows = sorted.map { member in
             [
-                member.name, member.place, member.statusText, member.isServer ? "server" : "client",
-                String((member.tags["build"] ?? "").prefix { $0 != ":" }), "\(member.protocolVersion ?? 2)",
-                member.tags["dc"] ?? "", member.segment, member.tags[SeraiVersion.memberTag] ?? "unknown",
+                member.Name, member.place, member.statusText, member.isServer ? "server" : "client",
+                String((member.Tags["build"] ?? "").prefix { $0 != ":" }), "\(member.ProtocolCur ?? 2)",
+                member.Tags["dc"] ?? "", member.segment, member.Tags[SeraiVersion.memberTag] ?? "unknown",
             ]
         }
         let table: [[String]] =
@@ -95,5 +58,18 @@ struct MembersCommand: AsyncParsableCommand {
     private func printJSON(_ answer: AgentReply, _ names: Set<String>) throws {
         let shown = try answer.decoded([JSONValue].self).filter { names.contains($0.fields["Name"]?.text ?? "") }
         Output.line(try JSONText.indented(shown))
+    }
+}
+
+extension MemberRow {
+    /// The numbers are Serf's.
+    fileprivate var statusText: String { [1: "alive", 2: "leaving", 3: "left", 4: "failed"][self.Status] ?? "none" }
+    fileprivate var isServer: Bool { self.Tags["role"] == "consul" }
+    fileprivate var place: String { (self.Addr.contains(":") ? "[\(self.Addr)]" : self.Addr) + ":\(self.Port)" }
+    fileprivate var shownTags: [String: String] { self.Tags.dictionary.merging(["segment": self.segment]) { $1 } }
+
+    fileprivate var segment: String {
+        if let segment = self.Tags["segment"], !segment.isEmpty { return segment }
+        return self.isServer ? "<all>" : "<default>"
     }
 }

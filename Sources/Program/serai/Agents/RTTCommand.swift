@@ -1,3 +1,4 @@
+import APIAnswers
 import APIClient
 import ArgumentParser
 import Glibc
@@ -45,7 +46,7 @@ struct RTTCommand: AsyncParsableCommand {
         let answer = try await client.demand(.GET, "/v1/coordinate/nodes", failing: "Error getting coordinates")
         let rows = try answer.decoded([CoordinateRow].self)
         func coordinate(_ name: String) throws -> Coordinate {
-            guard let row = rows.first(where: { Self.isSame($0.node, name) }) else { throw Self.unknown(name) }
+            guard let row = rows.first(where: { Self.isSame($0.Node, name) }) else { throw Self.unknown(name) }
             return row.coordinate
         }
         return (self.nodes[0], other, try Self.seconds(from: coordinate(self.nodes[0]), to: coordinate(other)))
@@ -65,8 +66,8 @@ struct RTTCommand: AsyncParsableCommand {
                 throw Self.noDatacenter
             }
             let (node, datacenter) = (name[..<dot], name[name.index(after: dot)...])
-            for area in areas where area.datacenter == datacenter {
-                for row in area.rows where Self.isSame(row.node, String(node)) { return row.coordinate }
+            for area in areas where area.Datacenter == datacenter {
+                for row in area.Coordinates where Self.isSame(row.Node, String(node)) { return row.coordinate }
             }
             throw Self.unknown(name)
         }
@@ -93,39 +94,5 @@ struct RTTCommand: AsyncParsableCommand {
         let answer = try await client.demand(.GET, "/v1/agent/self", failing: "Unable to look up local node")
         let config = try answer.decoded(AgentSelf.self).Config
         return (config.NodeName, config.Datacenter)
-    }
-}
-
-private struct CoordinateRow: Decodable {
-    var node: String
-    var coordinate: Coordinate
-
-    private struct Fields: Decodable {
-        var Vec: [Double]
-        var Error: Double
-        var Adjustment: Double
-        var Height: Double
-    }
-
-    private enum CodingKeys: String, CodingKey {
-        case node = "Node"
-        case coordinate = "Coord"
-    }
-
-    init(from decoder: any Decoder) throws {
-        let row = try decoder.container(keyedBy: CodingKeys.self)
-        self.node = try row.decode(String.self, forKey: .node)
-        let fields = try row.decode(Fields.self, forKey: .coordinate)
-        self.coordinate = Coordinate(
-            vector: fields.Vec, error: fields.Error, adjustment: fields.Adjustment, height: fields.Height)
-    }
-}
-
-private struct CoordinateArea: Decodable {
-    var datacenter: String
-    var rows: [CoordinateRow]
-    enum CodingKeys: String, CodingKey {
-        case datacenter = "Datacenter"
-        case rows = "Coordinates"
     }
 }

@@ -1,3 +1,4 @@
+import APIAnswers
 import APIClient
 import ArgumentParser
 import Terminal
@@ -31,25 +32,6 @@ struct CatalogNodes: AsyncParsableCommand {
     @Option(name: .customLong("node-meta"), help: "Only nodes with key=value; repeatable.") var nodeMeta: [String] = []
     @Option(name: .customLong("filter"), help: "Only what matches this expression.") var filter: String?
 
-    private struct Row: Decodable {
-        var id: String
-        var node: String
-        var address: String
-        var datacenter: String
-        var taggedAddresses: [String: String]?
-        var meta: [String: String]?
-        var nodeMeta: [String: String]?
-        enum CodingKeys: String, CodingKey {
-            case id = "ID"
-            case node = "Node"
-            case address = "Address"
-            case datacenter = "Datacenter"
-            case taggedAddresses = "TaggedAddresses"
-            case meta = "Meta"
-            case nodeMeta = "NodeMeta"
-        }
-    }
-
     func run() async throws {
         var query = try Listing.meta(self.nodeMeta)
         if let near { query.append(("near", near)) }
@@ -60,7 +42,7 @@ struct CatalogNodes: AsyncParsableCommand {
         let answer = try await self.api.client().demand(
             .GET, path, query: Listing.query(self.api, query), failing: "Error listing nodes")
         if self.api.format == .json { return Output.line(answer.text) }
-        var rows = try answer.decoded([Row].self)
+        var rows = try answer.decoded([NodeRow].self)
         if rows.isEmpty { return Output.error("No nodes match the given query - try expanding your search.") }
         if self.service != nil { rows = Self.withoutRepeats(rows) }
         let head = ["Node", "ID", "Address", "DC"] + (self.detailed ? ["TaggedAddresses", "Meta"] : [])
@@ -68,17 +50,17 @@ struct CatalogNodes: AsyncParsableCommand {
             table: [head]
                 + rows.map { row in
                     let short = [
-                        row.node, self.detailed ? row.id : String(row.id.prefix(8)), row.address, row.datacenter,
+                        row.Node, self.detailed ? row.ID : String(row.ID.prefix(8)), row.Address, row.Datacenter,
                     ]
                     guard self.detailed else { return short }
-                    return short + [Listing.pairs(row.taggedAddresses), Listing.pairs(row.meta ?? row.nodeMeta)]
+                    return short + [Listing.pairs(row.TaggedAddresses), Listing.pairs(row.Meta ?? row.NodeMeta)]
                 })
     }
 
     /// Lists a node only once, even if it has several instances of the service.
-    private static func withoutRepeats(_ rows: [Row]) -> [Row] {
+    private static func withoutRepeats(_ rows: [NodeRow]) -> [NodeRow] {
         var seen: Set<String> = []
-        return rows.filter { seen.insert($0.node).inserted }.sorted { $0.node < $1.node }
+        return rows.filter { seen.insert($0.Node).inserted }.sorted { $0.Node < $1.Node }
     }
 }
 
@@ -90,19 +72,6 @@ struct CatalogServices: AsyncParsableCommand {
     @Option(name: .customLong("node-meta"), help: "Only services on nodes with key=value; repeatable.")
     var nodeMeta: [String] = []
 
-    private struct NodeServices: Decodable {
-        var services: [String: Service]
-        struct Service: Decodable {
-            var name: String
-            var tags: [String]?
-            enum CodingKeys: String, CodingKey {
-                case name = "Service"
-                case tags = "Tags"
-            }
-        }
-        enum CodingKeys: String, CodingKey { case services = "Services" }
-    }
-
     func run() async throws {
         let client = try self.api.client()
         var query = try Listing.meta(self.nodeMeta)
@@ -113,9 +82,9 @@ struct CatalogServices: AsyncParsableCommand {
         if self.api.format == .json { return Output.line(answer.text) }
         var found: [String: Set<String>] = [:]
         if path != nil {
-            let known = try answer.decoded(NodeServices?.self)
-            for service in (known?.services ?? [:]).values {
-                found[service.name, default: []].formUnion(service.tags ?? [])
+            let known = try answer.decoded(NodeServiceRows?.self)
+            for service in (known?.Services ?? [:]).values {
+                found[service.name, default: []].formUnion(service.Tags ?? [])
             }
         } else {
             found = try answer.decoded([String: [String]].self).mapValues(Set.init)

@@ -1,3 +1,4 @@
+import APIAnswers
 import APIClient
 import ArgumentParser
 import Files
@@ -9,29 +10,6 @@ struct KVCommand: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "kv", abstract: "Reads and writes keys",
         subcommands: [KVDelete.self, KVExport.self, KVGet.self, KVImport.self, KVPut.self])
-}
-
-/// A key as the API returns it.
-struct KVRow: Decodable {
-    var key: String
-    var value: String?
-    var flags: UInt64
-    var session: String?
-    var lockIndex: UInt64
-    var createIndex: UInt64
-    var modifyIndex: UInt64
-
-    enum CodingKeys: String, CodingKey {
-        case key = "Key"
-        case value = "Value"
-        case flags = "Flags"
-        case session = "Session"
-        case lockIndex = "LockIndex"
-        case createIndex = "CreateIndex"
-        case modifyIndex = "ModifyIndex"
-    }
-
-    var bytes: [UInt8] { self.value.flatMap { try? Base64.decode($0) } ?? [] }
 }
 
 enum KVPath {
@@ -110,7 +88,7 @@ struct KVGet: AsyncParsableCommand {
     }
 
     private func shown(_ entry: KVRow) -> [UInt8] {
-        self.base64 ? Array((entry.value ?? "").utf8) : entry.bytes
+        self.base64 ? Array((entry.Value ?? "").utf8) : entry.bytes
     }
 
     private func show(_ entry: KVRow) {
@@ -122,15 +100,15 @@ struct KVGet: AsyncParsableCommand {
         if self.detailed { return Output.line(entries.map(self.details).joined(separator: "\n\n")) }
         for entry in entries {
             Output.bytes(
-                Array(Output.name(entry.key).utf8) + [UInt8(ascii: ":")] + self.shown(entry) + [UInt8(ascii: "\n")])
+                Array(Output.name(entry.Key).utf8) + [UInt8(ascii: ":")] + self.shown(entry) + [UInt8(ascii: "\n")])
         }
     }
 
     private func details(_ entry: KVRow) -> String {
         Output.table([
-            ["CreateIndex", "    \(entry.createIndex)"], ["Flags", "    \(entry.flags)"], ["Key", "    \(entry.key)"],
-            ["LockIndex", "    \(entry.lockIndex)"], ["ModifyIndex", "    \(entry.modifyIndex)"],
-            ["Session", "    \(entry.session ?? "-")"],
+            ["CreateIndex", "    \(entry.CreateIndex)"], ["Flags", "    \(entry.Flags)"], ["Key", "    \(entry.Key)"],
+            ["LockIndex", "    \(entry.LockIndex)"], ["ModifyIndex", "    \(entry.ModifyIndex)"],
+            ["Session", "    \(entry.Session ?? "-")"],
             ["Value", "    \(String(decoding: self.shown(entry), as: UTF8.self))"],
         ])
     }
@@ -241,16 +219,10 @@ struct KVExport: AsyncParsableCommand {
         if answer.status == 404 { return Output.line("[]") }
         try answer.demandSuccess(failing: "Error querying agent")
         let items = try answer.decoded([KVRow].self).map { entry in
-            "\t{\n\t\t\"key\": \(Self.quoted(entry.key)),\n\t\t\"flags\": \(entry.flags),\n"
-                + "\t\t\"value\": \"\(entry.value ?? "")\"\n\t}"
+            "\t{\n\t\t\"key\": \(try JSONText.line(entry.Key)),\n\t\t\"flags\": \(entry.Flags),\n"
+                + "\t\t\"value\": \"\(entry.Value ?? "")\"\n\t}"
         }
         Output.line(items.isEmpty ? "[]" : "[\n" + items.joined(separator: ",\n") + "\n]")
-    }
-
-    private static func quoted(_ text: String) -> String {
-        let encoder = JSONEncoder()
-        encoder.outputFormatting = .withoutEscapingSlashes
-        return (try? encoder.encode(text)).map { String(decoding: $0, as: UTF8.self) } ?? "\"\""
     }
 }
 

@@ -1,3 +1,4 @@
+import APIAnswers
 import APIClient
 import Glibc
 import NIOCore
@@ -73,7 +74,7 @@ struct LockStore: Sendable {
     struct Entries {
         var all: [KVRow]
         var index: UInt64
-        subscript(key: String) -> KVRow? { self.all.first { $0.key.utf8.elementsEqual(key.utf8) } }
+        subscript(key: String) -> KVRow? { self.all.first { $0.Key.utf8.elementsEqual(key.utf8) } }
     }
 
     private static let wait = 15
@@ -142,8 +143,8 @@ struct KeyLock: LockHolder {
             }
             try Task.checkCancellation()
             let entry = seen[self.key]
-            if let entry, entry.flags != Self.flags { throw LockRefusal(text: "Existing key does not match lock use") }
-            if let holder = entry?.session, !holder.isEmpty, holder != self.store.session {
+            if let entry, entry.Flags != Self.flags { throw LockRefusal(text: "Existing key does not match lock use") }
+            if let holder = entry?.Session, !holder.isEmpty, holder != self.store.session {
                 Progress.note("\(self.key) is held by session \(holder); waiting")
                 index = BlockingQuery.index(after: index, answered: seen.index)
                 continue
@@ -162,14 +163,14 @@ struct KeyLock: LockHolder {
             try await self.store.write(.PUT, self.key, [("flags", "\(Self.flags)"), ("acquire", self.store.session)])
         else { return nil }
         let seen = try await self.store.entries(self.key, recurse: false, after: 0)
-        guard let entry = seen[self.key], entry.session == self.store.session else { return nil }
+        guard let entry = seen[self.key], entry.Session == self.store.session else { return nil }
         return LockGrant(
-            key: self.key, session: self.store.session, lockIndex: entry.lockIndex, fence: entry.modifyIndex)
+            key: self.key, session: self.store.session, lockIndex: entry.LockIndex, fence: entry.ModifyIndex)
     }
 
     func isHeld(after index: UInt64) async throws -> (held: Bool, index: UInt64) {
         let seen = try await self.store.entries(self.key, recurse: false, after: index)
-        return (seen[self.key]?.session == self.store.session, seen.index)
+        return (seen[self.key]?.Session == self.store.session, seen.index)
     }
 
     func release() async throws {
@@ -182,7 +183,7 @@ struct KeyLock: LockHolder {
     func cleanUp() async throws -> Bool {
         let seen = try await self.store.entries(self.key, recurse: false, after: 0)
         guard let entry = seen[self.key] else { return true }
-        if entry.session?.isEmpty == false { return false }
-        return try await self.store.write(.DELETE, self.key, [("cas", "\(entry.modifyIndex)")])
+        if entry.Session?.isEmpty == false { return false }
+        return try await self.store.write(.DELETE, self.key, [("cas", "\(entry.ModifyIndex)")])
     }
 }

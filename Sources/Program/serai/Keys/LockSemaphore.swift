@@ -1,3 +1,4 @@
+import APIAnswers
 import APIClient
 import FoundationEssentials
 import Terminal
@@ -16,13 +17,9 @@ struct Semaphore: LockHolder {
     private var contender: String { self.folder + self.store.session }
     private var key: String { self.folder + ".lock" }
 
-    private struct Holders: Codable {
-        var limit: Int
-        var holders: [String: Bool]?
-        enum CodingKeys: String, CodingKey {
-            case limit = "Limit"
-            case holders = "Holders"
-        }
+    private struct HolderList: Codable {
+        var Limit: Int
+        var Holders: [String: Bool]?
     }
 
     private struct View {
@@ -35,18 +32,18 @@ struct Semaphore: LockHolder {
     private func view(after index: UInt64) async throws -> View {
         let seen = try await self.store.entries(self.folder, recurse: true, after: index)
         guard let entry = seen[self.key] else { return View(holders: [], modifyIndex: 0, index: seen.index) }
-        guard entry.flags == Self.flags else {
+        guard entry.Flags == Self.flags else {
             throw LockRefusal(text: "Existing key does not match semaphore use")
         }
-        guard let known = try? JSONDecoder().decode(Holders.self, from: Data(entry.bytes)) else {
+        guard let known = try? JSONDecoder().decode(HolderList.self, from: Data(entry.bytes)) else {
             throw LockRefusal(text: "\(self.key) does not contain a semaphore's list of holders")
         }
-        guard known.limit == self.limit else {
-            throw LockRefusal(text: "semaphore limit conflict (lock: \(known.limit), local: \(self.limit))")
+        guard known.Limit == self.limit else {
+            throw LockRefusal(text: "semaphore limit conflict (lock: \(known.Limit), local: \(self.limit))")
         }
-        let alive = Set(seen.all.compactMap { $0.session?.isEmpty == false ? $0.session : nil })
+        let alive = Set(seen.all.compactMap { $0.Session?.isEmpty == false ? $0.Session : nil })
         return View(
-            holders: alive.intersection(known.holders?.keys.map { $0 } ?? []), modifyIndex: entry.modifyIndex,
+            holders: alive.intersection(known.Holders?.keys.map { $0 } ?? []), modifyIndex: entry.ModifyIndex,
             index: seen.index)
     }
 
@@ -84,12 +81,9 @@ struct Semaphore: LockHolder {
     }
 
     private func write(_ holders: Set<String>, over index: UInt64) async throws -> Bool {
-        let encoder = JSONEncoder()
-        encoder.outputFormatting = .sortedKeys
         let listed = Dictionary(uniqueKeysWithValues: holders.map { ($0, true) })
-        let body = try encoder.encode(Holders(limit: self.limit, holders: listed))
-        return try await self.store.write(
-            .PUT, self.key, [("cas", "\(index)"), ("flags", "\(Self.flags)")], Array(body))
+        let body = try JSONText.body(HolderList(Limit: self.limit, Holders: listed))
+        return try await self.store.write(.PUT, self.key, [("cas", "\(index)"), ("flags", "\(Self.flags)")], body)
     }
 
     func isHeld(after index: UInt64) async throws -> (held: Bool, index: UInt64) {

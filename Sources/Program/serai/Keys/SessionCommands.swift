@@ -1,6 +1,6 @@
+import APIAnswers
 import APIClient
 import ArgumentParser
-import FoundationEssentials
 import Terminal
 import Units
 
@@ -8,21 +8,6 @@ struct SessionCommand: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "session", abstract: "Creates, lists, renews and destroys sessions",
         subcommands: [SessionCreate.self, SessionDestroy.self, SessionList.self, SessionRenew.self])
-}
-
-struct SessionRow: Decodable {
-    var id: String
-    var name: String?
-    var node: String
-    var behavior: String?
-    var ttl: String?
-    enum CodingKeys: String, CodingKey {
-        case id = "ID"
-        case name = "Name"
-        case node = "Node"
-        case behavior = "Behavior"
-        case ttl = "TTL"
-    }
 }
 
 struct SessionCreate: AsyncParsableCommand {
@@ -46,8 +31,7 @@ struct SessionCreate: AsyncParsableCommand {
         fields["LockDelay"] = self.lockDelay
         fields["Behavior"] = self.behavior
         let answer = try await self.api.client().demand(
-            .PUT, "/v1/session/create", body: Array(try JSONEncoder().encode(fields)), failing: "Error creating session"
-        )
+            .PUT, "/v1/session/create", body: try JSONText.body(fields), failing: "Error creating session")
         if self.api.format == .json { return Output.line(answer.text) }
         Output.line(try answer.decoded([String: String].self)["ID"] ?? "")
     }
@@ -65,7 +49,7 @@ struct SessionList: AsyncParsableCommand {
             .GET, path, query: Listing.query(self.api, []), failing: "Error listing sessions")
         if self.api.format == .json { return Output.line(answer.text) }
         let rows = try answer.decoded([SessionRow].self).map { row in
-            [row.id, row.name ?? "", row.node, row.behavior ?? "", row.ttl ?? ""]
+            [row.ID, row.Name ?? "", row.Node, row.Behavior ?? "", row.TTL ?? ""]
         }
         if rows.isEmpty { return Output.error("No sessions.") }
         Output.print(table: [["ID", "Name", "Node", "Behavior", "TTL"]] + rows)

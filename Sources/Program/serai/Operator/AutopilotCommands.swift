@@ -1,6 +1,8 @@
+import APIAnswers
 import APIClient
 import ArgumentParser
-import FoundationEssentials
+import ClusterAPI
+import JSON
 import Terminal
 import Units
 
@@ -10,25 +12,7 @@ struct OperatorAutopilot: AsyncParsableCommand {
         subcommands: [AutopilotGet.self, AutopilotSet.self, AutopilotState.self])
 }
 
-/// Autopilot's settings in the API's form (see Consul's API documentation, "Operator").
-struct AutopilotConfiguration: Codable {
-    var CleanupDeadServers: Bool
-    var LastContactThreshold: String
-    var MaxTrailingLogs: UInt64
-    var MinQuorum: UInt
-    var ServerStabilizationTime: String
-    var RedundancyZoneTag: String
-    var DisableUpgradeMigration: Bool
-    var UpgradeVersionTag: String
-    var CreateIndex: UInt64?
-    var ModifyIndex: UInt64?
-
-    static let path = "/v1/operator/autopilot/configuration"
-
-    static let consulDefaults = AutopilotConfiguration(
-        CleanupDeadServers: true, LastContactThreshold: "200ms", MaxTrailingLogs: 250, MinQuorum: 0,
-        ServerStabilizationTime: "10s", RedundancyZoneTag: "", DisableUpgradeMigration: false, UpgradeVersionTag: "")
-
+extension AutopilotConfiguration {
     var lines: [String] {
         [
             "CleanupDeadServers = \(self.CleanupDeadServers)", "LastContactThreshold = \(self.LastContactThreshold)",
@@ -84,7 +68,7 @@ struct AutopilotSet: AsyncParsableCommand {
 
     func run() async throws {
         // Validates the flags before the first request.
-        var settings = AutopilotConfiguration.consulDefaults
+        var settings = AutopilotConfiguration(AutopilotSettings(), nil)
         try self.change(&settings)
         let client = try self.api.client()
         let known = try await client.demand(
@@ -95,7 +79,7 @@ struct AutopilotSet: AsyncParsableCommand {
         let index = settings.ModifyIndex ?? 0
         let answer = try await client.demand(
             .PUT, AutopilotConfiguration.path, query: [("cas", "\(index)")],
-            body: Array(try JSONEncoder().encode(settings)), failing: "Error setting Autopilot configuration")
+            body: try JSONText.body(settings), failing: "Error setting Autopilot configuration")
         guard answer.text == "true" else {
             throw CommandFailure("Configuration could not be atomically updated, please try again")
         }
@@ -108,7 +92,7 @@ struct AutopilotSet: AsyncParsableCommand {
             settings.LastContactThreshold = value
         }
         if let trailing { settings.MaxTrailingLogs = trailing }
-        if let minimum { settings.MinQuorum = minimum }
+        if let minimum { settings.MinQuorum = UInt64(minimum) }
         if let value = try Self.duration(self.stabilization, "server-stabilization-time") {
             settings.ServerStabilizationTime = value
         }
@@ -141,35 +125,12 @@ struct AutopilotState: AsyncParsableCommand {
         commandName: "state", abstract: "Shows which servers are healthy, and how many can fail")
     @OptionGroup(title: "HTTP API") var api: APIOptions
 
-    private struct State: Decodable {
-        var Healthy: Bool
-        var FailureTolerance: Int
-        var OptimisticFailureTolerance: Int?
-        var Servers: [String: Server]
-        var Leader: String
-        var Voters: [String]?
-    }
-
-    private struct Server: Decodable {
-        var Name: String
-        var Address: String
-        var Version: String?
-        var SeraiVersion: String?
-        var Status: String?
-        var NodeType: String?
-        var NodeStatus: String?
-        var Healthy: Bool
-        var LastContact: String?
-        var LastTerm: UInt64?
-        var LastIndex: UInt64?
-    }
-
     func run() async throws {
         let answer = try await self.api.client().demand(
             .GET, "/v1/operator/autopilot/state", query: Listing.query(self.api, []),
             failing: "Error querying Autopilot state")
         if self.api.format == .json { return Output.line(answer.text) }
-        let state = try answer.decoded(State.self)
+        let state = try answer.decoded(ServerStates.self)
         Output.line(
             """
             Healthy:                      \(state.Healthy)
@@ -178,12 +139,12 @@ struct AutopilotState: AsyncParsableCommand {
             Leader:                       \(state.Leader)
             Voters:
             """)
-        for voter in state.Voters ?? [] { Output.line("   \(voter)") }
+        for voter in state.voters { Output.line("   \(voter)") }
         Output.line("Servers:")
-        for (id, server) in state.Servers.sorted(by: { $0.key < $1.key }) { Output.line(self.text(id, server)) }
+        for (id, server) in state.Servers.pairs { Output.line(self.text(id, server)) }
     }
 
-    private func text(_ id: String, _ server: Server) -> String {
+    private func text(_ id: String, _ server: ServerStates.Server) -> String {
         """
            \(id)
               Name:            \(server.Name)
@@ -215,24 +176,12 @@ struct UsageInstances: AsyncParsableCommand {
     var billable = false
     @Flag(name: .customLong("connect"), help: "Only instances in the service mesh.") var connect = false
 
-    private struct Answer: Decodable {
-        var Usage: [String: Counts]
-    }
-
-    private struct Counts: Decodable {
-        var Nodes: Int?
-        var Services: Int?
-        var ServiceInstances: Int?
-        var ConnectServiceInstances: [String: Int]?
-        var BillableServiceInstances: Int?
-    }
-
     func run() async throws {
         let answer = try await self.api.client().demand(
             .GET, "/v1/operator/usage",
             query: Listing.query(self.api, self.everywhere ? [("global", nil)] : []), failing: "Error fetching usage")
         if self.api.format == .json { return Output.line(answer.text) }
-        let all = try answer.decoded(Answer.self).Usage.sorted { $0.key < $1.key }
+        let all = try answer.decoded(CatalogUsage.self).Usage.pairs
         if !self.connect {
             let total = all.reduce(0) { $0 + ($1.value.BillableServiceInstances ?? 0) }
             Output.line("Billable Service Instances Total: \(total)")
@@ -247,8 +196,7 @@ struct UsageInstances: AsyncParsableCommand {
             Output.print(
                 table: [["Datacenter", "Type", "Connect service instances"]]
                     + all.flatMap { name, counts in
-                        (counts.ConnectServiceInstances ?? [:]).sorted { $0.key < $1.key }
-                            .map { [name, $0.key, "\($0.value)"] }
+                        (counts.ConnectServiceInstances?.pairs ?? []).map { [name, $0.key, "\($0.value)"] }
                     })
         }
     }

@@ -1,6 +1,9 @@
+import APIAnswers
 import APIClient
 import ArgumentParser
+import ClusterAPI
 import FoundationEssentials
+import JSON
 import Raft
 import Registry
 import Server
@@ -130,48 +133,22 @@ struct DebugLog: AsyncParsableCommand {
     }
 }
 
-/// A log as JSON. A running server returns it, and it is also the output for a stopped server.
-struct LogDocument: Codable {
-    var node: String?
-    var cluster: String?
-    var format: Int
-    var term: UInt64
-    var votedFor: String?
-    var firstIndex: UInt64
-    var lastIndex: UInt64
-    /// Only a running server knows the commit index and the applied index.
-    var commitIndex: UInt64?
-    var appliedIndex: UInt64?
-    var promisedIndex: UInt64?
-    var quarantinedUntil: UInt64?
-    var findings: [String]
-    var entries: [Row]
-
-    struct Row: Codable {
-        var index: UInt64
-        var term: UInt64
-        var bytes: Int
-        var entry: String
-    }
-
+extension LogDocument {
     var entryCount: UInt64 { self.lastIndex + 1 - min(self.firstIndex, self.lastIndex + 1) }
 
+    /// The log of a stopped server.
     init(_ summary: LogInspector.Summary, _ entries: [LogInspector.EntryView]) {
-        self.node = summary.identity?.node
-        self.cluster = summary.identity?.cluster
-        self.format = summary.format
-        self.term = summary.hardState.term.rawValue
-        self.votedFor = summary.hardState.vote?.uuid
-        self.firstIndex = summary.firstIndex.rawValue
-        self.lastIndex = summary.lastIndex.rawValue
-        self.promisedIndex = summary.promisedIndex?.rawValue
-        self.quarantinedUntil = summary.quarantinedUntil?.rawValue
-        self.findings = summary.findings
-        self.entries = entries.map { entry in
-            Row(
-                index: entry.index.rawValue, term: entry.term.rawValue, bytes: entry.data.count,
-                entry: entry.payload.map { EntryText.of($0) } ?? "unknown kind \(entry.kind)")
+        var log = LogSummary()
+        (log.format, log.term, log.votedFor) = (summary.format, summary.hardState.term, summary.hardState.vote)
+        (log.firstIndex, log.lastIndex) = (summary.firstIndex, summary.lastIndex)
+        log.quarantinedUntil = summary.quarantinedUntil
+        log.entries = entries.map { entry in
+            let text: String = entry.payload.map { EntryText.of($0) } ?? "unknown kind \(entry.kind)"
+            return .init(index: entry.index, term: entry.term, bytes: entry.data.count, text: text)
         }
+        self.init(log)
+        (self.node, self.cluster, self.findings) = (summary.identity?.node, summary.identity?.cluster, summary.findings)
+        (self.commitIndex, self.appliedIndex, self.promisedIndex) = (nil, nil, summary.promisedIndex?.rawValue)
     }
 }
 
@@ -189,16 +166,6 @@ struct DebugSnapshot: AsyncParsableCommand {
         help: "A stopped server's data directory. By default, the running server is asked.")
     var directory: String?
 
-    private struct Document: Codable {
-        var name: String
-        var index: UInt64?
-        var term: UInt64?
-        var servers: String?
-        var bytes: UInt64
-        var rows: [String: UInt64]
-        var flaw: String?
-    }
-
     func run() async throws {
         let documents = if let directory { try self.read(directory) } else { try await self.ask() }
         switch self.api.format {
@@ -210,38 +177,38 @@ struct DebugSnapshot: AsyncParsableCommand {
         if documents.contains(where: { $0.flaw != nil }) { throw CommandFailure("") }
     }
 
-    private func ask() async throws -> [Document] {
+    private func ask() async throws -> [SnapshotDocument] {
         try await self.api.client().demand(
             .GET, "/v1/internal/debug/snapshot", failing: "Error reading the snapshots"
-        ).decoded([Document].self)
+        ).decoded([SnapshotDocument].self)
     }
 
-    private func read(_ directory: String) throws -> [Document] {
+    private func read(_ directory: String) throws -> [SnapshotDocument] {
         let path = ServerFolder.snapshots(directory)
         guard FileManager.default.fileExists(atPath: path) else {
             throw CommandFailure("Error! there is no folder \(path)")
         }
         do {
             return try SnapshotInspector.summaries(try SnapshotStore(directory: path)).map { summary in
-                Document(
-                    name: summary.name, index: summary.meta?.index.rawValue, term: summary.meta?.term.rawValue,
-                    servers: summary.meta.map { EntryText.of($0.configuration) }, bytes: summary.bytes,
-                    rows: Dictionary(summary.rows.map { ($0.table, $0.rows) }) { first, _ in first },
-                    flaw: summary.flaw)
+                SnapshotDocument(
+                    SnapshotSummary(
+                        name: summary.name, index: summary.meta?.index, term: summary.meta?.term,
+                        servers: summary.meta.map { EntryText.of($0.configuration) } ?? "", bytes: summary.bytes,
+                        rows: summary.rows.map { ($0.table, $0.rows) }, flaw: summary.flaw))
             }
         } catch {
             throw CommandFailure("Error! \(error)")
         }
     }
 
-    private func show(_ document: Document) {
+    private func show(_ document: SnapshotDocument) {
         var rows = [["Snapshot", document.name], ["Size", "\(document.bytes)"]]
         if let index = document.index, let term = document.term {
             rows += [["Index", "\(index)"], ["Term", "\(term)"], ["Servers", document.servers ?? "-"]]
         }
         rows.append(["State", document.flaw ?? "whole"])
         Output.line(Output.table(rows))
-        for (table, count) in document.rows.sorted(by: { $0.key < $1.key }) where count > 0 {
+        for (table, count) in document.rows.dictionary.sorted(by: { $0.key < $1.key }) where count > 0 {
             Output.line("  \(table): \(count)")
         }
         Output.line("")

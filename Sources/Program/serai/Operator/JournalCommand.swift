@@ -1,6 +1,6 @@
+import APIAnswers
 import APIClient
 import ArgumentParser
-import FoundationEssentials
 import Terminal
 import Units
 
@@ -61,7 +61,7 @@ struct JournalCommand: AsyncParsableCommand {
         }
         changes.forEach(self.show)
         guard self.follow else { return }
-        var (index, last) = (first.headers["x-consul-index"] ?? "1", changes.last?.id ?? 0)
+        var (index, last) = (first.headers["x-consul-index"] ?? "1", changes.last?.ID ?? 0)
         while Output.failure == nil {
             let parameters: [(String, String?)] = [("after", "\(last)"), ("index", index), ("wait", "30s")]
             let answer = try await client.demand(
@@ -70,7 +70,7 @@ struct JournalCommand: AsyncParsableCommand {
             index = answer.headers["x-consul-index"] ?? index
             changes = try self.changes(in: answer)
             changes.forEach(self.show)
-            last = changes.last?.id ?? last
+            last = changes.last?.ID ?? last
         }
     }
 
@@ -80,132 +80,88 @@ struct JournalCommand: AsyncParsableCommand {
     }
 
     private func show(_ change: JournalChange) {
-        if self.api.format == .json {
-            let encoder = JSONEncoder()
-            encoder.outputFormatting = [.sortedKeys, .withoutEscapingSlashes]
-            return Output.line(String(decoding: (try? encoder.encode(change)) ?? Data(), as: UTF8.self))
-        }
-        let author = change.byName.isEmpty ? change.by : change.byName
+        if self.api.format == .json { return Output.line((try? JSONText.line(change)) ?? "") }
+        let author = change.ByName.isEmpty ? change.By : change.ByName
         // A line end in a name would forge a line.
         Output.line(
             Output.harmless("\(change.localTime)  \(change.sentence)" + (author.isEmpty ? "" : "  (by \(author))")))
     }
 }
 
-/// A row of `GET /v1/operator/journal`.
-struct JournalChange: Codable {
-    var id: UInt64
-    var index: UInt64
-    var time: String
-    var kind: String
-    var action: String
-    var name: String
-    var service: String
-    /// Nil from older servers.
-    var instance: String?
-    var node: String
-    var before: String
-    var after: String
-    var fields: [String]
-    var text: String
-    var by: String
-    var byName: String
-    var count: UInt64
-    var value: Data?
-
-    private enum CodingKeys: String, CodingKey {
-        case id = "ID"
-        case index = "Index"
-        case time = "Time"
-        case kind = "Kind"
-        case action = "Action"
-        case name = "Name"
-        case service = "Service"
-        case instance = "ServiceID"
-        case node = "Node"
-        case before = "Before"
-        case after = "After"
-        case fields = "Fields"
-        case text = "Text"
-        case by = "By"
-        case byName = "ByName"
-        case count = "Count"
-        case value = "Value"
-    }
-
+extension JournalChange {
     /// In this machine's time zone.
     var localTime: String {
-        TimeText.of(self.time.prefix(19) + "Z", format: "%Y-%m-%d %H:%M:%S", isLocal: true) ?? self.time
+        TimeText.of(self.Time.prefix(19) + "Z", format: "%Y-%m-%d %H:%M:%S", isLocal: true) ?? self.Time
     }
 
     var sentence: String {
-        if self.count > 1, self.name.isEmpty { return "\(self.count) further changes of the kind \(self.kind)" }
-        switch self.kind {
+        if self.Count > 1, self.name.isEmpty { return "\(self.Count) further changes of the kind \(self.Kind)" }
+        switch self.Kind {
         case "node": return self.nodeSentence
         case "service":
-            return "service \(self.serviceAndInstance(self.name)) on \(self.node) \(self.verb)\(self.details)"
+            return "service \(self.serviceAndInstance(self.name)) on \(self.Node) \(self.verb)\(self.details)"
         case "check":
-            let service = self.serviceAndInstance(self.instance ?? "")
-            let owner = self.service.isEmpty ? self.node : "\(service) on \(self.node)"
-            let now = self.after.isEmpty ? "deregistered" : self.after
-            let was = self.before.isEmpty ? "" : " (was \(self.before))"
+            let service = self.serviceAndInstance(self.ServiceID ?? "")
+            let owner = self.Service.isEmpty ? self.Node : "\(service) on \(self.Node)"
+            let now = self.After.isEmpty ? "deregistered" : self.After
+            let was = self.Before.isEmpty ? "" : " (was \(self.Before))"
             return "check \(self.name) of \(owner): \(now)\(was)"
                 + (self.firstLine.isEmpty ? "" : ": \(self.firstLine)")
         case "key":
-            if self.count > 1 { return "\(self.count) further keys below \(self.name) deleted" }
+            if self.Count > 1 { return "\(self.Count) further keys below \(self.name) deleted" }
             let was = self.value.map { ", it was \(Self.quoted($0))" } ?? ""
             return "key \(self.name) \(self.verb)\(was)"
         case "intention":
-            let was = self.before.isEmpty ? "" : " (was \(self.before))"
-            return "intention \(self.name) → \(self.service): \(self.after.isEmpty ? "deleted" : self.after)\(was)"
+            let was = self.Before.isEmpty ? "" : " (was \(self.Before))"
+            return "intention \(self.name) → \(self.Service): \(self.After.isEmpty ? "deleted" : self.After)\(was)"
         case "config": return "configuration \(self.name) \(self.verb)"
-        case "query": return "prepared query \(self.text.isEmpty ? self.name : self.text) \(self.verb)"
-        case "token": return "token \(self.name)\(self.text.isEmpty ? "" : " (\(self.text))") \(self.verb)"
-        case "policy", "role": return "\(self.kind) \(self.name) \(self.verb)"
+        case "query": return "prepared query \(self.Text.isEmpty ? self.name : self.Text) \(self.verb)"
+        case "token": return "token \(self.name)\(self.Text.isEmpty ? "" : " (\(self.Text))") \(self.verb)"
+        case "policy", "role": return "\(self.Kind) \(self.name) \(self.verb)"
         case "authority": return "the mesh's certificate authority changed"
         case "admission": return self.admissionSentence
         case "restore": return "a backup replaced the state"
-        default: return "\(self.kind) \(self.name) \(self.verb)"
+        default: return "\(self.Kind) \(self.name) \(self.verb)"
         }
     }
 
     private func serviceAndInstance(_ id: String) -> String {
-        id.isEmpty || id == self.service ? self.service : "\(self.service) (\(id))"
+        id.isEmpty || id == self.Service ? self.Service : "\(self.Service) (\(id))"
     }
 
-    private var verb: String { self.kind == "service" && self.action == "created" ? "registered" : self.action }
+    private var verb: String { self.Kind == "service" && self.Action == "created" ? "registered" : self.Action }
 
     private var nodeSentence: String {
-        switch self.action {
+        switch self.Action {
         case "lost": "node \(self.name) does not answer"
         case "found": "node \(self.name) answers again"
-        case "created": "node \(self.name) registered (\(self.after))"
+        case "created": "node \(self.name) registered (\(self.After))"
         case "deleted": "node \(self.name) deregistered"
         default: "node \(self.name) changed\(self.details)"
         }
     }
 
     private var admissionSentence: String {
-        switch self.action {
-        case "joined": "node \(self.node) joined with \(self.name == "JWT" ? "a JWT" : "the join token \(self.name)")"
-        case "shut-out": "node \(self.node) (\(self.name)) shut out"
-        case "let-in": "node \(self.node) (\(self.name)) let in again"
-        default: "\(self.name == "all" ? "all join tokens" : "join token \(self.name)") \(self.action)"
+        switch self.Action {
+        case "joined": "node \(self.Node) joined with \(self.name == "JWT" ? "a JWT" : "the join token \(self.name)")"
+        case "shut-out": "node \(self.Node) (\(self.name)) shut out"
+        case "let-in": "node \(self.Node) (\(self.name)) let in again"
+        default: "\(self.name == "all" ? "all join tokens" : "join token \(self.name)") \(self.Action)"
         }
     }
 
     private var details: String {
-        var details = self.fields.joined(separator: ", ")
-        if self.kind == "service", self.before != self.after {
-            let versions = [self.before, self.after].filter { !$0.isEmpty }.joined(separator: " → ")
+        var details = self.Fields.joined(separator: ", ")
+        if self.Kind == "service", self.Before != self.After {
+            let versions = [self.Before, self.After].filter { !$0.isEmpty }.joined(separator: " → ")
             details += (details.isEmpty ? "" : ", ") + "version \(versions)"
         }
         return details.isEmpty ? "" : ": \(details)"
     }
 
-    private var firstLine: String { String(self.text.prefix { $0 != "\n" }) }
+    private var firstLine: String { String(self.Text.prefix { $0 != "\n" }) }
 
-    private static func quoted(_ value: Data) -> String {
+    private static func quoted(_ value: [UInt8]) -> String {
         guard let text = String(validating: value, as: UTF8.self) else { return "\(value.count) bytes" }
         return text.debugDescription
     }

@@ -1,3 +1,4 @@
+import APIAnswers
 import APIClient
 import ArgumentParser
 import ClusterAPI

@@ -1,12 +1,9 @@
-import AccessPolicy
-import HTTPAPI
-import JSON
 import MeshPolicy
 import Registry
 import Units
 
-/// The answer to `/v1/connect/intentions/check?explain`: the decision and the rule that made it.
-struct IntentionExplanation: Sendable {
+/// The decision about a call, and the rule that made it.
+public struct IntentionExplanation: Sendable {
     var verdict: Verdict
     /// All intentions that match both services, in order of evaluation. Only the first one counts.
     var intentions: [Intention]
@@ -14,7 +11,7 @@ struct IntentionExplanation: Sendable {
     var isAboutRequest: Bool
     var destination: String
 
-    init(
+    public init(
         _ registry: Registry, from source: String, to destination: String, request: RequestFacts?,
         fallback: Intention.Action
     ) {
@@ -54,7 +51,7 @@ struct IntentionExplanation: Sendable {
     }
 
     /// What decided, as one word.
-    fileprivate var kind: String {
+    var kind: String {
         switch self.verdict.reason {
         case .noIntention, .noPermission: "default"
         case .intention: "intention"
@@ -65,28 +62,10 @@ struct IntentionExplanation: Sendable {
         }
     }
 
-    fileprivate var permission: Int? {
+    var permission: Int? {
         switch self.verdict.reason {
         case .permission(let place), .unreadablePermission(let place): place
         case .noIntention, .intention, .noPermission, .unreadRequest, .noToken, .malformedRequest, .hiddenDots: nil
-        }
-    }
-}
-
-extension JSONWriter {
-    mutating func intentionExplanation(_ explanation: IntentionExplanation) {
-        self.object { writer in
-            writer.key("Allowed")
-            writer.bool(explanation.verdict.action == .allow)
-            writer.field("DecidedBy", explanation.kind)
-            if let permission = explanation.permission {
-                writer.key("Permission")
-                writer.number(permission)
-            }
-            writer.field("Reason", explanation.text)
-            writer.field("Default", explanation.fallback.rawValue)
-            writer.key("Intentions")
-            writer.array(explanation.intentions) { $0.intention($1) }
         }
     }
 }

@@ -1,0 +1,162 @@
+import JSON
+import MeshPolicy
+import Units
+
+/// `/v1/discovery-chain/…`: the way of connections and requests to a service. Clients give the keys of nodes and targets
+/// no meaning of their own.
+public struct AgentChain: Codable, Sendable {
+    /// The whole answer.
+    public struct Reply: Codable, Sendable {
+        public var Chain: AgentChain
+
+        public init(_ chain: DiscoveryChain) { self.Chain = AgentChain(chain) }
+    }
+
+    /// Has exactly one of `Routes`, `Splits` and `Resolver`.
+    public struct Node: Codable, Sendable {
+        @WriteOnly var `Type`: String?
+        @WriteOnly var Name: String?
+        public var Routes: [Step]?
+        public var Splits: [Step]?
+        public var Resolver: Resolver?
+        @WriteOnly var LoadBalancer: JSONPiece?
+    }
+
+    /// A route or a split.
+    public struct Step: Codable, Sendable {
+        /// Nil in the splits of older agents.
+        var Definition: JSONPiece?
+        /// A split's share in percent. Nil means 0.
+        public var Weight: Double?
+        public var NextNode: String
+
+        public var definition: MeshPolicy.Definition { .init(json: self.Definition?.value ?? .null) }
+    }
+
+    public struct Resolver: Codable, Sendable {
+        struct Further: Codable, Sendable { var Targets: [String]? }
+
+        @WriteOnly var Default: Bool?
+        public var ConnectTimeout: String?
+        @WriteOnly var RequestTimeout: String?
+        var Target: String
+        var Failover: Further?
+
+        /// The keys of all targets, in the order in which they are used.
+        public var targets: [String] { [self.Target] + (self.Failover?.Targets ?? []) }
+    }
+
+    public struct Target: Codable, Sendable {
+        public struct Selection: Codable, Sendable {
+            public var Filter: String?
+            public var OnlyPassing: Bool?
+        }
+
+        struct Gateway: Encodable, Sendable { var Mode: String? }
+
+        @WriteOnly var ID: String?
+        public var Service: String
+        public var ServiceSubset: String?
+        @WriteOnly var Namespace: String? = "default"
+        @WriteOnly var Partition: String? = "default"
+        public var Datacenter: String
+        @WriteOnly var MeshGateway: Gateway?
+        public var Subset: Selection?
+        public var ConnectTimeout: String?
+        @WriteOnly var External: Bool?
+        public var SNI: String?
+        @WriteOnly var Name: String?
+    }
+
+    var ServiceName: String
+    @WriteOnly var Namespace: String? = "default"
+    @WriteOnly var Partition: String? = "default"
+    public var Datacenter: String
+    @WriteOnly var CustomizationHash: String?
+    @WriteOnly var Default: Bool?
+    public var `Protocol`: String
+    public var StartNode: String
+    public var Nodes: JSONMap<Node>
+    public var Targets: JSONMap<Target>
+}
+
+extension AgentChain {
+    fileprivate init(_ chain: DiscoveryChain) {
+        let nodes: [(String, Node)] = chain.nodes.map { (chain.key($0), chain.shown($0, $1)) }
+        let targets: [(String, Target)] = chain.targets.values.map { (chain.shownID($0.id), chain.shown($0)) }
+        self.init(
+            ServiceName: chain.service, Datacenter: chain.datacenter,
+            CustomizationHash: chain.customizationHash.nilIfEmpty, Default: chain.isDefault.nilIfFalse,
+            Protocol: chain.protocolText, StartNode: chain.key(chain.start),
+            Nodes: JSONMap(nodes.sorted { $0.0 < $1.0 }), Targets: JSONMap(targets.sorted { $0.0 < $1.0 }))
+    }
+}
+
+// Names contain the partition, as in versions of Consul since 1.11.
+extension DiscoveryChain {
+    fileprivate func shownID(_ id: String) -> String {
+        guard let target = self.targets[id] else { return id }
+        let instances = "\(target.service).default.default.\(target.datacenter)"
+        return target.subset.isEmpty ? instances : "\(target.subset).\(instances)"
+    }
+
+    private func shownName(_ node: NodeName) -> (type: String, name: String) {
+        switch node {
+        case .router(let service): ("router", "\(service).default.default")
+        case .splitter(let service): ("splitter", "\(service).default.default")
+        case .resolver(let id): ("resolver", self.shownID(id))
+        }
+    }
+
+    fileprivate func key(_ node: NodeName) -> String {
+        let (type, name) = self.shownName(node)
+        return "\(type):\(name)"
+    }
+
+    fileprivate func shown(_ name: NodeName, _ node: Node) -> AgentChain.Node {
+        var shown = AgentChain.Node(Type: self.shownName(name).type, Name: self.shownName(name).name)
+        switch node {
+        case .router(let routes):
+            shown.Routes = routes.map {
+                .init(Definition: $0.definition?.piece ?? self.lastRoute, NextNode: self.key($0.next))
+            }
+        case .splitter(let splits):
+            shown.Splits = splits.map {
+                let weight: Double? = $0.weight == 0 ? nil : Double($0.weight) / 100
+                return .init(Definition: $0.definition.piece, Weight: weight, NextNode: self.key($0.next))
+            }
+            shown.LoadBalancer = self.hashing(among: splits)?.piece
+        case .resolver(let resolver):
+            shown.Resolver = .init(
+                Default: resolver.isDefault.nilIfFalse, ConnectTimeout: GoDuration.format(resolver.connectTimeout),
+                RequestTimeout: resolver.requestTimeout.map { GoDuration.format($0) },
+                Target: self.shownID(resolver.target),
+                Failover: resolver.failover.nilIfEmpty.map { .init(Targets: $0.map(self.shownID)) })
+            shown.LoadBalancer = resolver.loadBalancerDefinition?.piece
+        }
+        return shown
+    }
+
+    private var lastRoute: JSONPiece {
+        let destination = JSONMap([("Service", self.service), ("Namespace", "default"), ("Partition", "default")])
+        return JSONPiece {
+            $0.object { writer in
+                writer.object("Match") { $0.object("HTTP") { $0.field("PathPrefix", "/") } }
+                writer.field("Destination") { $0.encode(destination) }
+            }
+        }
+    }
+
+    fileprivate func shown(_ target: Target) -> AgentChain.Target {
+        AgentChain.Target(
+            ID: self.shownID(target.id), Service: target.service, ServiceSubset: target.subset.nilIfEmpty,
+            Datacenter: target.datacenter, MeshGateway: .init(Mode: target.meshGatewayMode.nilIfEmpty),
+            Subset: .init(Filter: target.filter.nilIfEmpty, OnlyPassing: target.takesOnlyPassing.nilIfFalse),
+            ConnectTimeout: GoDuration.format(target.connectTimeout), External: target.isExternal.nilIfFalse,
+            SNI: target.serverName, Name: target.name)
+    }
+}
+
+extension Definition {
+    fileprivate var piece: JSONPiece { JSONPiece { $0.raw(json: Array(self.json.utf8)) } }
+}

@@ -1,0 +1,100 @@
+import JSON
+import LocalAgent
+
+/// `/v1/agent/connect/proxies`
+public struct ProxyStatus: Codable, Sendable {
+    public struct Problem: Codable, Sendable {
+        public var Service: String
+        public var Text: String
+    }
+
+    public struct Refusal: Codable, Sendable {
+        public var Name: String
+        public var Reason: String
+    }
+
+    public struct ResourceType: Codable, Sendable {
+        public var `Type`: String
+        public var Wanted: Int
+        public var Accepted: Int
+        @WriteOnly var Answers: Int?
+        public var Waiting: Bool
+        public var Refusals: [Refusal]
+    }
+
+    public var ProxyID: String
+    public var Envoy: String
+    @WriteOnly var Incremental: Bool?
+    public var Since: String
+    public var LastAnswer: String
+    public var Unreachable: [String]
+    /// Both are nil from older agents.
+    public var Connected: Bool?
+    public var Problems: [Problem]?
+    public var Resources: [ResourceType]
+
+    /// True if the proxy is registered, and no Envoy asks for its configuration.
+    public var isAbsent: Bool { self.Connected == false && self.Since.isEmpty }
+}
+
+extension ProxyStatus {
+    public init(_ stream: ProxyStream) {
+        self.init(
+            ProxyID: stream.proxyID, Envoy: stream.envoyVersion, Incremental: stream.isIncremental,
+            Since: stream.since == 0 ? "" : RFC3339.format(stream.since, digits: 0),
+            LastAnswer: stream.lastAnswer.map { RFC3339.format($0, digits: 0) } ?? "", Unreachable: stream.unreachable,
+            Connected: stream.isConnected,
+            Problems: stream.problems.map { Problem(Service: $0.service, Text: $0.text) },
+            Resources: stream.resources.map {
+                ResourceType(
+                    Type: $0.type, Wanted: $0.wanted, Accepted: $0.accepted, Answers: $0.answers, Waiting: $0.isWaiting,
+                    Refusals: $0.refusals.map { Refusal(Name: $0.name, Reason: $0.reason) })
+            })
+    }
+}
+
+/// `/v1/agent/connect/xds`
+public struct XdsListeners: Codable, Sendable {
+    public struct Listener: Codable, Sendable {
+        public var Address: String
+        public var TLS: Bool
+    }
+
+    public var Datacenter: String
+    /// Nil if the token may not read the agent's node.
+    public var Node: String?
+    public var Listeners: [Listener]
+
+    public init(_ agent: AgentDescription, datacenter: String, node: String?) {
+        (self.Datacenter, self.Node) = (datacenter, node)
+        self.Listeners = agent.xdsListeners.map { Listener(Address: $0.address, TLS: $0.usesTLS) }
+    }
+}
+
+/// `/v1/internal/traffic`
+public struct TrafficList: Codable, Sendable {
+    public struct Pair: Codable, Sendable {
+        public var Source: String
+        public var Destination: String
+        @WriteOnly var Subset: String?
+        public var Requests: UInt64
+        @WriteOnly var Failures: UInt64?
+        @WriteOnly var Refusals: UInt64?
+        public var Connections: UInt64
+    }
+
+    @WriteOnly var Seconds: UInt64?
+    public var MissingServers: [String]
+    public var Pairs: [Pair]
+
+    public init(_ traffic: Traffic, seconds: UInt64, missing: [String]) {
+        func names(_ pair: TrafficPair) -> (String, String, String) { (pair.source, pair.destination, pair.subset) }
+        self.Pairs = traffic.sorted { names($0.key) < names($1.key) }.map {
+            Pair(
+                Source: $0.source, Destination: $0.destination, Subset: $0.subset.nilIfEmpty, Requests: $1.requests,
+                Failures: $1.failures, Refusals: $1.refusals, Connections: $1.connections)
+        }
+        self.MissingServers = missing
+        self.Seconds = seconds
+    }
+}
