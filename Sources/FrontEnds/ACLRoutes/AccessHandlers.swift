@@ -103,8 +103,7 @@ enum AccessHandlers {
                     writer.field("Resource", answer.resource)
                     writer.optionalField("Segment", answer.segment)
                     writer.field("Access", answer.access)
-                    writer.key("Allow")
-                    writer.bool(answer.isAllowed)
+                    writer.field("Allow", answer.isAllowed)
                 }
             }
         }

@@ -141,8 +141,7 @@ extension JSONWriter {
             writer.accessLinks("Policies", shown.policies)
             writer.accessLinks("Roles", shown.roles)
             writer.accessIdentities(token.grants)
-            writer.key("Local")
-            writer.bool(token.isLocal)
+            writer.field("Local", token.isLocal)
             writer.optionalField("AuthMethod", token.method)
             if let end = token.expirationTime {
                 writer.field("ExpirationTime", token.writtenExpiration ?? RFC3339.format(end))
@@ -155,10 +154,8 @@ extension JSONWriter {
     }
 
     private mutating func accessExpansion(_ expansion: AccessExpansion) {
-        self.key("ExpandedPolicies")
-        self.array(expansion.policies) { $0.accessPolicy($1) }
-        self.key("ExpandedRoles")
-        self.array(expansion.roles) { $0.accessRole($1) }
+        self.array("ExpandedPolicies", expansion.policies) { $0.accessPolicy($1) }
+        self.array("ExpandedRoles", expansion.roles) { $0.accessRole($1) }
         self.field("AgentACLDefaultPolicy", expansion.defaultPolicy)
         self.field("AgentACLDownPolicy", expansion.downPolicy)
         self.field("ResolvedByAgent", expansion.agent)
@@ -188,8 +185,7 @@ extension JSONWriter {
             writer.field("Description", policy.description)
             if !inList { writer.field("Rules", policy.writtenRules ?? policy.rules) }
             if inList || !policy.datacenters.isEmpty {
-                writer.key("Datacenters")
-                writer.stringsOrNull(policy.datacenters)
+                writer.field("Datacenters") { $0.stringsOrNull(policy.datacenters) }
             }
             writer.field("Hash", hash)
             writer.defaults(named)
@@ -199,8 +195,7 @@ extension JSONWriter {
 
     private mutating func accessLinks(_ name: StaticString, _ links: [AccessNames.Link]) {
         if links.isEmpty { return }
-        self.key(name)
-        self.array(links) { writer, link in
+        self.array(name, links) { writer, link in
             writer.object {
                 $0.field("ID", link.id)
                 $0.field("Name", link.name)
@@ -211,7 +206,7 @@ extension JSONWriter {
     private mutating func accessIdentities(_ grants: AccessGrants) {
         self.accessList("ServiceIdentities", grants.services) { writer, service in
             writer.field("ServiceName", service.name)
-            writer.optionalStrings("Datacenters", service.datacenters)
+            writer.optionalField("Datacenters", service.datacenters)
         }
         self.accessList("NodeIdentities", grants.nodes) { writer, node in
             writer.field("NodeName", node.name)
@@ -224,7 +219,7 @@ extension JSONWriter {
                 // Only this field of Consul's API begins with a small letter.
                 writer.object { $0.field("name", policy.name) }
             }
-            writer.optionalStrings("Datacenters", policy.datacenters)
+            writer.optionalField("Datacenters", policy.datacenters)
         }
     }
 
@@ -232,28 +227,19 @@ extension JSONWriter {
         _ name: StaticString, _ elements: [Element], _ fields: (inout JSONWriter, Element) -> Void
     ) {
         if elements.isEmpty { return }
-        self.key(name)
-        self.array(elements) { writer, element in writer.object { fields(&$0, element) } }
-    }
-
-    private mutating func optionalStrings(_ name: StaticString, _ texts: [String]) {
-        if texts.isEmpty { return }
-        self.key(name)
-        self.strings(texts)
+        self.array(name, elements) { writer, element in writer.object { fields(&$0, element) } }
     }
 }
 
 extension JSONWriter {
     mutating func explanation(_ explanation: AccessExplanation, _ defaultPolicy: AccessRights.DefaultPolicy) {
         self.object { writer in
-            writer.key("Allow")
-            writer.bool(explanation.isPermitted)
+            writer.field("Allow", explanation.isPermitted)
             let noRule = "No rule matches, so the default policy \(defaultPolicy.rawValue) decides."
             writer.field("Reason", explanation.deciding.isEmpty ? noRule : "")
             writer.key("Deciding")
             if let first = explanation.deciding.first { writer.finding(first) } else { writer.null() }
-            writer.key("Others")
-            writer.array(explanation.deciding.dropFirst() + explanation.others) { $0.finding($1) }
+            writer.array("Others", explanation.deciding.dropFirst() + explanation.others) { $0.finding($1) }
             if case .add(let text) = explanation.remedy { writer.field("Remedy", text) }
         }
     }

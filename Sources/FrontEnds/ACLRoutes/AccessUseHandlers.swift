@@ -45,16 +45,11 @@ enum AccessUseHandlers {
         let silent = self.silent(in: registry, all.nodes ?? [:])
         return .json(request, capacity: refusals.count * 256 + 256) { writer in
             writer.object { writer in
-                writer.key("Rights")
-                writer.number(all.uses.count)
-                writer.key("NotRecorded")
-                writer.number(all.lost)
-                writer.key("MissingServers")
-                writer.strings(missing)
-                writer.key("SilentNodes")
-                writer.strings(silent)
-                writer.key("Refusals")
-                writer.array(refusals) { $0.refusal($1, of: Self.services(of: $1.use.user, in: registry)) }
+                writer.field("Rights", all.uses.count)
+                writer.field("NotRecorded", all.lost)
+                writer.field("MissingServers", missing)
+                writer.field("SilentNodes", silent)
+                writer.array("Refusals", refusals) { $0.refusal($1, of: Self.services(of: $1.use.user, in: registry)) }
             }
         }
     }
@@ -75,14 +70,10 @@ enum AccessUseHandlers {
         return .json(request, capacity: unused.count * 200 + 256) { writer in
             writer.object { writer in
                 writer.field("RecordedSince", RFC3339.format(tokens.since * 1_000_000_000))
-                writer.key("IsComplete")
-                writer.bool(tokens.since <= first && missing.isEmpty && silent.isEmpty && !tokens.isFull)
-                writer.key("MissingServers")
-                writer.strings(missing)
-                writer.key("SilentNodes")
-                writer.strings(silent)
-                writer.key("Tokens")
-                writer.array(unused) { writer, token in
+                writer.field("IsComplete", tokens.since <= first && missing.isEmpty && silent.isEmpty && !tokens.isFull)
+                writer.field("MissingServers", missing)
+                writer.field("SilentNodes", silent)
+                writer.array("Tokens", unused) { writer, token in
                     writer.object { writer in
                         writer.field("AccessorID", token.id)
                         writer.field("Description", token.label)
@@ -169,16 +160,13 @@ extension JSONWriter {
             writer.field("Way", row.way ?? "")
             writer.field("Node", row.node ?? "")
             writer.field("Address", row.address ?? "")
-            writer.key("Services")
-            writer.strings(services)
+            writer.field("Services", services)
             writer.field("Resource", row.resource)
             writer.field("Access", row.access)
             writer.field("Match", row.match ?? "")
             writer.field("Name", row.name ?? "")
-            writer.key("IsJoined")
-            writer.bool(row.isJoined ?? false)
-            writer.key("Count")
-            writer.number(row.count)
+            writer.field("IsJoined", row.isJoined ?? false)
+            writer.field("Count", row.count)
             writer.field("Last", RFC3339.format(row.last * 1_000_000_000))
         }
     }

@@ -39,12 +39,10 @@ struct AccessStatusHandlers {
             writer.object { writer in
                 writer.field("Node", api.cluster.identity.nodeName)
                 writer.field("DefaultPolicy", api.defaultPolicy)
-                writer.key("Slots")
-                writer.array(slots) { writer, slot in
+                writer.array("Slots", slots) { writer, slot in
                     writer.object { $0.slot(slot.name, slot.caller, slot.failure, slot.missing) }
                 }
-                writer.key("Services")
-                writer.array(services) { writer, service in
+                writer.array("Services", services) { writer, service in
                     let slot = service.slot
                     writer.object { writer in
                         writer.field("ID", service.registration.id)
@@ -85,8 +83,7 @@ extension JSONWriter {
                 $0.source.role.isEmpty ? $0.source.name : "\($0.source.name) (role \($0.source.role))"
             }
                 ?? [])
-        self.key("Missing")
-        self.strings(missing)
+        self.field("Missing", missing)
         self.field("Failure", failure)
     }
 }

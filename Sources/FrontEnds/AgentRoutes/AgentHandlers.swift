@@ -19,22 +19,13 @@ struct AgentHandlers {
         let member = await self.agent.members(wide: false).first { $0.name == api.cluster.identity.nodeName }
         return .json(request, capacity: 4096) { writer in
             writer.object { writer in
-                writer.key("Config")
-                self.config(api, description, &writer)
-                writer.key("DebugConfig")
-                self.debugConfig(api, description, &writer)
-                writer.key("Coord")
-                if let coordinate = api.cluster.coordinate {
-                    writer.raw(json: coordinate.json)
-                } else {
-                    writer.null()
-                }
+                writer.field("Config") { self.config(api, description, &$0) }
+                writer.field("DebugConfig") { self.debugConfig(api, description, &$0) }
+                writer.field("Coord") { $0.raw(json: api.cluster.coordinate?.json ?? Array("null".utf8)) }
                 writer.field("Member") { $0.encode(member.map { MemberRow($0) }) }
                 writer.field("Stats") { $0.encode(JSONMap(description.stats.map { ($0.section, JSONMap($0.values)) })) }
-                writer.key("Meta")
-                writer.mapOrEmpty(.init(description.nodeMeta))
-                writer.key("xDS")
-                self.xDS(description, &writer)
+                writer.field("Meta") { $0.mapOrEmpty(.init(description.nodeMeta)) }
+                writer.field("xDS") { self.xDS(description, &$0) }
                 // All values here must be objects, because clients decode this as a map of maps.
             }
         }
@@ -43,19 +34,13 @@ struct AgentHandlers {
     /// The ports where proxies get their configuration, or -1. Nomad and `connect envoy` use them.
     private func xDS(_ description: AgentDescription, _ writer: inout JSONWriter) {
         writer.object { writer in
-            writer.key("SupportedProxies")
-            writer.object { writer in
-                writer.key("envoy")
-                writer.strings(["1.40.0"])
+            writer.object("SupportedProxies") { writer in
+                writer.field("envoy", ["1.40.0"])
             }
-            writer.key("Port")
-            writer.number(description.grpcPort)
-            writer.key("Ports")
-            writer.object { writer in
-                writer.key("Plaintext")
-                writer.number(description.grpcPort)
-                writer.key("TLS")
-                writer.number(description.grpcTLSPort)
+            writer.field("Port", description.grpcPort)
+            writer.object("Ports") { writer in
+                writer.field("Plaintext", description.grpcPort)
+                writer.field("TLS", description.grpcTLSPort)
             }
         }
     }
@@ -68,15 +53,11 @@ struct AgentHandlers {
             writer.field("NodeName", identity.nodeName)
             writer.field("NodeID", identity.nodeUUID)
             writer.field("Revision", description.revision)
-            writer.key("Server")
-            writer.bool(identity.role == .server)
+            writer.field("Server", identity.role == .server)
             writer.field("Version", description.version)
             writer.field("SeraiVersion", SeraiVersion.number)
             writer.field("BuildDate", description.buildDate)
-            if let minimum = description.sessionTTLMinimum {
-                writer.key("SessionTTLMin")
-                writer.number(minimum.rawValue)
-            }
+            if let minimum = description.sessionTTLMinimum { writer.field("SessionTTLMin", minimum.rawValue) }
         }
     }
 
@@ -100,23 +81,16 @@ struct AgentHandlers {
                 identity.advertiseAddress.contains(":") ? "[\(identity.advertiseAddress)]" : identity.advertiseAddress
             writer.field("SerfAdvertiseAddrLAN", "tcp://\(host):\(identity.serverPort)")
             writer.field("ACLDefaultPolicy", api.defaultPolicy)
-            writer.key("ACLsEnabled")
-            writer.bool(api.callers.isEnabled)
+            writer.field("ACLsEnabled", api.callers.isEnabled)
             writer.field("DefaultQueryTime", GoDuration.format(api.settings.defaultWait))
             writer.field("MaxQueryTime", GoDuration.format(api.settings.maximumWait))
             writer.field("SessionTTLMin", GoDuration.format(description.sessionTTLMinimum ?? .zero))
             writer.field("Revision", description.revision)
-            writer.key("ServerMode")
-            writer.bool(identity.role == .server)
-            writer.key("ConnectEnabled")
-            writer.bool(description.connectEnabled)
-            for (name, number) in numbers {
-                writer.key(name)
-                writer.number(number)
-            }
-            writer.key("DNSAddrs")
+            writer.field("ServerMode", identity.role == .server)
+            writer.field("ConnectEnabled", description.connectEnabled)
+            for (name, number) in numbers { writer.field(name, number) }
             let address = "\(host):\(identity.dnsPort)"
-            writer.strings(identity.dnsPort > 0 ? ["tcp://\(address)", "udp://\(address)"] : [])
+            writer.field("DNSAddrs", identity.dnsPort > 0 ? ["tcp://\(address)", "udp://\(address)"] : [])
             writer.field("Version", description.version)
         }
     }

@@ -16,40 +16,26 @@ extension JSONWriter {
             writer.optionalField("Kind", row.kind)
             writer.field("ID", row.id)
             writer.field("Service", row.name)
-            writer.key("Tags")
-            writer.strings(row.tags)
-            writer.key("Meta")
-            writer.mapOrEmpty(row.meta)
-            writer.key("Port")
-            writer.number(UInt64(row.port))
+            writer.field("Tags", row.tags)
+            writer.field("Meta") { $0.mapOrEmpty(row.meta) }
+            writer.field("Port", UInt64(row.port))
             writer.ports(of: row, name: "Ports")
             writer.field("Address", row.address)
             writer.optionalField("SocketPath", row.socketPath)
             if !row.taggedAddresses.isEmpty {
-                writer.key("TaggedAddresses")
-                writer.taggedAddresses(row.taggedAddresses)
+                writer.field("TaggedAddresses") { $0.taggedAddresses(row.taggedAddresses) }
             }
-            writer.key("Weights")
-            writer.weights(row.weightPassing, row.weightWarning)
-            writer.key("EnableTagOverride")
-            writer.bool(row.enableTagOverride)
+            writer.field("Weights") { $0.weights(row.weightPassing, row.weightWarning) }
+            writer.field("EnableTagOverride", row.enableTagOverride)
             if !row.proxyJSON.isEmpty {
-                writer.key("Proxy")
-                writer.agentProxy(row.proxyJSON)
+                writer.field("Proxy") { $0.agentProxy(row.proxyJSON) }
             } else if !row.kind.isEmpty {
                 // Without this field, Consul's command treats the service as an ordinary one.
-                writer.key("Proxy")
-                writer.value(ProxyBlock.shape.inAgentAPI(ProxyBlock().json))
+                writer.field("Proxy") { $0.value(ProxyBlock.shape.inAgentAPI(ProxyBlock().json)) }
             }
-            if !row.connectJSON.isEmpty {
-                writer.key("Connect")
-                writer.raw(json: row.connectJSON)
-            }
+            if !row.connectJSON.isEmpty { writer.field("Connect") { $0.raw(json: row.connectJSON) } }
             writer.field("Datacenter", datacenter)
-            if !row.localityJSON.isEmpty {
-                writer.key("Locality")
-                writer.raw(json: row.localityJSON)
-            }
+            if !row.localityJSON.isEmpty { writer.field("Locality") { $0.raw(json: row.localityJSON) } }
             writer.optionalField("ContentHash", contentHash)
         }
     }
@@ -85,7 +71,7 @@ enum AggregatedStatus: String {
     init(_ checks: [LogCheck]) {
         var worst = AggregatedStatus.passing
         for check in checks {
-            if check.id == "_node_maintenance" || check.id.hasPrefix("_service_maintenance:") {
+            if Maintenance.isMaintenance(checkID: check.id) {
                 self = .maintenance
                 return
             }

@@ -114,10 +114,8 @@ struct AgentServiceHandlers {
             return APIResponse.json(request, status: 404) { writer in
                 writer.object {
                     $0.field("AggregatedStatus", "critical")
-                    $0.key("Service")
-                    $0.null()
-                    $0.key("Checks")
-                    $0.null()
+                    $0.field("Service") { $0.null() }
+                    $0.field("Checks") { $0.null() }
                 }
             }.with("X-Consul-Reason", reason)
         }
@@ -154,8 +152,7 @@ struct AgentServiceHandlers {
     ) {
         writer.object { writer in
             writer.field("AggregatedStatus", status.rawValue)
-            writer.key("Service")
-            writer.agentService(service, datacenter: api.cluster.identity.datacenter)
+            writer.field("Service") { $0.agentService(service, datacenter: api.cluster.identity.datacenter) }
             writer.key("Checks")
             // The checks of a hidden node still count for the status, because load balancers go by it.
             let seesNode = caller.permits(.read(.node, api.cluster.identity.nodeName))

@@ -59,29 +59,23 @@ struct MetricsHandlers {
     private func write(_ metrics: [Metric], over seconds: Double, _ writer: inout JSONWriter) {
         writer.object { writer in
             writer.field("Timestamp", HTTPDate.goText(second: HTTPDate.now))
-            writer.key("Gauges")
-            writer.array(metrics.filter { $0.kind == .gauge }) { self.gauge($1, &$0) }
-            writer.key("Points")
-            writer.array { _ in }
-            writer.key("Counters")
-            writer.array(metrics.filter { $0.kind == .counter }) { self.counter($1, over: seconds, &$0) }
-            writer.key("Samples")
-            writer.array(metrics.filter { $0.kind == .sample }) { self.sample($1, over: seconds, &$0) }
+            writer.array("Gauges", metrics.filter { $0.kind == .gauge }) { self.gauge($1, &$0) }
+            writer.field("Points", [])
+            writer.array("Counters", metrics.filter { $0.kind == .counter }) { self.counter($1, over: seconds, &$0) }
+            writer.array("Samples", metrics.filter { $0.kind == .sample }) { self.sample($1, over: seconds, &$0) }
         }
     }
 
     private func gauge(_ metric: Metric, _ writer: inout JSONWriter) {
         writer.object {
             $0.field("Name", metric.name)
-            $0.key("Value")
-            $0.number(metric.value)
+            $0.field("Value", metric.value)
             self.labels(metric, &$0)
         }
     }
 
     private func labels(_ metric: Metric, _ writer: inout JSONWriter) {
-        writer.key("Labels")
-        writer.object { writer in
+        writer.object("Labels") { writer in
             for label in metric.labels {
                 writer.key(text: label.name)
                 writer.string(label.value)
@@ -118,12 +112,8 @@ struct MetricsHandlers {
     ) {
         writer.object { writer in
             writer.field("Name", metric.name)
-            writer.key("Count")
-            writer.number(count)
-            for (name, value) in values {
-                writer.key(name)
-                writer.number(value)
-            }
+            writer.field("Count", count)
+            for (name, value) in values { writer.field(name, value) }
             self.labels(metric, &writer)
         }
     }

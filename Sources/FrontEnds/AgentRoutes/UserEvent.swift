@@ -131,15 +131,12 @@ extension JSONWriter {
         self.object { writer in
             writer.field("ID", event.id)
             writer.field("Name", event.name)
-            writer.key("Payload")
-            writer.base64(event.payload)
+            writer.field("Payload") { $0.base64(event.payload) }
             writer.field("NodeFilter", event.nodeFilter)
             writer.field("ServiceFilter", event.serviceFilter)
             writer.field("TagFilter", event.tagFilter)
-            writer.key("Version")
-            writer.number(1)
-            writer.key("LTime")
-            writer.number(event.time)
+            writer.field("Version", 1)
+            writer.field("LTime", event.time)
         }
     }
 }

@@ -59,6 +59,13 @@ extension APIError {
         }
     }
 
+    /// Makes a call to the cluster, and converts its error.
+    public static func converting<Value>(
+        _ call: @autoclosure () async throws(ClusterError) -> Value
+    ) async throws(APIError) -> Value {
+        do { return try await call() } catch { throw APIError(error) }
+    }
+
     public init(_ failure: LogFailure) {
         switch failure.kind {
         // The leader gives this status when it refuses the same write before the log.

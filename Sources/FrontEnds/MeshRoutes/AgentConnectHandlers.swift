@@ -96,12 +96,8 @@ struct AgentConnectHandlers {
         let question = try self.question(request)
         try request.require(.write(.service, question.target))
         let credentials = try self.mesh.requireCredentials()
-        let trustDomain: String
-        do throws(ClusterError) {
-            trustDomain = try await credentials.roots(after: 0, timeout: api.settings.readTimeout).trustDomain
-        } catch {
-            throw APIError(error)
-        }
+        let trustDomain: String = try await APIError.converting(
+            await credentials.roots(after: 0, timeout: api.settings.readTimeout).trustDomain)
         guard question.client.trustDomain == trustDomain else {
             let reason = "Identity from an external trust domain: \(question.client.trustDomain)"
             return self.answer(request, false, reason)
@@ -140,11 +136,8 @@ struct AgentConnectHandlers {
 
     /// The newest rules in this process. Without a leader, the existing rules still apply.
     private func policy(_ api: HTTPAPI) async throws(APIError) -> Registry {
-        do throws(ClusterError) {
-            return try await api.cluster.view(of: .meshPolicy, timeout: api.settings.readTimeout).view.registry
-        } catch {
-            throw APIError(error)
-        }
+        try await APIError.converting(
+            await api.cluster.view(of: .meshPolicy, timeout: api.settings.readTimeout).view.registry)
     }
 
     private func reason(_ rules: DestinationRules, _ source: String) -> String {
@@ -163,8 +156,7 @@ struct AgentConnectHandlers {
     private func answer(_ request: APIRequest, _ isAllowed: Bool, _ reason: String) -> APIResponse {
         .json(request) { writer in
             writer.object { writer in
-                writer.key("Authorized")
-                writer.bool(isAllowed)
+                writer.field("Authorized", isAllowed)
                 writer.field("Reason", reason)
             }
         }.with("X-Cache", "HIT")
@@ -180,15 +172,13 @@ struct AgentConnectHandlers {
         let now = Int64(HTTPDate.now)
         return .json(request, capacity: 1024) { writer in
             writer.object { writer in
-                writer.key("Certificates")
-                writer.array(all) { writer, certificate in
+                writer.array("Certificates", all) { writer, certificate in
                     writer.object { writer in
                         writer.field("Kind", certificate.kind.rawValue)
                         writer.field("Name", certificate.name)
                         writer.field("NotBefore", certificate.notBefore.inAPI)
                         writer.field("NotAfter", certificate.notAfter.inAPI)
-                        writer.key("SecondsLeft")
-                        writer.number(Int(certificate.notAfter.rawValue - now))
+                        writer.field("SecondsLeft", Int(certificate.notAfter.rawValue - now))
                     }
                 }
             }

@@ -60,7 +60,7 @@ struct AuthorityHandlers {
     }
 
     static func mustExist(_ authority: MeshAuthorityService) async throws(APIError) {
-        do throws(ClusterError) { try await authority.foundIfMissing() } catch { throw APIError(error) }
+        try await APIError.converting(await authority.foundIfMissing())
     }
 
     // MARK: - Configuration
@@ -94,11 +94,7 @@ struct AuthorityHandlers {
         let wanted = try request.decode { json throws(JSONError) in try AuthorityJSON.change(json) }
         if let complaint = wanted.complaint { throw APIError(400, complaint) }
         let registry = try await api.view(.default).registry
-        do throws(ClusterError) {
-            try await self.apply(wanted, to: authority.state(in: registry)?.0, authority)
-        } catch {
-            throw APIError(error)
-        }
+        try await APIError.converting(try await self.apply(wanted, to: authority.state(in: registry)?.0, authority))
         let unused = wanted.keysWithoutEffect.prefix(20).map { $0.prefix(64) }.joined(separator: ", ")
         if !unused.isEmpty {
             api.logger.warning(
@@ -167,12 +163,9 @@ struct AuthorityHandlers {
         }
         let token = request.query.has(ForwardedMeshQuestions.byToken) ? request.token : nil
         let certificates = try api.certificates(forNode: node, id: request.originID)
-        do throws(ClusterError) {
-            let answer = try await certificates.sign(wanted, by: authority, token: token, from: request.tokenSender)
-            return APIResponse(content: .json, body: ByteBuffer(bytes: MeshWire.encode(answer)))
-        } catch {
-            throw APIError(error)
-        }
+        let answer = try await APIError.converting(
+            await certificates.sign(wanted, by: authority, token: token, from: request.tokenSender))
+        return APIResponse(content: .json, body: ByteBuffer(bytes: MeshWire.encode(answer)))
     }
 }
 

@@ -10,12 +10,9 @@ enum AuthorityJSON {
     static func configuration(_ config: JSONValue, isInVault: Bool, _ document: Document, _ writer: inout JSONWriter) {
         writer.object { writer in
             writer.field("Provider", isInVault ? "vault" : "consul")
-            writer.key("Config")
-            writer.value(config)
-            writer.key("State")
-            writer.null()
-            writer.key("ForceWithoutCrossSigning")
-            writer.bool(false)
+            writer.field("Config") { $0.value(config) }
+            writer.field("State") { $0.null() }
+            writer.field("ForceWithoutCrossSigning", false)
             writer.indexes(document.createIndex, document.modifyIndex)
         }
     }

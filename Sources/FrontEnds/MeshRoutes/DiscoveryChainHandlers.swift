@@ -43,12 +43,8 @@ struct DiscoveryChainHandlers {
     ) async throws(APIError) -> (Registry) throws(APIError) -> Answer<MeshRoots?> {
         if request.topic != nil {
             let credentials = try self.mesh.requireCredentials()
-            let roots: MeshRoots
-            do throws(ClusterError) {
-                roots = try await credentials.roots(after: 0, timeout: api.settings.readTimeout)
-            } catch {
-                throw APIError(error)
-            }
+            let roots: MeshRoots = try await APIError.converting(
+                await credentials.roots(after: 0, timeout: api.settings.readTimeout))
             return { _ in Answer(value: roots, index: 0, watch: []) }
         }
         let authority = try self.mesh.requireAuthority()

@@ -66,11 +66,7 @@ public enum GatewayCertificates {
             throw APIError(400, "Request decode failed: not a request for a certificate")
         }
         let certificates = try api.certificates(forNode: node, id: request.originID)
-        do throws(ClusterError) {
-            let answer = try await certificates.certificate(wanted)
-            return APIResponse(content: .json, body: ByteBuffer(bytes: MeshWire.encode(answer)))
-        } catch {
-            throw APIError(error)
-        }
+        let answer = try await APIError.converting(await certificates.certificate(wanted))
+        return APIResponse(content: .json, body: ByteBuffer(bytes: MeshWire.encode(answer)))
     }
 }

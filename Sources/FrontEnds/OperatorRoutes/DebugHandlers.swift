@@ -29,10 +29,7 @@ struct DebugHandlers {
     }
 
     func snapshots(_ api: HTTPAPI, _ request: APIRequest) async throws(APIError) -> APIResponse {
-        do throws(ClusterError) {
-            return .json(request, encoding: try await self.debug.snapshots().map { SnapshotDocument($0) })
-        } catch {
-            throw APIError(error)
-        }
+        let snapshots: [SnapshotSummary] = try await APIError.converting(await self.debug.snapshots())
+        return .json(request, encoding: snapshots.map { SnapshotDocument($0) })
     }
 }

@@ -66,7 +66,7 @@ enum JournalHandlers {
 
     private static func rows(_ api: HTTPAPI, _ query: JournalQuery) async throws(APIError) -> [JournalRow] {
         let server = try api.server
-        do throws(ClusterError) { return try await server.journal(query) } catch { throw APIError(error) }
+        return try await APIError.converting(await server.journal(query))
     }
 
     // MARK: - Parameters

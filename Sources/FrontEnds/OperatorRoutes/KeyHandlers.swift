@@ -30,8 +30,7 @@ enum KeyHandlers {
         _ order: PeerKeyOrder, _ api: HTTPAPI, _ request: APIRequest
     ) async throws(APIError) -> APIResponse {
         guard let keys = try api.server as? any KeyAPI else { throw APIError(501, "this server has no cluster key") }
-        let status: KeyStatus
-        do throws(ClusterError) { status = try await keys.keyStatus(after: order) } catch { throw APIError(error) }
+        let status: KeyStatus = try await APIError.converting(await keys.keyStatus(after: order))
         return .json(request, sorting: status)
     }
 }

@@ -10,20 +10,12 @@ import Units
 enum OperatorHandlers {
     static func status(_ api: HTTPAPI) async throws(APIError) -> PeerRaftStatus {
         let server = try api.server
-        do throws(ClusterError) {
-            return try await server.raftStatus()
-        } catch {
-            throw APIError(error)
-        }
+        return try await APIError.converting(await server.raftStatus())
     }
 
     private static func perform(_ admin: PeerRaftAdmin, _ api: HTTPAPI) async throws(APIError) {
         let server = try api.server
-        do throws(ClusterError) {
-            try await server.raftAdmin(admin)
-        } catch {
-            throw APIError(error)
-        }
+        try await APIError.converting(await server.raftAdmin(admin))
     }
 
     static func raftConfiguration(_ api: HTTPAPI, _ request: APIRequest) async throws(APIError) -> APIResponse {

@@ -17,12 +17,9 @@ struct ServerHealthHandlers {
         let found = try await ServersHealth(api, self.agent)
         return .json(request, status: found.isHealthy ? 200 : 429) { writer in
             writer.object { writer in
-                writer.key("Healthy")
-                writer.bool(found.isHealthy)
-                writer.key("FailureTolerance")
-                writer.number(found.tolerance)
-                writer.key("Servers")
-                writer.array(found.servers) { writer, server in
+                writer.field("Healthy", found.isHealthy)
+                writer.field("FailureTolerance", found.tolerance)
+                writer.array("Servers", found.servers) { writer, server in
                     writer.object { writer in
                         writer.field("ID", server.uuid)
                         writer.field("Name", server.member.name)
@@ -30,14 +27,12 @@ struct ServerHealthHandlers {
                         writer.field("SerfStatus", found.nodeStatus(server))
                         writer.field("Version", found.version)
                         if let own = found.seraiVersion(of: server) { writer.field("SeraiVersion", own) }
-                        writer.key("Leader")
-                        writer.bool(server.isLeader)
+                        writer.field("Leader", server.isLeader)
                         writer.field("LastContact", GoDuration.format(server.lastContact))
                         writer.field("LastTerm", found.term)
                         writer.field("LastIndex", server.lastIndex)
                         writer.field("Healthy", found.isHealthy(server))
-                        writer.key("Voter")
-                        writer.bool(server.isVoter)
+                        writer.field("Voter", server.isVoter)
                         writer.field("StableSince", server.stableSinceText)
                     }
                 }

@@ -36,16 +36,11 @@ struct ServersHandlers {
         }
         return .json(request) { writer in
             writer.object { writer in
-                writer.key("HasLeader")
-                writer.bool(found.servers.contains(where: \.isLeader))
-                writer.key("Healthy")
-                writer.bool(found.isHealthy)
-                writer.key("FailureTolerance")
-                writer.number(found.tolerance)
-                writer.key("Term")
-                writer.number(found.term)
-                writer.key("Servers")
-                writer.array(found.servers) { $0.line($1, found, figures[$1.uuid] ?? .null) }
+                writer.field("HasLeader", found.servers.contains(where: \.isLeader))
+                writer.field("Healthy", found.isHealthy)
+                writer.field("FailureTolerance", found.tolerance)
+                writer.field("Term", found.term)
+                writer.array("Servers", found.servers) { $0.line($1, found, figures[$1.uuid] ?? .null) }
             }
         }
     }
@@ -80,21 +75,15 @@ extension JSONWriter {
             writer.field("ID", server.uuid)
             writer.field("Name", server.member.name)
             writer.field("Address", server.member.address)
-            let flags: [(StaticString, Bool)] = [
-                ("Leader", server.isLeader), ("Voter", server.isVoter), ("Healthy", found.isHealthy(server)),
-                ("Reachable", found.nodeStatus(server) == "alive"), ("Recovering", server.isQuarantined),
-            ]
-            for (name, flag) in flags {
-                writer.key(name)
-                writer.bool(flag)
-            }
-            writer.key("EntriesBehind")
-            writer.number(server.lag)
-            writer.key("LastContactMilliseconds")
-            writer.number(server.lastContact.rawValue / 1_000_000)
+            writer.field("Leader", server.isLeader)
+            writer.field("Voter", server.isVoter)
+            writer.field("Healthy", found.isHealthy(server))
+            writer.field("Reachable", found.nodeStatus(server) == "alive")
+            writer.field("Recovering", server.isQuarantined)
+            writer.field("EntriesBehind", server.lag)
+            writer.field("LastContactMilliseconds", server.lastContact.rawValue / 1_000_000)
             writer.field("StableSince", server.stableSinceText)
-            writer.key("Figures")
-            writer.value(figures)
+            writer.field("Figures") { $0.value(figures) }
         }
     }
 }

@@ -21,12 +21,8 @@ struct SnapshotHandlers {
     let authority: @Sendable () -> MeshAuthorityService?
 
     func save(_ api: HTTPAPI, _ request: APIRequest) async throws(APIError) -> APIResponse {
-        let archive: SavedSnapshot
-        do throws(ClusterError) {
-            archive = try await self.snapshot.save(stale: request.query.has("stale"))
-        } catch {
-            throw APIError(error)
-        }
+        let archive: SavedSnapshot = try await APIError.converting(
+            await self.snapshot.save(stale: request.query.has("stale")))
         var response = APIResponse(
             content: .gzip, mark: ReadHeaders(index: archive.index, knownLeader: true, lastContact: .zero))
         response.stream = archive.bytes

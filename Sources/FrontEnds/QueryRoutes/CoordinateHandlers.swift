@@ -24,8 +24,7 @@ enum CoordinateHandlers {
                 writer.object { writer in
                     writer.field("Datacenter", datacenter)
                     writer.field("AreaID", "wan")
-                    writer.key("Coordinates")
-                    writer.array(servers) { $0.coordinate($1) }
+                    writer.array("Coordinates", servers) { $0.coordinate($1) }
                 }
             }
         }
@@ -121,8 +120,7 @@ extension JSONWriter {
         self.object { writer in
             writer.field("Node", node.node)
             writer.field("Segment", "")
-            writer.key("Coord")
-            writer.raw(json: node.coordinate.json)
+            writer.field("Coord") { $0.raw(json: node.coordinate.json) }
         }
     }
 }

@@ -128,54 +128,41 @@ extension JSONWriter {
             writer.field("Session", query.session)
             let isShown = query.token.isEmpty || caller.permits(.write(.acl))
             writer.field("Token", isShown ? query.opened(secrets).token : PreparedQuery.hiddenToken)
-            writer.key("Template")
-            writer.object { writer in
+            writer.object("Template") { writer in
                 writer.field("Type", query.template.type)
                 writer.field("Regexp", query.template.pattern)
-                writer.key("RemoveEmptyTags")
-                writer.bool(query.template.removesEmptyTags)
+                writer.field("RemoveEmptyTags", query.template.removesEmptyTags)
             }
-            writer.key("Service")
-            writer.queriedService(query.service)
+            writer.field("Service") { $0.queriedService(query.service) }
             writer.dnsOptions(of: query)
             writer.indexes(query.createIndex, query.modifyIndex)
         }
     }
 
     mutating func dnsOptions(of query: PreparedQuery) {
-        self.key("DNS")
-        self.object { $0.field("TTL", query.timeToLiveText) }
+        self.object("DNS") { $0.field("TTL", query.timeToLiveText) }
     }
 
     private mutating func queriedService(_ service: PreparedQuery.Service) {
         self.object { writer in
             writer.field("Service", service.name)
             writer.field("SamenessGroup", service.samenessGroup)
-            writer.key("Failover")
-            writer.failover(service.failover)
-            writer.key("OnlyPassing")
-            writer.bool(service.onlyPassing)
-            writer.key("IgnoreCheckIDs")
-            writer.strings(orNull: service.ignoredChecks)
+            writer.field("Failover") { $0.failover(service.failover) }
+            writer.field("OnlyPassing", service.onlyPassing)
+            writer.field("IgnoreCheckIDs") { $0.strings(orNull: service.ignoredChecks) }
             writer.field("Near", service.near)
-            writer.key("Tags")
-            writer.strings(orNull: service.tags)
-            writer.key("NodeMeta")
-            writer.map(orNull: service.nodeMeta)
-            writer.key("ServiceMeta")
-            writer.map(orNull: service.serviceMeta)
-            writer.key("Connect")
-            writer.bool(service.connect)
+            writer.field("Tags") { $0.strings(orNull: service.tags) }
+            writer.field("NodeMeta") { $0.map(orNull: service.nodeMeta) }
+            writer.field("ServiceMeta") { $0.map(orNull: service.serviceMeta) }
+            writer.field("Connect", service.connect)
             writer.field("Peer", service.peer)
         }
     }
 
     private mutating func failover(_ failover: PreparedQuery.Failover) {
         self.object { writer in
-            writer.key("NearestN")
-            writer.number(failover.nearest)
-            writer.key("Datacenters")
-            writer.strings(orNull: failover.datacenters)
+            writer.field("NearestN", failover.nearest)
+            writer.field("Datacenters") { $0.strings(orNull: failover.datacenters) }
             writer.key("Targets")
             guard let targets = failover.targets else { return writer.null() }
             writer.array(targets) { writer, target in

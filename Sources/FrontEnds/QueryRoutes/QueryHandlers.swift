@@ -217,15 +217,13 @@ private struct QueryExecution {
         return self.reply(view, isExecution: true, isFiltered: found.isReduced, capacity: instances.count * 1024) {
             writer in
             writer.field("Service", query.service.name)
-            writer.key("Nodes")
-            writer.array(self.api.newest(instances)) { $0.instance($1, noneAreNull: true) }
+            writer.array("Nodes", self.api.newest(instances)) { $0.instance($1, noneAreNull: true) }
             writer.dnsOptions(of: query)
             writer.field("Datacenter", self.api.cluster.identity.datacenter)
             // The number of failover targets that were tried without success. Other datacenters are skipped, because
             // none is known.
             let peers = (query.service.failover.targets ?? []).count { !$0.peer.isEmpty }
-            writer.key("Failovers")
-            writer.number(instances.isEmpty ? peers : 0)
+            writer.field("Failovers", instances.isEmpty ? peers : 0)
         }
     }
 
@@ -235,8 +233,7 @@ private struct QueryExecution {
         if let need = query.need(.read) { try self.request.require(need) }
         let secrets = try self.api.server.tokenSecrets
         return self.reply(view) { writer in
-            writer.key("Query")
-            writer.preparedQuery(query, for: self.request.caller, secrets)
+            writer.field("Query") { $0.preparedQuery(query, for: self.request.caller, secrets) }
         }
     }
 
@@ -265,12 +262,9 @@ private struct QueryExecution {
         return .json(self.request, mark: mark, capacity: capacity) { writer in
             writer.object { writer in
                 fields(&writer)
-                writer.key("Index")
-                writer.number(0)
-                writer.key("LastContact")
-                writer.number(mark.lastContact.rawValue)
-                writer.key("KnownLeader")
-                writer.bool(mark.knownLeader)
+                writer.field("Index", 0)
+                writer.field("LastContact", mark.lastContact.rawValue)
+                writer.field("KnownLeader", mark.knownLeader)
                 writer.field("ConsistencyLevel", self.options.consistencyName.description)
             }
         }

@@ -63,21 +63,12 @@ extension JSONWriter {
             writer.field("Name", line.node.name)
             writer.field("Address", line.node.address)
             writer.field("Status", line.state.name)
-            if line.isLost {
-                writer.key("Lost")
-                writer.bool(true)
-            }
-            writer.key("Instances")
-            writer.number(line.instances)
-            let states: [(StaticString, HealthOverview.State)] = [
-                ("Critical", .critical), ("Warning", .warning), ("Maintenance", .maintenance),
-            ]
-            for (name, state) in states where line.states[state] != nil {
-                writer.key(name)
-                writer.number(line.states[state] ?? 0)
-            }
-            writer.key("Meta")
-            writer.map(line.node.meta)
+            writer.optionalField("Lost", line.isLost)
+            writer.field("Instances", line.instances)
+            writer.optionalField("Critical", line.states[.critical] ?? 0)
+            writer.optionalField("Warning", line.states[.warning] ?? 0)
+            writer.optionalField("Maintenance", line.states[.maintenance] ?? 0)
+            writer.field("Meta") { $0.map(line.node.meta) }
         }
     }
 }

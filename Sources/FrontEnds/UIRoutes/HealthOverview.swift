@@ -59,10 +59,7 @@ struct HealthOverview {
             switch check.status {
             case .passing: self = .passing
             case .warning: self = .warning
-            case .critical:
-                self =
-                    check.id == "_node_maintenance" || check.id.hasPrefix("_service_maintenance:")
-                    ? .maintenance : .critical
+            case .critical: self = Maintenance.isMaintenance(checkID: check.id) ? .maintenance : .critical
             }
         }
     }
@@ -224,19 +221,14 @@ struct HealthSummaries {
             let shown = onlyFailing ? overview.services.filter { !$0.states.isEmpty } : overview.services
             return .json(request, mark: mark, capacity: shown.count * 128 + 1024) { writer in
                 writer.object { writer in
-                    writer.key("NodeCount")
-                    writer.number(overview.nodeCount)
-                    writer.key("ServiceCount")
-                    writer.number(overview.services.count)
+                    writer.field("NodeCount", overview.nodeCount)
+                    writer.field("ServiceCount", overview.services.count)
                     // Many long outputs would make the answer too large for a page.
                     var budget = 1 << 20
-                    writer.key("Nodes")
-                    writer.array(overview.nodes) { $0.line($1, &budget) }
-                    writer.key("Services")
-                    writer.array(shown) { $0.line($1, &budget) }
+                    writer.array("Nodes", overview.nodes) { $0.line($1, &budget) }
+                    writer.array("Services", shown) { $0.line($1, &budget) }
                     if onlyFailing || overview.virtual.isEmpty { return }
-                    writer.key("Virtual")
-                    writer.array(overview.virtual) { $0.line($1, &budget) }
+                    writer.array("Virtual", overview.virtual) { $0.line($1, &budget) }
                 }
             }
         }
@@ -249,8 +241,7 @@ extension JSONWriter {
             writer.field("Name", line.name)
             writer.field("Status", line.state.name)
             writer.says(line.says, &budget)
-            writer.key("Services")
-            writer.strings(line.services.sorted(by: utf8Precedes))
+            writer.field("Services", line.services.sorted(by: utf8Precedes))
         }
     }
 
@@ -258,49 +249,33 @@ extension JSONWriter {
         self.object { writer in
             writer.field("Name", line.name)
             writer.optionalField("Kind", line.kind)
-            writer.key("Instances")
-            writer.number(line.instances)
-            if !line.tags.isEmpty {
-                writer.key("Tags")
-                writer.strings(line.tags.sorted(by: utf8Precedes))
-            }
-            if !line.routing.isEmpty {
-                writer.key("Routing")
-                writer.strings(line.routing)
-            }
+            writer.field("Instances", line.instances)
+            writer.optionalField("Tags", line.tags.sorted(by: utf8Precedes))
+            writer.optionalField("Routing", line.routing)
             if line.states.isEmpty { return }
-            let states: [(StaticString, HealthOverview.State)] = [
-                ("Critical", .critical), ("Warning", .warning), ("Maintenance", .maintenance),
-            ]
-            for (name, state) in states {
-                writer.key(name)
-                writer.number(line.states[state] ?? 0)
-            }
-            writer.key("ByNode")
-            writer.number(line.byNode)
-            writer.key("CalledBy")
-            writer.strings(line.callers.sorted(by: utf8Precedes))
+            writer.field("Critical", line.states[.critical] ?? 0)
+            writer.field("Warning", line.states[.warning] ?? 0)
+            writer.field("Maintenance", line.states[.maintenance] ?? 0)
+            writer.field("ByNode", line.byNode)
+            writer.field("CalledBy", line.callers.sorted(by: utf8Precedes))
             writer.says(line.says, &budget)
         }
     }
 
     private mutating func says(_ says: OutputSummary, _ budget: inout Int) {
-        self.key("Says")
         let shown = says.all.sorted { $0.state > $1.state }.prefix { saying in
             budget -= saying.output.utf8.count
             return budget >= 0
         }
-        self.array(Array(shown)) { writer, saying in
+        self.array("Says", shown) { writer, saying in
             writer.object { writer in
                 writer.field("Check", saying.check)
                 writer.field("Status", saying.state.name)
                 writer.field("Output", saying.output)
-                writer.key("Count")
-                writer.number(saying.count)
+                writer.field("Count", saying.count)
             }
         }
-        self.key("SaysMore")
-        self.number(says.others + says.all.dropFirst(shown.count).reduce(0) { $0 + $1.count })
+        self.field("SaysMore", says.others + says.all.dropFirst(shown.count).reduce(0) { $0 + $1.count })
     }
 }
 

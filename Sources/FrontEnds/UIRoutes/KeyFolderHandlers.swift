@@ -35,10 +35,8 @@ extension UIHandlers {
         ) { level, mark in
             .json(request, mark: mark, capacity: level.rows.count * 64 + 64) { writer in
                 writer.object { writer in
-                    writer.key("Rows")
-                    writer.array(level.rows) { $0.row($1) }
-                    writer.key("HasMore")
-                    writer.bool(level.hasMore)
+                    writer.array("Rows", level.rows) { $0.row($1) }
+                    writer.field("HasMore", level.hasMore)
                 }
             }
         }
@@ -48,19 +46,13 @@ extension UIHandlers {
 extension JSONWriter {
     fileprivate mutating func row(_ row: KVLevelRow) {
         self.object { writer in
-            writer.key("Key")
-            writer.string(bytes: row.key.bytes)
+            writer.field("Key") { $0.string(bytes: row.key.bytes) }
             switch row.kind {
             case .folder(let keys):
-                writer.key("Keys")
-                writer.number(keys)
+                writer.field("Keys", keys)
             case .key(let size, let isLocked):
-                writer.key("Size")
-                writer.number(size)
-                if isLocked {
-                    writer.key("Locked")
-                    writer.bool(true)
-                }
+                writer.field("Size", size)
+                writer.optionalField("Locked", isLocked)
             }
         }
     }

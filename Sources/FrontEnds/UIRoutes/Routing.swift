@@ -90,46 +90,40 @@ extension JSONWriter {
     fileprivate mutating func routing(_ routing: Routing) {
         self.object { writer in
             writer.optionalField("Kind", routing.marks.gateway)
-            writer.texts("Routing", routing.marks.words)
-            writer.key("Listeners")
-            writer.array(routing.listeners) { $0.listener($1) }
-            writer.key("Targets")
-            writer.array(routing.targets) { $0.target($1) }
-            writer.count("Unreached", routing.unreached)
-            writer.texts("LedFrom", routing.ledFrom)
-            writer.texts("Problems", routing.problems)
-            writer.flag("HidesRoutes", routing.hidesRoutes)
-            writer.flag("Cut", routing.isCut)
+            writer.optionalField("Routing", routing.marks.words)
+            writer.array("Listeners", routing.listeners) { $0.listener($1) }
+            writer.array("Targets", routing.targets) { $0.target($1) }
+            writer.optionalField("Unreached", routing.unreached)
+            writer.optionalField("LedFrom", routing.ledFrom)
+            writer.optionalField("Problems", routing.problems)
+            writer.optionalField("HidesRoutes", routing.hidesRoutes)
+            writer.optionalField("Cut", routing.isCut)
         }
     }
 
     private mutating func listener(_ listener: Routing.Listener) {
         self.object { writer in
-            writer.count("Port", listener.port)
+            writer.optionalField("Port", listener.port)
             writer.optionalField("Name", listener.name)
             writer.optionalField("Protocol", listener.speaks)
-            writer.flag("TLS", listener.usesTLS)
-            writer.key("Routes")
-            writer.array(listener.routes) { $0.route($1) }
+            writer.optionalField("TLS", listener.usesTLS)
+            writer.array("Routes", listener.routes) { $0.route($1) }
         }
     }
 
     private mutating func route(_ route: Routing.Route) {
         self.object { writer in
-            writer.texts("Hosts", route.hosts)
+            writer.optionalField("Hosts", route.hosts)
             writer.optionalField("Match", route.match)
-            writer.texts("Notes", route.notes)
-            writer.key("Legs")
-            writer.array(route.legs) { $0.leg($1) }
+            writer.optionalField("Notes", route.notes)
+            writer.array("Legs", route.legs) { $0.leg($1) }
         }
     }
 
     private mutating func leg(_ leg: Routing.Leg) {
         self.object { writer in
-            writer.key("Share")
-            writer.number(leg.share)
-            writer.key("Target")
-            writer.number(leg.target)
+            writer.field("Share", leg.share)
+            writer.field("Target", leg.target)
             writer.optionalField("RedirectedFrom", leg.redirectedFrom)
         }
     }
@@ -139,52 +133,32 @@ extension JSONWriter {
             writer.field("Service", target.service)
             writer.optionalField("Subset", target.group.name)
             writer.optionalField("Filter", target.group.filter)
-            writer.flag("OnlyPassing", target.group.takesOnlyPassing)
+            writer.optionalField("OnlyPassing", target.group.takesOnlyPassing)
             writer.optionalField("Datacenter", target.datacenter)
             if !target.failover.isEmpty {
-                writer.key("Failover")
-                writer.array(target.failover) { $0.number($1) }
+                writer.array("Failover", target.failover) { $0.number($1) }
             }
-            writer.flag("Refused", target.isRefused)
-            guard let instances = target.instances else { return writer.flag("Hidden", true) }
+            writer.optionalField("Refused", target.isRefused)
+            guard let instances = target.instances else { return writer.optionalField("Hidden", true) }
             writer.instances(instances)
         }
     }
 
     private mutating func instances(_ instances: TargetInstances) {
-        self.count("Instances", instances.all.count)
-        self.count("Critical", instances.all.count { $0.state == .critical })
-        self.count("Warning", instances.all.count { $0.state == .warning })
-        self.count("Maintenance", instances.all.count { $0.state == .maintenance })
-        self.count("Usable", instances.usable)
-        self.count("WithoutSidecar", instances.withoutSidecar)
-        self.texts("Gateways", instances.gateways)
-        self.texts("Hosts", instances.hosts)
-        self.key("Worst")
-        self.array(instances.worst) { writer, instance in
+        self.optionalField("Instances", instances.all.count)
+        self.optionalField("Critical", instances.all.count { $0.state == .critical })
+        self.optionalField("Warning", instances.all.count { $0.state == .warning })
+        self.optionalField("Maintenance", instances.all.count { $0.state == .maintenance })
+        self.optionalField("Usable", instances.usable)
+        self.optionalField("WithoutSidecar", instances.withoutSidecar)
+        self.optionalField("Gateways", instances.gateways)
+        self.optionalField("Hosts", instances.hosts)
+        self.array("Worst", instances.worst) { writer, instance in
             writer.object { writer in
                 writer.field("Node", instance.node)
                 writer.field("ID", instance.id)
                 writer.field("Status", instance.state.name)
             }
         }
-    }
-
-    private mutating func texts(_ name: StaticString, _ texts: [String]) {
-        if texts.isEmpty { return }
-        self.key(name)
-        self.strings(texts)
-    }
-
-    private mutating func count(_ name: StaticString, _ count: Int) {
-        if count == 0 { return }
-        self.key(name)
-        self.number(count)
-    }
-
-    private mutating func flag(_ name: StaticString, _ isSet: Bool) {
-        if !isSet { return }
-        self.key(name)
-        self.bool(true)
     }
 }

@@ -149,14 +149,10 @@ struct TopologyHandlers {
         return .json(request, mark: mark, capacity: 4096) { writer in
             writer.object { writer in
                 writer.field("Protocol", topology.speaks.rawValue)
-                writer.key("TransparentProxy")
-                writer.bool(topology.isTransparent)
-                writer.key("Upstreams")
-                writer.array(topology.upstreams) { $0.serviceLine($1.line, datacenter, $1.link) }
-                writer.key("Downstreams")
-                writer.array(topology.downstreams) { $0.serviceLine($1.line, datacenter, $1.link) }
-                writer.key("FilteredByACLs")
-                writer.bool(topology.isFiltered)
+                writer.field("TransparentProxy", topology.isTransparent)
+                writer.array("Upstreams", topology.upstreams) { $0.serviceLine($1.line, datacenter, $1.link) }
+                writer.array("Downstreams", topology.downstreams) { $0.serviceLine($1.line, datacenter, $1.link) }
+                writer.field("FilteredByACLs", topology.isFiltered)
             }
         }
     }
@@ -165,16 +161,11 @@ struct TopologyHandlers {
 extension JSONWriter {
     mutating func topologyLink(_ link: ServiceTopology.Link) {
         self.field("Source", "proxy-registration")
-        self.key("Intention")
-        self.object { writer in
-            let flags: [(StaticString, Bool)] = [
-                ("DefaultAllow", link.isAllowedByDefault), ("Allowed", link.isAllowed),
-                ("HasPermissions", link.hasPermissions), ("HasExact", link.isExact),
-            ]
-            for (name, flag) in flags {
-                writer.key(name)
-                writer.bool(flag)
-            }
+        self.object("Intention") { writer in
+            writer.field("DefaultAllow", link.isAllowedByDefault)
+            writer.field("Allowed", link.isAllowed)
+            writer.field("HasPermissions", link.hasPermissions)
+            writer.field("HasExact", link.isExact)
             writer.field("ExternalSource", "")
         }
         guard let traffic = link.traffic else { return }

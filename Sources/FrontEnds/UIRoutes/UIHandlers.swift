@@ -158,14 +158,10 @@ extension JSONWriter {
             writer.field("ID", whole.node.id)
             writer.field("Node", whole.node.name)
             writer.field("Address", whole.node.address)
-            writer.key("TaggedAddresses")
-            writer.map(whole.node.taggedAddresses)
-            writer.key("Meta")
-            writer.map(whole.node.meta)
-            writer.key("Services")
-            writer.array(whole.services) { $0.service($1, noTagsAreNull: true) }
-            writer.key("Checks")
-            writer.array(whole.checks) { $0.check($1, noTagsAreNull: true) }
+            writer.field("TaggedAddresses") { $0.map(whole.node.taggedAddresses) }
+            writer.field("Meta") { $0.map(whole.node.meta) }
+            writer.array("Services", whole.services) { $0.service($1, noTagsAreNull: true) }
+            writer.array("Checks", whole.checks) { $0.check($1, noTagsAreNull: true) }
         }
     }
 
@@ -174,40 +170,19 @@ extension JSONWriter {
             writer.optionalField("Kind", line.kind)
             writer.field("Name", line.name)
             writer.field("Datacenter", datacenter)
-            writer.key("Tags")
-            writer.stringsOrNull(line.tags.sorted(by: utf8Precedes))
-            writer.key("Nodes")
-            writer.strings(line.nodes)
-            writer.key("InstanceCount")
-            writer.number(line.instances)
-            if !line.proxyFor.isEmpty {
-                writer.key("ProxyFor")
-                writer.strings(line.proxyFor)
-            }
-            let statuses: [(StaticString, CheckStatus)] = [
-                ("ChecksPassing", .passing), ("ChecksWarning", .warning), ("ChecksCritical", .critical),
-            ]
-            for (name, status) in statuses {
-                writer.key(name)
-                writer.number(line.checks[status] ?? 0)
-            }
-            writer.key("ExternalSources")
-            writer.stringsOrNull(line.sources.sorted(by: utf8Precedes))
-            writer.key("GatewayConfig")
-            writer.object { writer in
-                guard let addresses = line.gatewayAddresses, !addresses.isEmpty else { return }
-                writer.key("Addresses")
-                writer.strings(addresses)
-            }
-            let flags: [(StaticString, Bool)] = [
-                ("TransparentProxy", line.isTransparent), ("ConnectNative", line.isNative),
-                ("ConnectedWithProxy", line.hasProxy),
-                ("ConnectedWithGateway", line.gatewayAddresses != nil),
-            ]
-            for (name, flag) in flags {
-                writer.key(name)
-                writer.bool(flag)
-            }
+            writer.field("Tags") { $0.stringsOrNull(line.tags.sorted(by: utf8Precedes)) }
+            writer.field("Nodes", line.nodes)
+            writer.field("InstanceCount", line.instances)
+            writer.optionalField("ProxyFor", line.proxyFor)
+            writer.field("ChecksPassing", line.checks[.passing] ?? 0)
+            writer.field("ChecksWarning", line.checks[.warning] ?? 0)
+            writer.field("ChecksCritical", line.checks[.critical] ?? 0)
+            writer.field("ExternalSources") { $0.stringsOrNull(line.sources.sorted(by: utf8Precedes)) }
+            writer.object("GatewayConfig") { $0.optionalField("Addresses", line.gatewayAddresses ?? []) }
+            writer.field("TransparentProxy", line.isTransparent)
+            writer.field("ConnectNative", line.isNative)
+            writer.field("ConnectedWithProxy", line.hasProxy)
+            writer.field("ConnectedWithGateway", line.gatewayAddresses != nil)
             if let link { writer.topologyLink(link) }
         }
     }

@@ -155,17 +155,13 @@ extension JSONWriter {
             writer.field("Type", method.settings.kind.rawValue)
             writer.optionalField("DisplayName", method.displayName)
             writer.field("Description", method.description)
-            if method.tokenLife > 0 {
-                writer.field("MaxTokenTTL", GoDuration.format(Nanoseconds(method.tokenLife)))
-            }
+            if method.tokenLife > 0 { writer.field("MaxTokenTTL", GoDuration.format(Nanoseconds(method.tokenLife))) }
             writer.optionalField("TokenLocality", method.locality)
             if !inList {
                 writer.optionalField("TokenNameFormat", method.tokenNameFormat)
-                writer.key("Config")
-                writer.value(method.config)
+                writer.field("Config") { $0.value(method.config) }
                 if let selectors = method.namespaceSelectors {
-                    writer.key("NamespaceRules")
-                    writer.array(selectors) { writer, selector in
+                    writer.array("NamespaceRules", selectors) { writer, selector in
                         writer.object {
                             $0.optionalField("Selector", selector)
                             $0.field("BindNamespace", "default")
@@ -173,10 +169,8 @@ extension JSONWriter {
                     }
                 }
             }
-            writer.key("TokenCount")
-            writer.number(shown.tokenCount)
-            writer.key("MaxTokens")
-            writer.number(method.tokenLimit)
+            writer.field("TokenCount", shown.tokenCount)
+            writer.field("MaxTokens", method.tokenLimit)
             writer.defaults(named)
             writer.indexes(method.createIndex, method.modifyIndex)
         }
@@ -191,8 +185,7 @@ extension JSONWriter {
             writer.field("BindType", rule.type)
             writer.field("BindName", rule.name)
             if !rule.templateName.isEmpty {
-                writer.key("BindVars")
-                writer.object { $0.field("name", rule.templateName) }
+                writer.object("BindVars") { $0.field("name", rule.templateName) }
             }
             writer.defaults(named)
             writer.indexes(rule.createIndex, rule.modifyIndex)

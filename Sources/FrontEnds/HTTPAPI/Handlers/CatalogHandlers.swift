@@ -233,10 +233,8 @@ enum CatalogHandlers {
             .json(request, mark: mark) { writer in
                 guard let found else { return writer.null() }
                 writer.object { writer in
-                    writer.key("Node")
-                    writer.node(found.node, in: .init(request))
-                    writer.key("Services")
-                    writer.object { writer in
+                    writer.field("Node") { $0.node(found.node, in: .init(request)) }
+                    writer.object("Services") { writer in
                         for service in found.services where filter.admits(service) {
                             writer.key(text: service.id)
                             writer.service(service)

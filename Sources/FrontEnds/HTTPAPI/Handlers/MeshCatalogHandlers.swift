@@ -80,20 +80,14 @@ enum MeshCatalogHandlers {
 extension JSONWriter {
     fileprivate mutating func gatewayService(_ service: GatewayService) {
         self.object { writer in
-            writer.key("Gateway")
-            writer.object { $0.field("Name", service.gateway) }
-            writer.key("Service")
-            writer.object { $0.field("Name", service.service) }
+            writer.object("Gateway") { $0.field("Name", service.gateway) }
+            writer.object("Service") { $0.field("Name", service.service) }
             switch service.kind {
             case .ingress(let port, let spoken, let hosts):
                 writer.field("GatewayKind", ConfigEntry.Kind.ingressGateway.rawValue)
-                writer.key("Port")
-                writer.number(port)
+                writer.field("Port", port)
                 writer.field("Protocol", spoken.rawValue)
-                if !hosts.isEmpty {
-                    writer.key("Hosts")
-                    writer.strings(hosts)
-                }
+                writer.optionalField("Hosts", hosts)
             case .terminating(let tls):
                 writer.field("GatewayKind", ConfigEntry.Kind.terminatingGateway.rawValue)
                 writer.optionalField("CAFile", tls.caFile)
@@ -101,10 +95,7 @@ extension JSONWriter {
                 writer.optionalField("KeyFile", tls.keyFile)
                 writer.optionalField("SNI", tls.serverName)
             }
-            if service.isFromWildcard {
-                writer.key("FromWildcard")
-                writer.bool(true)
-            }
+            writer.optionalField("FromWildcard", service.isFromWildcard)
             writer.indexes(service.createIndex, service.modifyIndex)
         }
     }

@@ -106,20 +106,16 @@ enum TxnHandlers {
 extension JSONWriter {
     fileprivate mutating func txnError(_ error: LogTxnError) {
         self.object { writer in
-            writer.key("OpIndex")
-            writer.number(UInt64(error.opIndex))
+            writer.field("OpIndex", UInt64(error.opIndex))
             writer.field("What", error.what)
         }
     }
 
     /// Consul's QueryMeta. It does not contain the index and the consistency here.
     fileprivate mutating func readMark(_ mark: ReadHeaders) {
-        self.key("Index")
-        self.number(0)
-        self.key("LastContact")
-        self.number(mark.lastContact.rawValue)
-        self.key("KnownLeader")
-        self.bool(mark.knownLeader)
+        self.field("Index", 0)
+        self.field("LastContact", mark.lastContact.rawValue)
+        self.field("KnownLeader", mark.knownLeader)
         self.field("ConsistencyLevel", "")
     }
 
@@ -135,14 +131,12 @@ extension JSONWriter {
                 var node = Node(row.node)
                 node.createIndex = row.indexes.create
                 node.modifyIndex = row.indexes.modify
-                writer.key("Node")
-                writer.node(node)
+                writer.field("Node") { $0.node(node) }
             case .service(let row)?:
                 var service = ServiceInstance(row.service, node: row.node)
                 service.createIndex = row.indexes.create
                 service.modifyIndex = row.indexes.modify
-                writer.key("Service")
-                writer.service(service)
+                writer.field("Service") { $0.service(service) }
             case .check(let row)?:
                 writer.key("Check")
                 let tags = TxnHandlers.tags(of: row.check, among: rows, registry)

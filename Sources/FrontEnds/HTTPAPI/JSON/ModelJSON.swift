@@ -16,27 +16,18 @@ extension JSONWriter {
         createIndex: UInt64, modifyIndex: UInt64
     ) {
         self.object { writer in
-            writer.key("LockIndex")
-            writer.number(lockIndex)
-            writer.key("Key")
-            writer.string(bytes: key)
-            writer.key("Flags")
-            writer.number(flags)
-            writer.key("Value")
-            writer.base64(value)
-            if !session.isEmpty {
-                writer.key("Session")
-                writer.string(session)
-            }
+            writer.field("LockIndex", lockIndex)
+            writer.field("Key") { $0.string(bytes: key) }
+            writer.field("Flags", flags)
+            writer.field("Value") { $0.base64(value) }
+            writer.optionalField("Session", session)
             writer.indexes(createIndex, modifyIndex)
         }
     }
 
     public mutating func indexes(_ create: UInt64, _ modify: UInt64) {
-        self.key("CreateIndex")
-        self.number(create)
-        self.key("ModifyIndex")
-        self.number(modify)
+        self.field("CreateIndex", create)
+        self.field("ModifyIndex", modify)
     }
 
     public mutating func session(_ session: Session) {
@@ -44,12 +35,10 @@ extension JSONWriter {
             writer.field("ID", session.id)
             writer.field("Name", session.name)
             writer.field("Node", session.node)
-            writer.key("LockDelay")
-            writer.number(session.lockDelay.rawValue)
+            writer.field("LockDelay", session.lockDelay.rawValue)
             writer.field("Behavior", session.behavior == .delete ? "delete" : "release")
             writer.field("TTL", session.ttlText)
-            writer.key("NodeChecks")
-            writer.strings(session.nodeChecks)
+            writer.field("NodeChecks", session.nodeChecks)
             writer.key("ServiceChecks")
             if session.serviceChecks.isEmpty {
                 writer.null()
@@ -92,10 +81,8 @@ extension JSONWriter {
         self.field("Node", node.name)
         self.field("Address", node.address)
         self.field("Datacenter", node.datacenter)
-        self.key("TaggedAddresses")
-        self.map(node.taggedAddresses)
-        self.key(metaName)
-        self.map(node.meta)
+        self.field("TaggedAddresses") { $0.map(node.taggedAddresses) }
+        self.field(metaName) { $0.map(node.meta) }
     }
 
     /// Writes `null` for an empty list, like Go for a nil slice.
@@ -114,21 +101,15 @@ extension JSONWriter {
             if noTagsAreNull { writer.stringsOrNull(service.tags) } else { writer.strings(service.tags) }
             writer.field("Address", service.address)
             if !service.taggedAddresses.isEmpty {
-                writer.key("TaggedAddresses")
-                writer.taggedAddresses(service.taggedAddresses)
+                writer.field("TaggedAddresses") { $0.taggedAddresses(service.taggedAddresses) }
             }
-            writer.key("Meta")
-            writer.map(service.meta)
-            writer.key("Port")
-            writer.number(UInt64(service.port))
+            writer.field("Meta") { $0.map(service.meta) }
+            writer.field("Port", UInt64(service.port))
             writer.ports(of: service, name: "Ports")
             writer.optionalField("SocketPath", service.socketPath)
-            writer.key("Weights")
-            writer.weights(service.weightPassing, service.weightWarning)
-            writer.key("EnableTagOverride")
-            writer.bool(service.enableTagOverride)
-            writer.key("Proxy")
-            writer.proxy(service.proxyJSON)
+            writer.field("Weights") { $0.weights(service.weightPassing, service.weightWarning) }
+            writer.field("EnableTagOverride", service.enableTagOverride)
+            writer.field("Proxy") { $0.proxy(service.proxyJSON) }
             writer.connect(of: service, name: "Connect", localityName: "Locality")
             writer.indexes(service.createIndex, service.modifyIndex)
         }
@@ -136,10 +117,8 @@ extension JSONWriter {
 
     public mutating func weights(_ passing: UInt32, _ warning: UInt32) {
         self.object { writer in
-            writer.key("Passing")
-            writer.number(UInt64(passing))
-            writer.key("Warning")
-            writer.number(UInt64(warning))
+            writer.field("Passing", UInt64(passing))
+            writer.field("Warning", UInt64(warning))
         }
     }
 
@@ -149,16 +128,13 @@ extension JSONWriter {
 
     public mutating func ports(of service: ServiceInstance, name: StaticString) {
         if service.portsJSON.isEmpty { return }
-        self.key(name)
-        self.raw(json: service.portsJSON)
+        self.field(name) { $0.raw(json: service.portsJSON) }
     }
 
     mutating func connect(of service: ServiceInstance, name: StaticString, localityName: StaticString) {
-        self.key(name)
-        self.raw(json: service.connectJSON.isEmpty ? noFields : service.connectJSON)
+        self.field(name) { $0.raw(json: service.connectJSON.isEmpty ? noFields : service.connectJSON) }
         if service.localityJSON.isEmpty { return }
-        self.key(localityName)
-        self.raw(json: service.localityJSON)
+        self.field(localityName) { $0.raw(json: service.localityJSON) }
     }
 
     public mutating func taggedAddresses(_ addresses: [TaggedServiceAddress]) {
@@ -167,8 +143,7 @@ extension JSONWriter {
                 writer.key(text: address.tag)
                 writer.object {
                     $0.field("Address", address.address)
-                    $0.key("Port")
-                    $0.number(UInt64(address.port))
+                    $0.field("Port", UInt64(address.port))
                 }
             }
         }
@@ -182,25 +157,18 @@ extension JSONWriter {
             writer.field("ServiceKind", service.kind)
             writer.field("ServiceID", service.id)
             writer.field("ServiceName", service.name)
-            writer.key("ServiceTags")
-            writer.strings(service.tags)
+            writer.field("ServiceTags", service.tags)
             writer.field("ServiceAddress", service.address)
             if !service.taggedAddresses.isEmpty {
-                writer.key("ServiceTaggedAddresses")
-                writer.taggedAddresses(service.taggedAddresses)
+                writer.field("ServiceTaggedAddresses") { $0.taggedAddresses(service.taggedAddresses) }
             }
-            writer.key("ServiceWeights")
-            writer.weights(service.weightPassing, service.weightWarning)
-            writer.key("ServiceMeta")
-            writer.mapOrEmpty(service.meta)
-            writer.key("ServicePort")
-            writer.number(UInt64(service.port))
+            writer.field("ServiceWeights") { $0.weights(service.weightPassing, service.weightWarning) }
+            writer.field("ServiceMeta") { $0.mapOrEmpty(service.meta) }
+            writer.field("ServicePort", UInt64(service.port))
             writer.ports(of: service, name: "ServicePorts")
             writer.optionalField("ServiceSocketPath", service.socketPath)
-            writer.key("ServiceEnableTagOverride")
-            writer.bool(service.enableTagOverride)
-            writer.key("ServiceProxy")
-            writer.proxy(service.proxyJSON)
+            writer.field("ServiceEnableTagOverride", service.enableTagOverride)
+            writer.field("ServiceProxy") { $0.proxy(service.proxyJSON) }
             writer.connect(of: service, name: "ServiceConnect", localityName: "ServiceLocality")
             writer.defaults(named)
             writer.indexes(service.createIndex, service.modifyIndex)
@@ -211,10 +179,8 @@ extension JSONWriter {
     /// - Parameter noneAreNull: true to write `null` for missing tags and checks, false for empty lists.
     public mutating func instance(_ instance: ServiceHealth, noneAreNull: Bool = false) {
         self.object { writer in
-            writer.key("Node")
-            writer.node(instance.node)
-            writer.key("Service")
-            writer.service(instance.service, noTagsAreNull: noneAreNull)
+            writer.field("Node") { $0.node(instance.node) }
+            writer.field("Service") { $0.service(instance.service, noTagsAreNull: noneAreNull) }
             writer.key("Checks")
             if noneAreNull && instance.checks.isEmpty { return writer.null() }
             writer.array(instance.checks) { $0.check($1, noTagsAreNull: noneAreNull) }
@@ -236,8 +202,7 @@ extension JSONWriter {
             writer.field("Type", check.type)
             writer.field("Interval", check.interval)
             writer.field("Timeout", check.timeout)
-            writer.key("ExposedPort")
-            writer.number(0)
+            writer.field("ExposedPort", 0)
             writer.key("Definition")
             writer.raw(json: check.definitionJSON.isEmpty ? Array("{}".utf8) : check.definitionJSON)
             writer.indexes(check.createIndex, check.modifyIndex)
