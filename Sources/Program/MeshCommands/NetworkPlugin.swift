@@ -122,10 +122,8 @@ public enum NetworkPlugin {
 
     /// False if the value can't be written as JSON.
     private static func print(_ value: JSONValue) -> Bool {
-        let encoder = JSONEncoder()
-        encoder.outputFormatting = [.sortedKeys, .withoutEscapingSlashes]
         do {
-            Output.line(String(decoding: try encoder.encode(value), as: UTF8.self))
+            Output.line(try JSONText.line(value))
             return true
         } catch {
             Output.error("\(self.name): the result can't be written as JSON: \(error)")

@@ -1,5 +1,4 @@
 import APIClient
-import FoundationEssentials
 import JSON
 import Terminal
 import Units
@@ -31,7 +30,7 @@ public struct AccessObject: Equatable, Sendable {
     }
 
     /// Returns the body of a request.
-    func body() throws -> [UInt8] { Array(try JSONEncoder().encode(JSONValue(self.fields))) }
+    func body() throws -> [UInt8] { try JSONText.body(self.fields) }
 
     static func parse(_ answer: AgentReply) throws -> JSONValue {
         do throws(JSONError) {

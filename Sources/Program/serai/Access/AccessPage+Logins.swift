@@ -1,5 +1,5 @@
-import FoundationEssentials
 import JSON
+import Terminal
 import Units
 
 extension AccessPage {
@@ -15,7 +15,7 @@ extension AccessPage {
         }
         page.tokens(of: method)
         if meta { page.meta(method) }
-        return page.text + "Config:\n" + Self.json(method.fields["Config"] ?? .null)
+        return page.text + "Config:\n" + ((try? JSONText.indented(method.fields["Config"] ?? .null)) ?? "{}")
     }
 
     public static func authMethods(_ methods: [AccessObject], meta: Bool) -> String {
@@ -60,11 +60,5 @@ extension AccessPage {
         if !name.isEmpty { self.block("BindVars", ["- Name: \(name)"]) }
         self.row("Selector", rule["Selector"])
         if meta { self.meta(rule) }
-    }
-
-    private static func json(_ value: JSONValue) -> String {
-        let encoder = JSONEncoder()
-        encoder.outputFormatting = [.prettyPrinted, .sortedKeys, .withoutEscapingSlashes]
-        return (try? encoder.encode(value)).map { String(decoding: $0, as: UTF8.self) } ?? "{}"
     }
 }

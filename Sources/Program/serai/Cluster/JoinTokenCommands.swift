@@ -35,17 +35,10 @@ struct ClusterToken: AsyncParsableCommand {
     @Argument(help: .hidden) var arguments: [String] = []
 
     private struct Request: Encodable {
-        var role: NodeRole
-        var node: String?
-        var once: Bool
-        var ttl: String?
-
-        private enum CodingKeys: String, CodingKey {
-            case role = "Role"
-            case node = "Node"
-            case once = "Once"
-            case ttl = "TTL"
-        }
+        var Role: NodeRole
+        var Node: String?
+        var Once: Bool
+        var TTL: String?
     }
 
     /// In seconds. Nil for the role's default.
@@ -103,7 +96,7 @@ struct ClusterToken: AsyncParsableCommand {
         if let out, FileManager.default.fileExists(atPath: out) {
             throw CommandFailure("Error! \(out) can't be created: it exists already")
         }
-        let request = Request(role: role, node: self.node, once: self.once, ttl: lifetime.map { "\($0)s" })
+        let request = Request(Role: role, Node: self.node, Once: self.once, TTL: lifetime.map { "\($0)s" })
         do {
             return try await self.api.client().demand(
                 .PUT, "/v1/operator/join-token", body: try JSONText.body(request),

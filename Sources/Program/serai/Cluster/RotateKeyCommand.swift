@@ -1,7 +1,6 @@
 import APIClient
 import ArgumentParser
 import ClusterAPI
-import FoundationEssentials
 import Terminal
 import Units
 
@@ -94,7 +93,7 @@ struct ClusterRotateKey: AsyncParsableCommand {
     }
 
     private func give(_ order: Order, to client: APIClient) async throws -> KeyStatus {
-        try await client.demand(.PUT, KeyStatus.path, body: Array(JSONEncoder().encode(order)), failing: Self.failing)
+        try await client.demand(.PUT, KeyStatus.path, body: JSONText.body(order), failing: Self.failing)
             .decoded(KeyStatus.self)
     }
 
@@ -141,9 +140,5 @@ extension KeyStatus {
         self = try reply.decoded(KeyStatus.self)
     }
 
-    fileprivate var json: String {
-        let encoder = JSONEncoder()
-        encoder.outputFormatting = [.sortedKeys, .prettyPrinted, .withoutEscapingSlashes]
-        return String(decoding: (try? encoder.encode(self)) ?? Data(), as: UTF8.self)
-    }
+    fileprivate var json: String { (try? JSONText.indented(self)) ?? "" }
 }

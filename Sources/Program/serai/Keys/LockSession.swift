@@ -1,5 +1,4 @@
 import APIClient
-import FoundationEssentials
 import NIOCore
 import Terminal
 import Units
@@ -15,10 +14,9 @@ struct LockSession: Sendable {
         guard let time = GoDuration.parse(ttl), time >= .seconds(10), time <= .seconds(86_400) else {
             throw CommandFailure("Lock setup failed: -session-ttl must be from 10s to 24h, not \(ttl)")
         }
-        let body = try JSONEncoder().encode(["Name": name, "TTL": ttl, "Behavior": behavior])
+        let body = try JSONText.body(["Name": name, "TTL": ttl, "Behavior": behavior])
         let answer = try await client.demand(
-            .PUT, "/v1/session/create", body: Array(body),
-            failing: "Lock acquisition failed: failed to create session")
+            .PUT, "/v1/session/create", body: body, failing: "Lock acquisition failed: failed to create session")
         guard let id = try answer.decoded([String: String].self)["ID"] else {
             throw CommandFailure("Lock acquisition failed: the agent returned a session without an ID")
         }

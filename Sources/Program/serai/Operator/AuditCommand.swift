@@ -1,7 +1,6 @@
 import ArgumentParser
 import Audit
 import Files
-import FoundationEssentials
 import Terminal
 
 struct AuditCommand: ParsableCommand {
@@ -45,8 +44,8 @@ struct AuditVerify: ParsableCommand {
             if position == inputs.count - 1 { verifier.end(torn: torn[...]) }
         }
         let report = Report(verifier, files: inputs.map(\.name))
-        Output.line(self.format == .json ? report.json : report.text)
-        if !report.intact { throw CommandFailure("") }
+        Output.line(self.format == .json ? try JSONText.indented(report) : report.text)
+        if !report.Intact { throw CommandFailure("") }
     }
 
     /// Oldest first.
@@ -74,77 +73,63 @@ extension AuditVerify {
     /// What was found, for people and for programs.
     struct Report: Encodable {
         struct Line: Encodable {
-            var number: UInt64
-            var time: String
-            var hash: String
+            var Number: UInt64
+            var Time: String
+            var Hash: String
 
             init?(_ line: AuditVerifier.Line?) {
                 guard let line else { return nil }
-                (self.number, self.time, self.hash) = (line.number, line.time, line.hash)
+                (self.Number, self.Time, self.Hash) = (line.number, line.time, line.hash)
             }
         }
 
         struct Finding: Encodable {
-            var file: String
-            var line: Int
-            var text: String
+            var File: String
+            var Line: Int
+            var Text: String
 
             init(_ finding: AuditVerifier.Finding) {
-                (self.file, self.line, self.text) = (finding.file, finding.line, finding.text)
+                (self.File, self.Line, self.Text) = (finding.file, finding.line, finding.text)
             }
         }
 
-        /// The name of a field as other commands write it.
-        private struct Name: CodingKey {
-            var stringValue: String
-            var intValue: Int? { nil }
-            init(_ name: String) { self.stringValue = name.prefix(1).uppercased() + name.dropFirst() }
-            init?(stringValue: String) { self.init(stringValue) }
-            init?(intValue: Int) { nil }
-        }
-
-        var intact: Bool
-        var files: [String]
-        var lines: Int
+        var Intact: Bool
+        var Files: [String]
+        var Lines: Int
         /// Requests without a line, because there was no room for it.
-        var missing: UInt64
-        var first: Line?
-        var last: Line?
-        var findings: [Finding]
-        var furtherFindings: Int
-        var remarks: [Finding]
+        var Missing: UInt64
+        var First: Line?
+        var Last: Line?
+        var Findings: [Finding]
+        var FurtherFindings: Int
+        var Remarks: [Finding]
 
         init(_ verifier: AuditVerifier, files: [String]) {
-            self.intact = verifier.isIntact && verifier.lineCount > 0
-            self.files = files
-            self.lines = verifier.lineCount
-            self.missing = verifier.missingCount
-            self.first = Line(verifier.first)
-            self.last = Line(verifier.last)
-            self.findings = verifier.findings.map { Finding($0) }
-            self.furtherFindings = verifier.furtherFindings
-            self.remarks = verifier.remarks.map { Finding($0) }
-        }
-
-        var json: String {
-            let encoder = JSONEncoder()
-            encoder.keyEncodingStrategy = .custom { Name($0.last?.stringValue ?? "") }
-            encoder.outputFormatting = [.prettyPrinted, .sortedKeys, .withoutEscapingSlashes]
-            return String(decoding: (try? encoder.encode(self)) ?? Data(), as: UTF8.self)
+            self.Intact = verifier.isIntact && verifier.lineCount > 0
+            self.Files = files
+            self.Lines = verifier.lineCount
+            self.Missing = verifier.missingCount
+            self.First = Line(verifier.first)
+            self.Last = Line(verifier.last)
+            self.Findings = verifier.findings.map { Finding($0) }
+            self.FurtherFindings = verifier.furtherFindings
+            self.Remarks = verifier.remarks.map { Finding($0) }
         }
 
         var text: String {
-            var lines = self.findings.map { "\($0.file):\($0.line): \($0.text)" }
-            if self.furtherFindings > 0 { lines.append("… and \(self.furtherFindings) more") }
-            lines += self.remarks.map { "\($0.file):\($0.line): note: \($0.text)" }
-            guard let first, let last else { return (lines + ["No line of an audit file."]).joined(separator: "\n") }
-            let count = self.findings.count + self.furtherFindings
+            var lines = self.Findings.map { "\($0.File):\($0.Line): \($0.Text)" }
+            if self.FurtherFindings > 0 { lines.append("… and \(self.FurtherFindings) more") }
+            lines += self.Remarks.map { "\($0.File):\($0.Line): note: \($0.Text)" }
+            guard let first = self.First, let last = self.Last else {
+                return (lines + ["No line of an audit file."]).joined(separator: "\n")
+            }
+            let count = self.Findings.count + self.FurtherFindings
             lines.append(
-                self.intact
-                    ? "Complete and unchanged: \(self.lines) lines, from \(first.time) to \(last.time)."
-                    : "Not intact: \(count) \(count == 1 ? "place" : "places") in \(self.lines) lines.")
-            if self.missing > 0 { lines.append("Requests without a line, because there was no room: \(self.missing).") }
-            lines.append("The last line has number \(last.number) and the hash \(last.hash)")
+                self.Intact
+                    ? "Complete and unchanged: \(self.Lines) lines, from \(first.Time) to \(last.Time)."
+                    : "Not intact: \(count) \(count == 1 ? "place" : "places") in \(self.Lines) lines.")
+            if self.Missing > 0 { lines.append("Requests without a line, because there was no room: \(self.Missing).") }
+            lines.append("The last line has number \(last.Number) and the hash \(last.Hash)")
             return lines.joined(separator: "\n")
         }
     }

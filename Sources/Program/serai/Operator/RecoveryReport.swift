@@ -5,19 +5,11 @@ import Units
 /// What `raft recover` prints.
 struct RecoveryReport: Encodable {
     struct Server: Encodable {
-        var name: String
-        var place: String
-        var lastTerm: UInt64?
-        var lastEntry: UInt64
-        var state: String
-
-        enum CodingKeys: String, CodingKey {
-            case name = "Name"
-            case place = "Place"
-            case lastTerm = "LastTerm"
-            case lastEntry = "LastEntry"
-            case state = "State"
-        }
+        var Name: String
+        var Place: String
+        var LastTerm: UInt64?
+        var LastEntry: UInt64
+        var State: String
     }
 
     private let plan: RecoveryPlan
@@ -50,8 +42,8 @@ struct RecoveryReport: Encodable {
         self.risks = plan.risks
         self.servers = ([plan.chosen] + plan.others).map {
             Server(
-                name: $0.name, place: $0.place, lastTerm: $0.lastTerm, lastEntry: $0.lastIndex,
-                state: $0.damage ?? "whole")
+                Name: $0.name, Place: $0.place, LastTerm: $0.lastTerm, LastEntry: $0.lastIndex,
+                State: $0.damage ?? "whole")
         }
     }
 
@@ -86,7 +78,7 @@ struct RecoveryReport: Encodable {
 
     var table: [[String]] {
         [["Server", "Directory", "Last term", "Last entry", "State"]]
-            + self.servers.map { [$0.name, $0.place, $0.lastTerm?.description ?? "?", "\($0.lastEntry)", $0.state] }
+            + self.servers.map { [$0.Name, $0.Place, $0.LastTerm?.description ?? "?", "\($0.LastEntry)", $0.State] }
     }
 
     mutating func propose(_ command: String) {

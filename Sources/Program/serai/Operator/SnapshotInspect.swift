@@ -27,36 +27,23 @@ struct SnapshotInspect: AsyncParsableCommand {
     @Argument(help: "The file.") var files: [String] = []
 
     struct Row: Encodable {
-        var name: String
-        var count: Int
-        var size: Int?
-        enum CodingKeys: String, CodingKey {
-            case name = "Name"
-            case count = "Count"
-            case size = "Size"
-        }
-        var cells: [String] { [self.name, "\(self.count)", self.size.map { "\($0)" } ?? "-"] }
+        var Name: String
+        var Count: Int
+        var Size: Int?
+        var cells: [String] { [self.Name, "\(self.Count)", self.Size.map { "\($0)" } ?? "-"] }
 
         mutating func add(_ entry: KVEntry) {
-            (self.count, self.size) = (self.count + 1, (self.size ?? 0) + entry.key.count + entry.value.count)
+            (self.Count, self.Size) = (self.Count + 1, (self.Size ?? 0) + entry.key.count + entry.value.count)
         }
     }
 
     private struct Document: Encodable {
-        var file: String
-        var size: UInt64
-        var index: UInt64
-        var types: [Row]
-        var keys: [Row]?
-        var imported: ImportReport?
-        enum CodingKeys: String, CodingKey {
-            case file = "File"
-            case size = "Size"
-            case index = "Index"
-            case types = "Types"
-            case keys = "Keys"
-            case imported = "Import"
-        }
+        var File: String
+        var Size: UInt64
+        var Index: UInt64
+        var Types: [Row]
+        var Keys: [Row]?
+        var Import: ImportReport?
     }
 
     func run() async throws {
@@ -91,20 +78,20 @@ struct SnapshotInspect: AsyncParsableCommand {
             report = translation.report
         }
         return Document(
-            file: path, size: UInt64(input.size), index: report?.index ?? registry.shownIndex,
-            types: Self.types(registry, keys.all), keys: self.kvDetails ? keys.largestFirst : nil, imported: report)
+            File: path, Size: UInt64(input.size), Index: report?.index ?? registry.shownIndex,
+            Types: Self.types(registry, keys.all), Keys: self.kvDetails ? keys.largestFirst : nil, Import: report)
     }
 
     private func show(_ document: Document) {
-        Output.line(Output.table([["Size", "  \(document.size)"], ["Index", "  \(document.index)"]]))
+        Output.line(Output.table([["Size", "  \(document.Size)"], ["Index", "  \(document.Index)"]]))
         Output.line("")
-        Output.print(table: [["Type", "Count", "Size"]] + document.types.map(\.cells))
-        if let report = document.imported {
+        Output.print(table: [["Type", "Count", "Size"]] + document.Types.map(\.cells))
+        if let report = document.Import {
             Output.line(
                 (["", "It is a backup of Consul."] + ImportText.lines(report) + ["", ImportText.secrets]).joined(
                     separator: "\n"))
         }
-        guard let keys = document.keys else { return }
+        guard let keys = document.Keys else { return }
         Output.line("")
         Output.print(table: [["Key name", "Count", "Size"]] + keys.map(\.cells))
     }
@@ -114,10 +101,10 @@ struct SnapshotInspect: AsyncParsableCommand {
         // Rows from Consul's backup have no index of their service yet.
         let names = registry.allNodes().value.flatMap { registry.services(onNode: $0.name).map(\.name.asciiLowercased) }
         return [
-            Row(name: "Nodes", count: counts.nodes), Row(name: "Services", count: Set(names).count),
-            Row(name: "Instances", count: counts.instances), Row(name: "Checks", count: counts.checks),
+            Row(Name: "Nodes", Count: counts.nodes), Row(Name: "Services", Count: Set(names).count),
+            Row(Name: "Instances", Count: counts.instances), Row(Name: "Checks", Count: counts.checks),
             keys,
-            Row(name: "Sessions", count: registry.allSessions().value.count),
+            Row(Name: "Sessions", Count: registry.allSessions().value.count),
         ]
     }
 
@@ -126,7 +113,7 @@ struct SnapshotInspect: AsyncParsableCommand {
         let depth: Int
         let prefix: String
         let isGrouped: Bool
-        private(set) var all = Row(name: "KVs", count: 0, size: 0)
+        private(set) var all = Row(Name: "KVs", Count: 0, Size: 0)
         private(set) var groups: [String: Row] = [:]
 
         mutating func add(_ entry: KVEntry) {
@@ -136,9 +123,9 @@ struct SnapshotInspect: AsyncParsableCommand {
             guard name.hasPrefix(self.prefix) else { return }
             let group = name.split(separator: "/", omittingEmptySubsequences: false).prefix(self.depth).joined(
                 separator: "/")
-            self.groups[group, default: Row(name: group, count: 0, size: 0)].add(entry)
+            self.groups[group, default: Row(Name: group, Count: 0, Size: 0)].add(entry)
         }
 
-        var largestFirst: [Row] { self.groups.values.sorted { ($1.size ?? 0, $0.name) < ($0.size ?? 0, $1.name) } }
+        var largestFirst: [Row] { self.groups.values.sorted { ($1.Size ?? 0, $0.Name) < ($0.Size ?? 0, $1.Name) } }
     }
 }

@@ -66,19 +66,14 @@ struct SnapshotList: AsyncParsableCommand {
     @Argument(help: "A folder, or s3://BUCKET/FOLDER.") var place: String?
 
     private struct Row: Encodable {
-        var path: String
-        var time: String
-        var size: Int
-        enum CodingKeys: String, CodingKey {
-            case path = "Path"
-            case time = "Time"
-            case size = "Size"
-        }
+        var Path: String
+        var Time: String
+        var Size: Int
 
         init(_ name: BackupName, bytes: Int, in store: String) {
-            self.path = store + (store.hasSuffix("/") ? "" : "/") + "\(name)"
-            self.time = RFC3339.format(second: name.time)
-            self.size = bytes
+            self.Path = store + (store.hasSuffix("/") ? "" : "/") + "\(name)"
+            self.Time = RFC3339.format(second: name.time)
+            self.Size = bytes
         }
     }
 
@@ -110,7 +105,7 @@ struct SnapshotList: AsyncParsableCommand {
     }
 
     private static func show(_ rows: [Row]) {
-        Output.print(table: [["Time", "Size", "Backup"]] + rows.map { [$0.time, "\($0.size)", $0.path] })
+        Output.print(table: [["Time", "Size", "Backup"]] + rows.map { [$0.Time, "\($0.Size)", $0.Path] })
     }
 
     private func askServers() async throws {

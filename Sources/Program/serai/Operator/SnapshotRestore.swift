@@ -29,17 +29,11 @@ struct SnapshotRestore: AsyncParsableCommand {
     private static let failing = "Error restoring snapshot"
 
     private struct Document: Encodable {
-        var result: String
-        var isRestored: Bool
-        var preview: RestorePreview?
+        var Result: String
+        var Restored: Bool
+        var Preview: RestorePreview?
         /// `SERVER:PATH` of a backup of the state from before.
-        var formerState: String?
-        enum CodingKeys: String, CodingKey {
-            case result = "Result"
-            case isRestored = "Restored"
-            case preview = "Preview"
-            case formerState = "FormerState"
-        }
+        var FormerState: String?
     }
 
     func run() async throws {
@@ -49,7 +43,7 @@ struct SnapshotRestore: AsyncParsableCommand {
         if self.isDryRun {
             if self.api.format == .pretty, let preview { Output.line(RestoreText.of(preview) + "\n") }
             return try self.show(
-                Document(result: "Nothing was restored (-dry-run)", isRestored: false, preview: preview))
+                Document(Result: "Nothing was restored (-dry-run)", Restored: false, Preview: preview))
         }
         // A typed command leads its process group. The commands of a script don't, and must not wait for an answer.
         let isTyped = Question.canBeAsked && getpgrp() == getpid()
@@ -64,7 +58,7 @@ struct SnapshotRestore: AsyncParsableCommand {
         Progress.note("Restoring \(backup.size / 1024) KiB")
         let answer = try await self.send(backup, .PUT, "/v1/snapshot", client, then: "The servers replicate the backup")
         let former: String? = answer.headers["x-serai-former-state"].map { PercentEncoding.decoded($0) }
-        try self.show(Document(result: "Restored snapshot", isRestored: true, preview: preview, formerState: former))
+        try self.show(Document(Result: "Restored snapshot", Restored: true, Preview: preview, FormerState: former))
         if let former, preview?.changesNothing != true {
             Output.error(
                 "The state from before is kept in \(former), until the third restore after this one. To go back, restore that file."
@@ -75,7 +69,7 @@ struct SnapshotRestore: AsyncParsableCommand {
     }
 
     private func show(_ document: Document) throws {
-        Output.line(self.api.format == .json ? try JSONText.of(document) : document.result)
+        Output.line(self.api.format == .json ? try JSONText.of(document) : document.Result)
     }
 
     /// - Parameter then: what the server does when it has the whole backup.
