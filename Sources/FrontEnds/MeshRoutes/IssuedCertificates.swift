@@ -15,7 +15,7 @@ struct IssuedCertificates {
     func list(_ api: HTTPAPI, _ request: APIRequest) async throws(APIError) -> APIResponse {
         let service = request.restText
         var newest: [String: JSONValue] = [:]
-        func take(_ node: String, _ before: String, _ after: String) {
+        func keepNewest(_ node: String, _ before: String, _ after: String) {
             if let known = newest[node]?.fields["NotAfter"]?.text, known >= after { return }
             newest[node] = .object([
                 .init(name: "Node", value: .string(node)), .init(name: "NotBefore", value: .string(before)),
@@ -23,7 +23,7 @@ struct IssuedCertificates {
             ])
         }
         for leaf in try self.mesh.requireAuthority().issuedLeaves(of: service) {
-            take(leaf.node, self.text(leaf.notBefore), self.text(leaf.notAfter))
+            keepNewest(leaf.node, self.text(leaf.notBefore), self.text(leaf.notAfter))
         }
         if try request.flag("here") != true {
             for line in try await self.others(api, request) {
@@ -31,7 +31,7 @@ struct IssuedCertificates {
                 if let node = fields["Node"]?.text, let before = fields["NotBefore"]?.text,
                     let after = fields["NotAfter"]?.text
                 {
-                    take(node, before, after)
+                    keepNewest(node, before, after)
                 }
             }
         }

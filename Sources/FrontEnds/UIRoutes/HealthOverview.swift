@@ -22,7 +22,7 @@ struct HealthOverview {
         var name: String
         var kind = ""
         var tags: Set<String> = []
-        /// Those of the last instance. Most instances of a service have the same ones.
+        /// The tags of the last instance. Most instances of a service have the same ones.
         var lastTags: [String] = []
         var instances = 0
         /// The numbers of instances in each state except `passing`.

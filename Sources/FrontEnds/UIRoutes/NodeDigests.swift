@@ -90,12 +90,12 @@ final class NodeDigests: Sendable {
 
     private func deleteWhenUnused() {
         Task.detached { [weak self] in
-            while self?.takeUse() == true { try? await Task.sleep(for: NodeDigests.timeLimit) }
+            while self?.resetUse() == true { try? await Task.sleep(for: NodeDigests.timeLimit) }
             self?.removeAll()
         }
     }
 
-    private func takeUse() -> Bool { self.wasUsed.exchange(false, ordering: .relaxed) }
+    private func resetUse() -> Bool { self.wasUsed.exchange(false, ordering: .relaxed) }
 
     private func removeAll() {
         let old = self.state.withLock { state in

@@ -21,7 +21,7 @@ struct TargetInstances: Sendable {
     var withoutSidecar = 0
     /// The terminating gateways that lead to the service.
     var gateways: [String] = []
-    /// Those of a `Destination`, each with its port.
+    /// The hosts of a `Destination`, each with its port.
     var hosts: [String] = []
 
     private static let listed = 12

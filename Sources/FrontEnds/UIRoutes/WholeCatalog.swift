@@ -9,7 +9,7 @@ struct WholeCatalog: AccessFiltered {
     private let registry: Registry
     /// The nodes that a caller with limited rights may see. Nil for all nodes.
     private var visible: [WholeNode]?
-    /// That caller.
+    /// The caller with limited rights.
     private var reader: Caller?
 
     init(_ registry: Registry) { self.registry = registry }

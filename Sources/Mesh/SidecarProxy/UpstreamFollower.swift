@@ -69,11 +69,11 @@ actor UpstreamFollower {
                 "this proxy ignores the routes and splits of a service, because they need Envoy",
                 metadata: ["service": "\(self.upstream.service)"])
         }
-        await self.takeWithoutRoutes()
+        await self.followWithoutRoutes()
     }
 
     /// Asks for the chain that connections have. Tries again until the agent answers.
-    private func takeWithoutRoutes() async {
+    private func followWithoutRoutes() async {
         let body = Array(#"{"OverrideProtocol":"tcp"}"#.utf8)
         var failures = 0
         while !Task.isCancelled {

@@ -9,7 +9,7 @@ import Units
 struct AgentProcess: Sendable {
     let id: pid_t
     let program: String
-    /// Those after `agent`. Both programs take the same ones.
+    /// The arguments after `agent`. Both programs take the same ones.
     let arguments: [String]
     let user: uid_t
     let group: gid_t

@@ -47,7 +47,7 @@ public struct ConnectionReport: Codable, Sendable {
         public var Share: Double
         /// The path that the service gets. Nil for a connection.
         public var Path: String?
-        /// Those that were looked at: up to the first with an instance.
+        /// The targets that were looked at: up to the first with an instance.
         public var Targets: [Target]
         /// Nil if no target has an instance.
         public var Allowed: Bool?

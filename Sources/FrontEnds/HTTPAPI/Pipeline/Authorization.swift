@@ -14,7 +14,7 @@ extension HTTPAPI {
         switch route.needs {
         case .free, .agents: return true
         case .byContent:
-            guard self.takeCaller(of: &request, route) else { return false }
+            guard self.setCaller(of: &request, route) else { return false }
             self.noteListed(request, route)
             return true
         case .single(let action, let resource): question = .init(action, resource, .single)
@@ -22,7 +22,7 @@ extension HTTPAPI {
         case .here(let action, let resource):
             question = .init(action, resource, .named(ByteKey(self.cluster.identity.nodeName)))
         }
-        guard self.takeCaller(of: &request, route) else { return false }
+        guard self.setCaller(of: &request, route) else { return false }
         try request.require(question)
         self.noteListed(request, route)
         return true
@@ -39,7 +39,7 @@ extension HTTPAPI {
         route.subject == .agent && route.isLocal && self.callers.awaitsFirstServer ? .everybody : nil
     }
 
-    private func takeCaller(of request: inout APIRequest, _ route: Route) -> Bool {
+    private func setCaller(of request: inout APIRequest, _ route: Route) -> Bool {
         guard let caller = request.identified ?? self.callers.known(request.token) ?? self.callerBeforeServers(route)
         else { return false }
         request.caller = caller

@@ -44,7 +44,7 @@ enum IdempotencyKey {
 
 extension APIRequest {
     /// Reads the client's number for this write. It is refused on routes whose writes consist of several commands or none.
-    mutating func takeIdempotencyKey(for route: Route) throws(APIError) {
+    mutating func readIdempotencyKey(for route: Route) throws(APIError) {
         guard !self.idempotencyKey.isEmpty, !self.method.isRead else { return }
         let number = try IdempotencyKey.number(self.idempotencyKey)
         guard route.retry == .numbered, !route.traits.contains(.refusesIdempotencyKey) else {

@@ -79,7 +79,7 @@ extension HTTPAPI {
         guard let route = request.route else { return .answer(request.answerWithoutRoute) }
         try self.refuseForbiddenWrite(request)
         try request.refuseEnterpriseParameters()
-        try request.takeIdempotencyKey(for: route)
+        try request.readIdempotencyKey(for: route)
         try self.refuseUnavailable(route, request)
         try request.checkCacheControl(for: route)
         if let forwarder = self.forwarder(for: route) {

@@ -12,7 +12,7 @@ public final class RouteTable: Sendable {
         let routes: [Route]
         /// The place of the first route in `RouteTable.all`.
         let firstNumber: Int
-        /// Those of all its routes: what a path contains does not depend on the method.
+        /// The traits of all its routes: what a path contains does not depend on the method.
         let traits: Route.Traits
 
         fileprivate init(_ pattern: String, _ routes: [Route], firstNumber: Int) {

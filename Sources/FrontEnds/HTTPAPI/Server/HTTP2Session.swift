@@ -12,7 +12,7 @@ final class HTTP2Session: ChannelInboundHandler {
     private let refusal: ClientConnections.Refusal?
     private let loop: any EventLoop
     private var context: ChannelHandlerContext?
-    /// Those that are open, or whose request is not finished.
+    /// The streams that are open, or whose request is not finished.
     private let streams: AcceptedConnections = AcceptedConnections()
     private let backlog: HTTP2Exchange.Backlog = HTTP2Exchange.Backlog()
     private var open: Int = 0
