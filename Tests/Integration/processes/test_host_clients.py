@@ -205,11 +205,36 @@ def test_a_lock_with_an_odd_name_waits_for_a_holder_of_either_spelling(cluster, 
     assert agent.serai("lock", "-timeout=5s", "./both", "echo $SERAI_LOCK_KEY").stdout == "./both/.lock\n"
 
 
+def test_a_lock_that_gives_up_says_what_it_could_not_release(cluster):
+    cluster.expect("Permission denied|refused")
+    agent = cluster.agent()
+    session = agent.put("/v1/session/create", {"LockDelay": "1ms"})["ID"]
+    assert agent.put(f"/v1/kv/stuck/.lock?flags={0x2DDCCBC058A50C18}&acquire={session}") is True
+    token = cluster.token('key_prefix "" { policy = "write" } session_prefix "" { policy = "write" }')
+    accessor = agent.get("/v1/acl/token/self", token=token)["AccessorID"]
+    with concurrent.futures.ThreadPoolExecutor() as pool:
+        waiting = pool.submit(agent.serai, "lock", "-timeout=5s", "./stuck", "true", token=token, check=False)
+        eventually(lambda: agent.ask("/v1/kv/./stuck/.lock?exact").status == 200)
+        agent.serai("acl", "token", "delete", "-id", accessor)
+    assert waiting.result().returncode == 1
+    assert "Lock release failed" in waiting.result().stderr
+
+
+def test_a_semaphore_at_the_empty_prefix_has_the_keys_of_released_versions(cluster):
+    agent = cluster.agent()
+    assert agent.serai("lock", "-n=2", "/", "echo $SERAI_LOCK_KEY").stdout == "/.lock\n"
+    assert agent.put("/v1/kv//.lock?exact", "taken") is True
+    assert "does not match semaphore use" in agent.serai("lock", "-n=2", "/", "true", check=False).stderr
+    agent.serai("kv", "delete", "//.lock")
+
+
 @pytest.mark.parametrize("prefix", ["./own/", "own/"])
 def test_a_lock_with_an_odd_name_needs_the_right_for_one_spelling(cluster, prefix):
     cluster.expect("Permission denied|refused")
     token = cluster.token(f'key_prefix "{prefix}" {{ policy = "write" }} session_prefix "" {{ policy = "write" }}')
-    assert cluster.agent().serai("lock", "./own", "echo $SERAI_LOCK_KEY", token=token).stdout == f"{prefix}.lock\n"
+    ran = cluster.agent().serai("lock", "./own", "echo $SERAI_LOCK_KEY", token=token)
+    assert ran.stdout == f"{prefix}.lock\n"
+    assert f"Warning: {'own/' if prefix == './own/' else './own/'}.lock was not taken" in ran.stderr
     assert cluster.agent().serai("lock", "./other", "true", token=token, check=False).returncode == 1
 
 

@@ -95,7 +95,8 @@ struct LockCommand: AsyncParsableCommand {
         return (clean == prefix ? [(prefix, store)] : [(prefix, exact), (clean, store)]).map {
             prefix, store -> any LockHolder in
             if self.limit == 1 { return KeyLock(store: store, key: Self.key(prefix, ".lock")) }
-            return Semaphore(store: store, prefix: prefix, limit: self.limit)
+            // The keys of the empty prefix begin with a slash, as in Serai 0.3. Consul refuses this prefix.
+            return Semaphore(store: prefix.isEmpty ? exact : store, prefix: prefix, limit: self.limit)
         }
     }
 
@@ -143,7 +144,7 @@ final class LockedRun {
     private let command: LockCommand
     /// One for each spelling of the prefix. They are acquired in this order.
     private let wanted: [any LockHolder]
-    /// Those that are acquired.
+    /// The holders that are acquired.
     private var holders: [any LockHolder] = []
     private let events: AsyncStream<LockEvent>.Continuation
     private var iterator: AsyncStream<LockEvent>.Iterator
@@ -194,7 +195,7 @@ final class LockedRun {
             }
         }
         var grant: LockGrant?
-        var failure: String = ""
+        var skipped: [(key: String, reason: String)] = []
         do {
             for holder in self.wanted {
                 self.spawn { events.yield(await Self.outcome(ofAcquiring: holder)) }
@@ -203,7 +204,7 @@ final class LockedRun {
                     self.holders.append(holder)
                     grant = grant ?? next
                     grant?.fence = next.fence
-                case .refused(let text, isOutOfReach: true): failure = text
+                case .refused(let text, isOutOfReach: true): skipped.append((holder.key, text))
                 case .refused(let text, _), .lost(let text): throw CommandFailure("Lock acquisition failed: \(text)")
                 case .late, .signal, .childEnded, .due, nil:
                     throw CommandFailure("Shutdown triggered or timeout during lock acquisition")
@@ -211,10 +212,15 @@ final class LockedRun {
             }
         } catch {
             // The end of the session would start the lock delay.
-            if !self.holders.isEmpty { try? await self.release() }
+            if !self.holders.isEmpty {
+                do { try await self.release() } catch { Output.error("\(error)") }
+            }
             throw error
         }
-        guard let grant else { throw CommandFailure("Lock acquisition failed: \(failure)") }
+        guard let grant else { throw CommandFailure("Lock acquisition failed: \(skipped.last?.reason ?? "")") }
+        for (key, reason) in skipped {
+            Output.error("Warning: \(key) was not taken, so its holders are not excluded: \(reason)")
+        }
         return grant
     }
 

@@ -29,6 +29,8 @@ struct LockGrant: Sendable {
 /// A lock, or one slot of a semaphore. It uses the same keys and flags as Consul's own clients.
 protocol LockHolder: Sendable {
     var store: LockStore { get }
+    /// The key that names the holders.
+    var key: String { get }
     /// Returns when the lock is held. Waits without a limit.
     func acquire() async throws -> LockGrant
     /// Waits for a change after `index`, then returns whether the lock is still held and the index of that response.

@@ -13,9 +13,9 @@ struct Semaphore: LockHolder {
     /// The flags with which Consul marks a semaphore's keys.
     static let flags: UInt64 = 0xe0f6_9a2b_aa41_4de0
 
-    private var folder: String { self.prefix.isEmpty ? "" : self.prefix + "/" }
+    private var folder: String { self.prefix + "/" }
     private var contender: String { self.folder + self.store.session }
-    private var key: String { self.folder + ".lock" }
+    var key: String { self.folder + ".lock" }
 
     private struct HolderList: Codable {
         var Limit: Int
