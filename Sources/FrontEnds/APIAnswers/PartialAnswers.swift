@@ -1,4 +1,5 @@
 import APIModel
+import JSON
 import MeshPolicy
 import Registry
 import Units
@@ -92,6 +93,23 @@ public struct CheckRow: Decodable, Sendable {
     public var Node: String
     public var Notes: String
     public var ServiceID: String
+}
+
+/// `/v1/config/…/…`. Each kind has only some of these fields.
+public struct EntryRow: Decodable, Sendable {
+    public struct Outside: Decodable, Sendable {
+        public var Addresses: [String]?
+        public var Port: Int?
+    }
+
+    public struct Transparency: Decodable, Sendable { public var MeshDestinationsOnly: Bool? }
+    public struct Listener: Decodable, Sendable { public var Port: Int? }
+
+    public var Mode: String?
+    public var Config: [String: JSONValue]?
+    public var Destination: Outside?
+    public var TransparentProxy: Transparency?
+    public var Listeners: [Listener]?
 }
 
 /// `/v1/coordinate/nodes`

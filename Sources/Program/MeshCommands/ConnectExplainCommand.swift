@@ -216,19 +216,9 @@ private struct ExplainingAgent {
     /// The instances that a terminating gateway would connect to.
     private func outside(_ target: AgentChain.Target) async throws -> (count: Int, healthy: [ConnectionReport.Instance])
     {
-        struct Defaults: Decodable {
-            struct Destination: Decodable {
-                var Addresses: [String]?
-                var Port: Int?
-            }
-            var Destination: Destination?
-        }
-        let path = "/v1/config/service-defaults/\(PercentEncoding.of(target.Service))"
         // Most services have no entry. Without the right to read it, the instances are hidden, too.
-        let entry = try await self.client.send(.GET, path)
-        if entry.status == 200, let destination = try entry.decoded(Defaults.self).Destination,
-            let port = destination.Port, port > 0
-        {
+        let entry: EntryRow? = try await self.entry("service-defaults/\(PercentEncoding.of(target.Service))")
+        if let destination = entry?.Destination, let port = destination.Port, port > 0 {
             let addresses = (destination.Addresses ?? []).map { "\(ProxyDefinition.Address.port(host: $0, port))" }
             return (addresses.count, addresses.map { .init(Node: "", Address: $0) })
         }
@@ -355,12 +345,6 @@ extension ExplainingAgent {
         ]
     }
 
-    private struct Entry: Decodable {
-        struct Transparency: Decodable { var MeshDestinationsOnly: Bool? }
-        var Mode: String?
-        var TransparentProxy: Transparency?
-    }
-
     /// The `Mode` of a sidecar whose registration has none.
     private func sharedMode(of service: String) async throws -> String? {
         let own = try await self.entry("service-defaults/\(PercentEncoding.of(service))")?.Mode
@@ -369,9 +353,9 @@ extension ExplainingAgent {
     }
 
     /// Nil if there is none that the token may read.
-    private func entry(_ path: String) async throws -> Entry? {
+    private func entry(_ path: String) async throws -> EntryRow? {
         let answer = try await self.client.send(.GET, "/v1/config/\(path)")
         guard answer.status == 200 else { return nil }
-        return try answer.decoded(Entry.self)
+        return try answer.decoded(EntryRow.self)
     }
 }

@@ -116,7 +116,6 @@ struct EnvoyAgent: Sendable {
     /// The `Config` of `proxy-defaults`. It is empty when there are no proxy-defaults, and also when the agent can't get
     /// them: the mesh works without its servers, so a proxy must also be able to start without them.
     func sharedSettings() async throws -> [String: EnvoySetting] {
-        struct Entry: Decodable { var Config: [String: EnvoySetting]? }
         let answer = try await self.entry("proxy-defaults/global")
         if answer.status == 404 { return [:] }
         // 429 means that the server is still starting.
@@ -125,20 +124,16 @@ struct EnvoyAgent: Sendable {
             Output.error("The proxy-defaults can't be read, so Envoy starts without them: \(reason)")
             return [:]
         }
-        let entry: Entry = try Self.read(answer, "the proxy-defaults")
-        return entry.Config ?? [:]
+        let entry: EntryRow = try Self.read(answer, "the proxy-defaults")
+        return (entry.Config ?? [:]).mapValues { EnvoySetting(json: $0) }
     }
 
     /// The ports on which a gateway accepts connections. Nil when they can't be read.
     func listenerPorts(of kind: GatewayKind, _ name: String) async throws -> Set<Int>? {
-        struct Entry: Decodable {
-            struct Listener: Decodable { var Port: Int? }
-            var Listeners: [Listener]?
-        }
         let answer = try await self.entry("\(kind.rawValue)/" + PercentEncoding.of(name))
         if answer.status == 404 { return [] }
         guard answer.status == 200 else { return nil }
-        let entry: Entry = try Self.read(answer, "the gateway's listeners")
+        let entry: EntryRow = try Self.read(answer, "the gateway's listeners")
         return Set((entry.Listeners ?? []).compactMap(\.Port))
     }
 

@@ -292,7 +292,7 @@ public struct EnvoyBootstrap: Sendable {
 }
 
 /// A value in the opaque `Config` block. The bootstrap reads only text and lists of text.
-public enum EnvoySetting: Sendable, Equatable, Decodable {
+public enum EnvoySetting: Sendable, Equatable {
     case text(String)
     case list([String])
     case other
@@ -306,8 +306,6 @@ public enum EnvoySetting: Sendable, Equatable, Decodable {
         case .bool, .number, .array, .object: self = .other
         }
     }
-
-    public init(from decoder: any Decoder) throws { self.init(json: try JSONValue(from: decoder)) }
 
     /// Merges two blocks, and writes all keys in lower case. If a block has a key twice, the one in lower case counts.
     public static func merged(_ own: [String: Self], over shared: [String: Self]) -> [String: Self] {
