@@ -64,7 +64,7 @@ final class FleetAgent: Sendable {
         link.observe { callers.handle($0) }
         let parts: Parts = Parts(link: link)
         self.local = LocalAgent(
-            settings: own, cluster: link, catalog: parts, store: parts, facilities: parts, logger: logger)
+            settings: own, cluster: link, catalog: parts, store: parts, process: parts, logger: logger)
         (self.number, self.layout, self.link, self.callers) = (number, layout, link, callers)
         self.uses = AccessUses(node: name)
     }
@@ -157,7 +157,7 @@ final class FleetAgent: Sendable {
 }
 
 /// The surroundings of the local agent.
-private struct Parts: CatalogReader, LocalStateStore, AgentFacilities {
+private struct Parts: CatalogReader, LocalStateStore, ProcessControlAPI {
     let link: AgentLink
 
     func node(_ name: String) async throws -> CatalogNode? {

@@ -67,7 +67,7 @@ struct ConsulWire: Wire {
         self.body.removeAll(keepingCapacity: true)
         let consumed: Int
         if head.chunked {
-            guard let length = try self.takeChunks(input, from: head.length) else { return .needsMore }
+            guard let length = try self.readChunks(input, from: head.length) else { return .needsMore }
             consumed = length
         } else {
             guard input.readableBytes >= head.length + head.bodyLength else { return .needsMore }
@@ -162,7 +162,7 @@ struct ConsulWire: Wire {
     }
 
     /// Appends the chunks to `body`. Returns the end of the response, or nil when it is not complete.
-    private mutating func takeChunks(_ input: ByteBuffer, from start: Int) throws(WireError) -> Int? {
+    private mutating func readChunks(_ input: ByteBuffer, from start: Int) throws(WireError) -> Int? {
         let bytes = input.readableBytesView
         var position = bytes.startIndex + start
         while true {

@@ -53,7 +53,7 @@ public final class AuditTrail: Sendable {
         if let obstacle = self.state.obstacle {
             throw AuditFailure("the change was not made: the audit file on \(self.node) can't be written: \(obstacle)")
         }
-        if !self.state.takePlace() {
+        if !self.state.reservePlace() {
             throw AuditFailure("the change was not made: too many lines are waiting for the audit file on \(self.node)")
         }
     }
@@ -66,7 +66,7 @@ public final class AuditTrail: Sendable {
     public func write(_ event: AuditEvent, isAdmitted: Bool = false, done: Completion? = nil) {
         let time = SystemClock.wallTime()
         // While the disk is full, the rest of its room belongs to changes that were admitted before.
-        guard isAdmitted || self.state.obstacle == nil && self.state.takePlace() else {
+        guard isAdmitted || self.state.obstacle == nil && self.state.reservePlace() else {
             self.state.miss(at: time)
             done?(false)
             return
@@ -97,7 +97,7 @@ private final class AuditState: Sendable {
 
     init(placesMax: Int) { self.placesMax = placesMax }
 
-    func takePlace() -> Bool {
+    func reservePlace() -> Bool {
         if self.places.wrappingAdd(1, ordering: .relaxed).oldValue < self.placesMax { return true }
         self.givePlace()
         return false

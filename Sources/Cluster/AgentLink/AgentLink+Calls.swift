@@ -14,7 +14,7 @@ extension AgentLink: NodeAPI, RequestForwarder {
     public var answerer: ClusterAnswerer { .elsewhere(self) }
 
     /// Returns the server in use for one more call, and counts the call.
-    private func takeServer() -> (pool: PeerPool, server: String)? {
+    private func serverForCall() -> (pool: PeerPool, server: String)? {
         self.state.withLock { state in
             guard let connections = state.connections, let server = state.server else { return nil }
             state.calls += 1
@@ -45,7 +45,7 @@ extension AgentLink: NodeAPI, RequestForwarder {
         request.propose.envelope = envelope
         var attempts = Attempts(now: SystemClock.now(), timeout: timeout)
         while true {
-            if let (pool, server) = self.takeServer() {
+            if let (pool, server) = self.serverForCall() {
                 let remaining = attempts.deadline.since(SystemClock.now())
                 let outcome: ProposeOutcome
                 do throws(TransportError) {
@@ -108,7 +108,7 @@ extension AgentLink: NodeAPI, RequestForwarder {
                     try await self.exchange(numbered.call, attempts, mayRepeat: numbered.mayRepeat, after: first))
             }
         }
-        guard let (pool, server) = self.takeServer(), let connection = try? pool.connection(to: server) else {
+        guard let (pool, server) = self.serverForCall(), let connection = try? pool.connection(to: server) else {
             return goOn(nil)
         }
         let time = Duration.nanoseconds(Int64(clamping: attempts.deadline.since(SystemClock.now()).rawValue))
@@ -182,7 +182,7 @@ extension AgentLink: NodeAPI, RequestForwarder {
             if case .dns = request.kind, self.state.withLock({ $0.core.isAway }) { throw self.withoutServer }
             var outcome = first
             first = nil
-            if outcome == nil, let (pool, server) = self.takeServer() {
+            if outcome == nil, let (pool, server) = self.serverForCall() {
                 let remaining = attempts.deadline.since(SystemClock.now())
                 do throws(TransportError) {
                     outcome = .success(
@@ -253,7 +253,7 @@ extension AgentLink: NodeAPI, RequestForwarder {
 
     /// Sends one request to the server in use, without a retry. Returns any answer.
     func ask(_ request: PeerRequest, timeout: Nanoseconds) async throws(ClusterError) -> PeerResponse {
-        guard let (pool, server) = self.takeServer() else { throw self.withoutServer }
+        guard let (pool, server) = self.serverForCall() else { throw self.withoutServer }
         do throws(TransportError) {
             return try await pool.call(request, to: server, timeout: timeout)
         } catch {

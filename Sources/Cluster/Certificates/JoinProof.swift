@@ -41,12 +41,12 @@ public struct JoinProof: Sendable, CustomStringConvertible {
     /// The text is secret.
     public let text: String
     public let verifier: CertificateVerifier
-    public let isIntroduction: Bool
+    public let isJWT: Bool
 
     public init(_ token: JoinToken) {
         self.text = token.text
         self.verifier = CertificateVerifier(token: token)
-        self.isIntroduction = false
+        self.isJWT = false
     }
 
     /// - Parameter authorities: certificates in DER. One of them must be the CA of a cluster. All others are ignored, so
@@ -66,8 +66,8 @@ public struct JoinProof: Sendable, CustomStringConvertible {
         }
         self.text = introduction.text
         self.verifier = try CertificateVerifier(clusterID: cluster.key, authorities: cluster.value)
-        self.isIntroduction = true
+        self.isJWT = true
     }
 
-    public var description: String { self.isIntroduction ? "a JWT" : "a join token" }
+    public var description: String { self.isJWT ? "a JWT" : "a join token" }
 }

@@ -27,7 +27,7 @@ extension LogSummary {
 }
 
 extension SnapshotSummary {
-    init(_ summary: SnapshotInspector.Summary) {
+    public init(_ summary: SnapshotInspector.Summary) {
         self.init(
             name: summary.name, index: summary.meta?.index, term: summary.meta?.term,
             servers: summary.meta.map { EntryText.of($0.configuration) } ?? "", bytes: summary.bytes,

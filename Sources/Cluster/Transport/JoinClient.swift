@@ -108,7 +108,7 @@ public enum JoinClient {
                     let handler = try NIOSSLClientHandler(context: tls, serverHostname: nil) { certificates, promise in
                         promise.succeed(peer.verify(certificates, with: verifier, now: now))
                     }
-                    let advice = request.proof.isIntroduction ? "; ca_file must contain ca.pem of this cluster" : ""
+                    let advice = request.proof.isJWT ? "; ca_file must contain ca.pem of this cluster" : ""
                     try channel.pipeline.syncOperations.addHandlers(
                         handler, JoinHandler(payload, verified: peer, answer: answer, address: address, advice: advice))
                 }
@@ -143,12 +143,12 @@ public enum JoinClient {
     private static func failure(in response: PeerResponse, _ request: Request, at address: String) -> TransportError {
         if RefusalCode.isTooOld(forProof: response.error) {
             let reason: String =
-                request.proof.isIntroduction
+                request.proof.isJWT
                 ? "this server's version has no auto_config: upgrade the servers, or join with a join token instead"
                 : "this server's version knows no join tokens with limits: upgrade the servers"
             return .refused(address: address, reason: reason, code: .unable)
         }
-        guard request.proof.isIntroduction else { return .joinRefused(response.error) }
+        guard request.proof.isJWT else { return .joinRefused(response.error) }
         return .refused(
             address: address, reason: response.error, code: response.failureKind.blamesRequest ? .other : .unable)
     }

@@ -146,14 +146,14 @@ final class StreamAnswerer: ChannelDuplexHandler {
     func channelRead(context: ChannelHandlerContext, data: NIOAny) {
         var bytes = self.unwrapInboundIn(data)
         self.received.writeBuffer(&bytes)
-        self.takeQuestion(context)
+        self.answerNextQuestion(context)
     }
 
     func userInboundEventTriggered(context: ChannelHandlerContext, event: Any) {
         if case .inputClosed? = event as? ChannelEvent {
             self.inputClosed = true
             // First answer the questions that arrived before.
-            self.takeQuestion(context)
+            self.answerNextQuestion(context)
         }
         context.fireUserInboundEventTriggered(event)
     }
@@ -162,7 +162,7 @@ final class StreamAnswerer: ChannelDuplexHandler {
         context.close(promise: nil)
     }
 
-    private func takeQuestion(_ context: ChannelHandlerContext) {
+    private func answerNextQuestion(_ context: ChannelHandlerContext) {
         if self.isAnswering || !context.channel.isWritable { return }
         guard let length = self.received.getInteger(at: self.received.readerIndex, as: UInt16.self).map(Int.init) else {
             self.closeIfDone(context)
@@ -205,7 +205,7 @@ final class StreamAnswerer: ChannelDuplexHandler {
 
     /// Handles the next question that was already received, or else reads more from the socket.
     private func goOn(_ context: ChannelHandlerContext) {
-        self.takeQuestion(context)
+        self.answerNextQuestion(context)
         if !self.isAnswering, self.wantsRead, context.channel.isWritable {
             self.wantsRead = false
             context.read()

@@ -8,7 +8,7 @@ extension ResponderWork {
     /// The maximum length of a chain of aliases. Cycles end there, too.
     static let maximumDepth = 3
     /// The maximum number of host names in one answer that recursors are asked about.
-    static let maximumOutside = 8
+    static let maximumExternalNames = 8
 
     /// Appends the records that the aliases in the answer refer to.
     mutating func followAliases() {
@@ -17,7 +17,7 @@ extension ResponderWork {
         for record in self.answers {
             guard case .cname(let target) = record.data else { continue }
             if self.settings.zone(of: target) == nil {
-                if self.aliases.count < Self.maximumOutside, !self.aliases.contains(target) {
+                if self.aliases.count < Self.maximumExternalNames, !self.aliases.contains(target) {
                     self.aliases.append(target)
                 }
             } else if let inner = self.inner(target, type: self.question.type) {
@@ -32,11 +32,11 @@ extension ResponderWork {
     /// Adds the addresses of an SRV record's host to the additional section.
     mutating func addHost(_ target: DNSName) {
         if self.settings.zone(of: target) == nil {
-            if self.hosts.count < Self.maximumOutside, !self.hosts.contains(target) { self.hosts.append(target) }
+            if self.hosts.count < Self.maximumExternalNames, !self.hosts.contains(target) { self.hosts.append(target) }
         } else if let inner = self.inner(target, type: .any) {
             self.addAdditional(inner.answers.filter(Self.isAddressOrAlias))
             // If an alias refers to a name outside our domains, ask for its address as if it were the host.
-            for name in inner.aliases where self.hosts.count < Self.maximumOutside && !self.hosts.contains(name) {
+            for name in inner.aliases where self.hosts.count < Self.maximumExternalNames && !self.hosts.contains(name) {
                 self.hosts.append(name)
             }
         }

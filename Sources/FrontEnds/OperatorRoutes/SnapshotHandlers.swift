@@ -91,7 +91,7 @@ struct SnapshotHandlers {
     {
         guard let authority else { return .empty }
         do throws(ClusterError) {
-            guard let root = try await authority.takeUp(after: before) else { return .empty }
+            guard let root = try await authority.adoptRestoredState(after: before) else { return .empty }
             api.logger.warning("the mesh has a new CA because a backup was restored", metadata: ["root": "\(root)"])
             return .text(
                 200,

@@ -41,7 +41,7 @@ public final class VaultAuthority: Sendable {
     }
 
     /// Takes the token or the login of reloaded files. Those for another Vault wait for a restart, as its address does.
-    public func takeLogin(of new: Wish?) {
+    public func reloadLogin(of new: Wish?) {
         guard let own = self.own, let new, new.settings.address == own.settings.address else { return }
         var fields = own.written.fields
         for name in ["Token", "AuthMethod"] { fields[name] = new.written.fields[name] }

@@ -13,7 +13,7 @@ import Units
 
 // Tokens, policies, roles, auth methods and binding rules. Links between them are ids, which stay.
 extension Translation {
-    mutating func takeAccessRecords() {
+    mutating func translateAccessRecords() {
         for record in self.records(.policy, "Policies") { self.translate(policy: record) }
         for record in self.records(.role, "Roles") { self.translate(role: record) }
         for record in self.records(.authMethod, "Auth methods") { self.translate(method: record) }

@@ -7,7 +7,7 @@ import Units
 
 // The mesh's CA. With the same trust domain and root, running proxies keep their certificates and their connections.
 extension Translation {
-    mutating func takeAuthority() {
+    mutating func translateAuthority() {
         let roots: [JSONValue] = self.state.records[.root] ?? []
         guard let config = self.state.records[.authorityConfig]?.last,
             let active = roots.last(where: { $0.flag("Active") })

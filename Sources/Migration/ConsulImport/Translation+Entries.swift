@@ -9,13 +9,13 @@ import Units
 
 // Config entries, intentions and virtual addresses.
 extension Translation {
-    mutating func takeEntries() {
+    mutating func readConfigEntries() {
         let entries: [JSONValue] = self.records(.entry, "Config entries")
         let format: String? = self.state.records[.systemMetadata]?.last { $0.text("Key") == "intention-format" }?
             .text("Value")
         // A cluster between 1.8 and 1.9 has both forms.
         let hasOldForm: Bool = format != "config-entry" && self.state.records[.intention] != nil
-        if hasOldForm { self.takeOldIntentions() }
+        if hasOldForm { self.translateOldIntentions() }
         for record in entries {
             let kind: String = record.text("Kind")
             // Consul computes this one.
@@ -132,7 +132,7 @@ extension Translation {
     }
 
     /// Before Consul 1.9, each intention is a record of its own. Their ids go on working.
-    private mutating func takeOldIntentions() {
+    private mutating func translateOldIntentions() {
         var byDestination: [String: [JSONValue]] = [:]
         for record in self.records(.intention, "Intentions", id: "ID") {
             if ["SourceNS", "DestinationNS"].allSatisfy({ ["", "default", "*"].contains(record.text($0)) }) {

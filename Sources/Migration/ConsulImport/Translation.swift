@@ -59,11 +59,11 @@ public struct Translation: Sendable {
         (self.rows, self.report) = (state.keys, state.notes)
         self.report.index = state.index
         self.report.leftOut += state.catalog.leftOut
-        self.takeSessions()
-        self.takeQueries()
-        self.takeAccessRecords()
-        self.takeEntries()
-        self.takeAuthority()
+        self.translateSessions()
+        self.translateQueries()
+        self.translateAccessRecords()
+        self.readConfigEntries()
+        self.translateAuthority()
         let nodes: [ConsulNode] = Array(state.catalog.nodes.values)
         self.count(nodes: nodes.count, services: nodes.reduce(0) { $0 + $1.services.count })
     }
@@ -109,7 +109,7 @@ public struct Translation: Sendable {
         }
     }
 
-    private mutating func takeSessions() {
+    private mutating func translateSessions() {
         let longest: Nanoseconds = .seconds(365 * 24 * 3600)
         for record in self.records(.session, "Sessions", id: "ID") where !record.text("ID").isEmpty {
             var checks: [String] = record.texts("NodeChecks")
@@ -125,7 +125,7 @@ public struct Translation: Sendable {
         }
     }
 
-    private mutating func takeQueries() {
+    private mutating func translateQueries() {
         for record in self.records(.query, "Queries") {
             let name: String = record.text("Name").isEmpty ? record.text("ID") : record.text("Name")
             do {

@@ -9,7 +9,7 @@ extension DNSWriter {
             let mark = self.bytes.count
             self.question(question)
             if self.bytes.count > room {
-                self.takeBack(to: mark)
+                self.rollBack(to: mark)
                 counts.isCut = true
                 return counts
             }
@@ -29,7 +29,7 @@ extension DNSWriter {
             let mark = self.bytes.count
             try self.record(record)
             if self.bytes.count > room {
-                self.takeBack(to: mark)
+                self.rollBack(to: mark)
                 break
             }
             counts.additional += 1
@@ -48,9 +48,9 @@ extension DNSWriter {
             try self.record(record)
             try hosts.add(for: record, &self)
             if self.bytes.count + hosts.bytes.count <= room { continue }
-            hosts.takeBack(to: hostsMark)
+            hosts.rollBack(to: hostsMark)
             if count == 0, self.bytes.count + hosts.bytes.count <= room { return 1 }
-            self.takeBack(to: mark)
+            self.rollBack(to: mark)
             return count
         }
         return records.count
@@ -104,7 +104,7 @@ private struct HostAddresses {
         }
     }
 
-    mutating func takeBack(to mark: Mark) {
+    mutating func rollBack(to mark: Mark) {
         for place in self.taken[mark.taken...] { self.isTaken[place] = false }
         self.taken.removeSubrange(mark.taken...)
         self.bytes.removeSubrange(mark.bytes...)

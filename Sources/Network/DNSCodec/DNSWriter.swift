@@ -116,7 +116,7 @@ struct DNSWriter {
         self.remembers = false
         defer {
             self.remembers = true
-            self.takeBack(to: mark)
+            self.rollBack(to: mark)
         }
         try self.record(record)
         return Array(self.bytes[mark...])
@@ -126,7 +126,7 @@ struct DNSWriter {
 
     /// Removes everything after the mark. Stored name positions after the mark may remain. That is safe: only detached
     /// records follow a removal, and their names are never stored.
-    mutating func takeBack(to mark: Int) { self.bytes.removeSubrange(mark...) }
+    mutating func rollBack(to mark: Int) { self.bytes.removeSubrange(mark...) }
 
     private mutating func data(_ data: DNSRecordData) throws(DNSCodecError) {
         switch data {

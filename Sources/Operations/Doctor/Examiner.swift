@@ -59,7 +59,7 @@ public final class Examiner: Sendable {
 
     public var standing: ServerStatus {
         let now: Instant = SystemClock.now()
-        var standing: ServerStatus = self.server.raftStanding
+        var standing: ServerStatus = self.server.raftServerStatus
         standing.version = SeraiVersion.number
         standing.uptime = now.since(self.started).inMilliseconds
         standing.behind = min(standing.behind, standing.uptime)
@@ -102,7 +102,7 @@ public final class Examiner: Sendable {
     }
 
     private func testLinks() async -> [LinkFacts] {
-        let standing: ServerStatus = self.server.raftStanding
+        let standing: ServerStatus = self.server.raftServerStatus
         return await withTaskGroup(of: LinkFacts.self) { group in
             for member in standing.members where member.id != standing.id {
                 group.addTask { await LinkTest(server: self.server, member: member).run() }

@@ -27,7 +27,7 @@ struct LinkTest {
             link.failure = CallFailure(error)
         }
         link.callsBack = self.server.lastCall(from: self.member.id).map { $0 > began + .milliseconds(100) } ?? false
-        if link.answered > 0 { await self.askStanding(until: began + Self.longestTime + .milliseconds(400), &link) }
+        if link.answered > 0 { await self.askStatus(until: began + Self.longestTime + .milliseconds(400), &link) }
         return link
     }
 
@@ -65,7 +65,7 @@ struct LinkTest {
         }
     }
 
-    private func askStanding(until end: Instant, _ link: inout LinkFacts) async {
+    private func askStatus(until end: Instant, _ link: inout LinkFacts) async {
         let (sent, before): (Instant, Int64) = (SystemClock.now(), SystemClock.wallMilliseconds)
         let response: PeerResponse? = try? await self.server.call(
             DoctorQuestions.standing, at: self.member.address, timeout: end.since(sent))

@@ -18,7 +18,7 @@ public protocol ServerCalling: NodeAPI {
 /// What the doctor needs of the server in this process.
 public protocol ExaminedServer: ServerCalling, ServerAPI {
     /// The status without the version, the times, and the history of leaders.
-    var raftStanding: ServerStatus { get }
+    var raftServerStatus: ServerStatus { get }
     /// Nil while there is no leader. It is cheap enough for each second.
     var leaderInTerm: (name: String, term: UInt64)? { get }
     /// The client agents that have renewed their lease here in the last seconds.

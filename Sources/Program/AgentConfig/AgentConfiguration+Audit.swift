@@ -5,7 +5,7 @@ extension AgentConfiguration {
     private static let auditSink = "audit.sink"
 
     /// `audit { … }`, with the keys of Consul Enterprise.
-    mutating func takeAudit(_ reader: ConfigurationReader) throws(AgentConfigurationError) {
+    mutating func readAudit(_ reader: ConfigurationReader) throws(AgentConfigurationError) {
         guard reader.flag("audit.enabled") ?? false else { return }
         let place = Self.auditSink
         guard case .object(let sinks)? = reader.tree.value(at: place), let name = sinks.keys.first else {

@@ -8,10 +8,10 @@ extension AgentConfiguration {
     fileprivate static let rules = "auto_config.authorization.static"
     private static let extraAddressesMax = 16
 
-    fileprivate mutating func takeExtraNames(_ reader: ConfigurationReader) throws(AgentConfigurationError) {
-        try self.takeExtraNames(reader, dns: "auto_encrypt.dns_san", addresses: "auto_encrypt.ip_san")
+    fileprivate mutating func readExtraNames(_ reader: ConfigurationReader) throws(AgentConfigurationError) {
+        try self.readExtraNames(reader, dns: "auto_encrypt.dns_san", addresses: "auto_encrypt.ip_san")
         if self.introduction != nil {
-            try self.takeExtraNames(reader, dns: "auto_config.dns_sans", addresses: "auto_config.ip_sans")
+            try self.readExtraNames(reader, dns: "auto_config.dns_sans", addresses: "auto_config.ip_sans")
         }
         if reader.flag("tls.grpc.use_auto_cert") == false {
             self.warn(reader, "tls.grpc.use_auto_cert", "false has no effect: leave out ports.grpc_tls instead")
@@ -22,7 +22,7 @@ extension AgentConfiguration {
         self.warnings.append("\(reader.origins[key].map { "\($0): " } ?? "")\(key): \(text)")
     }
 
-    fileprivate mutating func takeIntroduction(
+    fileprivate mutating func readJoinJWT(
         _ reader: ConfigurationReader, _ machine: Machine
     ) throws(AgentConfigurationError) {
         let key = "auto_config.enabled"
@@ -52,11 +52,11 @@ extension AgentConfiguration {
             self.warn(reader, "auto_config.intro_token_file", "has no effect, because intro_token is set")
         }
         self.introduction = files
-        try self.takeServers(.init(reader: reader, key: "auto_config.server_addresses", machine: machine))
+        try self.addJoinServers(.init(reader: reader, key: "auto_config.server_addresses", machine: machine))
     }
 
     /// Adds the items to those of `retry_join`. A wrong one is reported under the key that has it.
-    private mutating func takeServers(_ input: ConfigurationSetting.Input) throws(AgentConfigurationError) {
+    private mutating func addJoinServers(_ input: ConfigurationSetting.Input) throws(AgentConfigurationError) {
         let setting = ConfigurationSetting.servers(\.retryJoin, .hosts)
         var own = AgentConfiguration()
         try setting.store(input, &own)
@@ -64,7 +64,7 @@ extension AgentConfiguration {
         self.retryJoin += own.retryJoin
     }
 
-    fileprivate mutating func takeAdmission(_ reader: ConfigurationReader) throws(AgentConfigurationError) {
+    fileprivate mutating func readAdmission(_ reader: ConfigurationReader) throws(AgentConfigurationError) {
         let (key, block) = ("auto_config.authorization.enabled", Self.rules)
         guard reader.flag(key) == true else {
             if reader.flag(key) == nil, reader.tree.value(at: block) != nil {
@@ -109,7 +109,7 @@ extension AgentConfiguration {
     }
 
     /// Names that no server would sign are left out with a warning, as Consul leaves out a wrong address.
-    private mutating func takeExtraNames(
+    private mutating func readExtraNames(
         _ reader: ConfigurationReader, dns: String, addresses: String
     ) throws(AgentConfigurationError) {
         for text in reader.texts(dns) {
@@ -166,7 +166,7 @@ extension ConfigurationKeys {
         .used(
             "auto_config.enabled",
             .block(.flag) { input, made throws(AgentConfigurationError) in
-                try made.takeIntroduction(input.reader, input.machine)
+                try made.readJoinJWT(input.reader, input.machine)
             }, default: "false",
             "this client agent [joins with a JWT](../guides/joining-with-jwt.md), and ignores a join token"),
         .used(
@@ -181,7 +181,7 @@ extension ConfigurationKeys {
     private static let admission: [ConfigurationKey] = [
         .used(
             "auto_config.authorization.enabled",
-            .block(.flag) { input, made throws(AgentConfigurationError) in try made.takeAdmission(input.reader) },
+            .block(.flag) { input, made throws(AgentConfigurationError) in try made.readAdmission(input.reader) },
             default: "false",
             "this server admits client agents that show a JWT"),
         rule("claim_assertions", .texts, "selectors that must all hold; `${node}` is the agent's name in lower case"),
@@ -214,7 +214,7 @@ extension ConfigurationKeys {
     private static let extraNames: [ConfigurationKey] = [
         .used(
             "auto_encrypt.dns_san",
-            .block(.texts) { input, made throws(AgentConfigurationError) in try made.takeExtraNames(input.reader) },
+            .block(.texts) { input, made throws(AgentConfigurationError) in try made.readExtraNames(input.reader) },
             "up to 32 [more names](../guides/operations.md#more-names-in-a-certificate) for the node's certificate"),
         .used("auto_encrypt.ip_san", .texts, "up to 16 more IP addresses for it"),
         .used(

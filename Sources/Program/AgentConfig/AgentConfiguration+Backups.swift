@@ -7,7 +7,7 @@ extension AgentConfiguration {
 
     /// `snapshot_agent { … }`, with the keys of Consul's program of that name. What that program accepts is at most a warning
     /// here, so that its files work.
-    mutating func takeBackups(_ reader: ConfigurationReader, _ machine: Machine) throws(AgentConfigurationError) {
+    mutating func readBackups(_ reader: ConfigurationReader, _ machine: Machine) throws(AgentConfigurationError) {
         guard reader.tree.value(at: Self.block) != nil else { return }
         func warn(_ key: String, _ why: String) {
             self.warnings.append("\(reader.origins[key].map { "\($0): " } ?? "")\(key) has no effect: \(why)")

@@ -6,7 +6,7 @@ import Units
 
 // Reads the services, checks and watches of configuration files. They use the same decoder as the API.
 extension AgentConfiguration {
-    mutating func takeDefinitions(_ reader: ConfigurationReader) {
+    mutating func readDefinitions(_ reader: ConfigurationReader) {
         if ["enable_script_checks", "enable_local_script_checks"].contains(where: reader.mayHaveLost) {
             self.local.allowsLocalScripts = true
         }

@@ -107,27 +107,27 @@ extension AgentConfiguration {
         made.written = reader.tree
         // These two set defaults, so they come before the keys.
         made.nodeName = machine.hostName
-        made.attempt { try $0.takeRaftMultiplier(reader) }
-        made.takeDeclaredKeys(reader, machine)
-        made.attempt { try $0.takeDependentKeys(reader) }
+        made.attempt { try $0.readRaftMultiplier(reader) }
+        made.readDeclaredKeys(reader, machine)
+        made.attempt { try $0.readDependentKeys(reader) }
         made.attempt { try $0.complete(from: machine) }
-        made.attempt { try $0.takeWebUI(reader) }
-        made.takeCheckTLS(reader)
-        made.attempt { try $0.takeHTTPS(reader) }
-        made.attempt { try $0.takeXdsTLS(reader) }
+        made.attempt { try $0.readWebUI(reader) }
+        made.readCheckTLS(reader)
+        made.attempt { try $0.readHTTPS(reader) }
+        made.attempt { try $0.readXdsTLS(reader) }
         made.attempt { try $0.validateUnixSockets() }
-        made.takePolicy(reader)
-        made.attempt { try $0.takeAudit(reader) }
-        made.attempt { try $0.takeBackups(reader, machine) }
+        made.readMeshPolicy(reader)
+        made.attempt { try $0.readAudit(reader) }
+        made.attempt { try $0.readBackups(reader, machine) }
         made.problems += made.complaints
-        made.takeDefinitions(reader)
+        made.readDefinitions(reader)
         made.warnings += made.remarks + made.telemetryRemarks
         made.settleProblems(reader)
         return made
     }
 
     /// Stores the value of each key whose row names a property.
-    private mutating func takeDeclaredKeys(_ reader: ConfigurationReader, _ machine: Machine) {
+    private mutating func readDeclaredKeys(_ reader: ConfigurationReader, _ machine: Machine) {
         for key in ConfigurationKeys.all {
             guard let setting = key.setting else { continue }
             for path in [key.alias, key.path].compactMap({ $0 }) {
@@ -136,7 +136,7 @@ extension AgentConfiguration {
         }
     }
 
-    private mutating func takeRaftMultiplier(_ reader: ConfigurationReader) throws(AgentConfigurationError) {
+    private mutating func readRaftMultiplier(_ reader: ConfigurationReader) throws(AgentConfigurationError) {
         let key = "performance.raft_multiplier"
         guard let multiplier = try reader.count(key) else { return }
         if let why = ConfigurationRule.range(1...10).complaint(multiplier) {
@@ -150,7 +150,7 @@ extension AgentConfiguration {
     }
 
     /// Reads the keys whose meaning or default depends on another key.
-    private mutating func takeDependentKeys(_ reader: ConfigurationReader) throws(AgentConfigurationError) {
+    private mutating func readDependentKeys(_ reader: ConfigurationReader) throws(AgentConfigurationError) {
         if reader.flag("bootstrap") == true {
             if self.bootstrapExpect > 1 {
                 let why = "can't be used together with bootstrap_expect"

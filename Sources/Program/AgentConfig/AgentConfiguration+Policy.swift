@@ -5,13 +5,13 @@ import LocalAgent
 import MeshPolicy
 
 extension AgentConfiguration {
-    mutating func takePolicy(_ reader: ConfigurationReader) {
+    mutating func readMeshPolicy(_ reader: ConfigurationReader) {
         self.attempt { try $0.validateAuthority(reader) }
-        self.attempt { try $0.takeSidecarPorts(reader) }
-        self.takeEntries(reader)
+        self.attempt { try $0.readSidecarPorts(reader) }
+        self.readConfigEntries(reader)
     }
 
-    private mutating func takeSidecarPorts(_ reader: ConfigurationReader) throws(AgentConfigurationError) {
+    private mutating func readSidecarPorts(_ reader: ConfigurationReader) throws(AgentConfigurationError) {
         let ports = try [("ports.sidecar_min_port", 21_000), ("ports.sidecar_max_port", 21_255)].map {
             key, standard throws(AgentConfigurationError) in
             let port = try reader.count(key) ?? standard
@@ -30,7 +30,7 @@ extension AgentConfiguration {
         }
     }
 
-    private mutating func takeEntries(_ reader: ConfigurationReader) {
+    private mutating func readConfigEntries(_ reader: ConfigurationReader) {
         let key = "config_entries.bootstrap"
         let written: [ConfigurationValue] =
             switch reader.tree.value(at: key) {
@@ -51,7 +51,7 @@ extension AgentConfiguration {
     }
 
     private mutating func validateAuthority(_ reader: ConfigurationReader) throws(AgentConfigurationError) {
-        try self.takeProvider(reader)
+        try self.readCAProvider(reader)
         if let complaint = self.meshAuthority.complaint {
             throw .invalid(key: "connect.ca_config", why: complaint, place: nil)
         }

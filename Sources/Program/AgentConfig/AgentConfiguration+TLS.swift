@@ -3,7 +3,7 @@ import Sockets
 
 // The settings for HTTPS, xDS over TLS, and Unix sockets. RPC has its own certificates and uses none of these keys.
 extension AgentConfiguration {
-    mutating func takeHTTPS(_ reader: ConfigurationReader) throws(AgentConfigurationError) {
+    mutating func readHTTPS(_ reader: ConfigurationReader) throws(AgentConfigurationError) {
         func path(_ key: String) -> String? {
             ["tls.https.\(key)", "tls.defaults.\(key)", key].first { reader.text($0)?.isEmpty == false }
         }
@@ -38,7 +38,7 @@ extension AgentConfiguration {
         self.https = settings
     }
 
-    mutating func takeXdsTLS(_ reader: ConfigurationReader) throws(AgentConfigurationError) {
+    mutating func readXdsTLS(_ reader: ConfigurationReader) throws(AgentConfigurationError) {
         guard self.ports.grpcTLS != nil else { return }
         func text(_ key: String) -> String? {
             ["tls.grpc.\(key)", "tls.defaults.\(key)", key].lazy.compactMap { reader.text($0) }.first { !$0.isEmpty }

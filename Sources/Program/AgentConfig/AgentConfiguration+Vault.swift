@@ -11,7 +11,7 @@ extension AgentConfiguration {
     ]
 
     /// Only servers use the provider. Client agents often have the same block, and pass over it.
-    mutating func takeProvider(_ reader: ConfigurationReader) throws(AgentConfigurationError) {
+    mutating func readCAProvider(_ reader: ConfigurationReader) throws(AgentConfigurationError) {
         let provider = reader.text("connect.ca_provider") ?? "consul"
         guard ["consul", "vault"].contains(provider) else {
             let way = "for your own CA, set root_cert, intermediate_cert and private_key in ca_config"

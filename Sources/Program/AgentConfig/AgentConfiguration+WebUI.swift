@@ -3,7 +3,7 @@ import Units
 
 extension AgentConfiguration {
     /// The web interface: `ui_config`, and the older keys `ui` and `ui_content_path`.
-    mutating func takeWebUI(_ reader: ConfigurationReader) throws(AgentConfigurationError) {
+    mutating func readWebUI(_ reader: ConfigurationReader) throws(AgentConfigurationError) {
         guard reader.flag("ui_config.enabled") ?? reader.flag("ui") ?? self.development else { return }
         var settings = WebUISettings()
         for key in ["ui_config.content_path", "ui_content_path"] {

@@ -38,7 +38,7 @@ public struct CheckTLSFiles: Sendable, Equatable {
 extension AgentConfiguration {
     /// Consul uses the same files as for its RPC (`OutgoingTLSConfigForCheck`). Each key is taken from the most
     /// specific block that contains it.
-    mutating func takeCheckTLS(_ reader: ConfigurationReader) {
+    mutating func readCheckTLS(_ reader: ConfigurationReader) {
         guard reader.flag("enable_agent_tls_for_checks") == true else {
             for name in ["ca_file", "ca_path", "cert_file", "key_file"] {
                 let key = "tls.internal_rpc.\(name)"

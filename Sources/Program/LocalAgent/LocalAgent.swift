@@ -18,7 +18,7 @@ public actor LocalAgent: LocalAgentAPI {
     let cluster: any NodeAPI
     private let catalog: any CatalogReader
     private let store: any LocalStateStore
-    private let facilities: any AgentFacilities
+    private let process: any ProcessControlAPI
     private let logger: Logger
 
     private var isStarted = false
@@ -42,14 +42,14 @@ public actor LocalAgent: LocalAgentAPI {
 
     public init(
         settings: LocalAgentSettings, cluster: any NodeAPI, catalog: any CatalogReader,
-        store: any LocalStateStore, facilities: any AgentFacilities, logger: Logger
+        store: any LocalStateStore, process: any ProcessControlAPI, logger: Logger
     ) {
         self.core = AgentCore(settings: settings)
         self.settings = settings
         self.cluster = cluster
         self.catalog = catalog
         self.store = store
-        self.facilities = facilities
+        self.process = process
         self.logger = logger
         self.waiters = Waiters(atMost: settings.maximumWaiters)
     }
@@ -280,18 +280,18 @@ public actor LocalAgent: LocalAgentAPI {
 
     // MARK: - Requests for the whole agent
 
-    public func members(wide: Bool) async -> [Member] { await self.facilities.members(wide: wide) }
+    public func members(wide: Bool) async -> [Member] { await self.process.members(wide: wide) }
     public func description() async -> AgentDescription {
-        await self.facilities.description(outOfSync: self.outOfSync())
+        await self.process.description(outOfSync: self.outOfSync())
     }
-    public func metrics() async -> [Metric] { await self.facilities.metricsOfNode() }
+    public func metrics() async -> [Metric] { await self.process.metricsOfNode() }
 
-    public func join(_ address: String) async throws(LocalAgentError) { try await self.facilities.join(address) }
-    public func leave() async throws(LocalAgentError) { try await self.facilities.leave() }
-    public func reload() async throws(LocalAgentError) { try await self.facilities.reload() }
+    public func join(_ address: String) async throws(LocalAgentError) { try await self.process.join(address) }
+    public func leave() async throws(LocalAgentError) { try await self.process.leave() }
+    public func reload() async throws(LocalAgentError) { try await self.process.reload() }
 
     public func forceLeave(_ name: String, prune: Bool) async throws(LocalAgentError) {
-        try await self.facilities.forceLeave(name, prune: prune)
+        try await self.process.forceLeave(name, prune: prune)
     }
 }
 

@@ -43,7 +43,7 @@ public protocol CatalogReader: Sendable {
 }
 
 /// Requests of the HTTP API that concern the whole agent. The local agent passes them on.
-public protocol AgentFacilities: Sendable {
+public protocol ProcessControlAPI: Sendable {
     func members(wide: Bool) async -> [Member]
     /// - Parameter outOfSync: the number of local services and checks that the catalog lacks.
     func description(outOfSync: Int) async -> AgentDescription

@@ -211,7 +211,7 @@ struct ConnectEnvoy: AsyncParsableCommand {
         _ proxy: AgentService, _ addresses: GatewayAddresses, _ agent: EnvoyAgent
     ) async throws -> EnvoyBootstrap.Address? {
         guard let place = try self.wantedReady(proxy, addresses) else { return nil }
-        guard let gateway = proxy.gateway, gateway.acceptsOutsideClients else { return place }
+        guard let gateway = proxy.gateway, gateway.acceptsExternalClients else { return place }
         let visitors = try await agent.listenerPorts(of: gateway, proxy.name)
         let isSaid = (self.readyPort ?? 0) > 0 || addresses.lan != nil
         if visitors.map({ !$0.contains(place.port) }) ?? isSaid { return place }
@@ -228,7 +228,7 @@ struct ConnectEnvoy: AsyncParsableCommand {
     private func wantedReady(_ proxy: AgentService, _ addresses: GatewayAddresses) throws -> EnvoyBootstrap.Address? {
         var place = EnvoyBootstrap.Address(host: "0.0.0.0", port: Int(self.readyPort ?? 0))
         if place.port == 0 {
-            guard proxy.gateway?.acceptsOutsideClients == true else { return nil }
+            guard proxy.gateway?.acceptsExternalClients == true else { return nil }
             place = addresses.lan ?? .init(host: place.host, port: proxy.Port ?? 0)
             if self.gateway.register, let bound = addresses.firstBound { place.host = bound.host }
         }

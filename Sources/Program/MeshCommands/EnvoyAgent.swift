@@ -19,7 +19,7 @@ struct EnvoyAgent: Sendable {
         var name: String { self.rawValue.replacing("-", with: " ") }
 
         /// True if the gateway listens for clients outside of the mesh, at ports of its own.
-        var acceptsOutsideClients: Bool { self != .terminating }
+        var acceptsExternalClients: Bool { self != .terminating }
     }
 
     struct About: Sendable {

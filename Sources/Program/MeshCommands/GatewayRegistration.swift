@@ -185,13 +185,13 @@ public struct GatewayRegistration {
     /// say so, and often in a network namespace that the agent can't reach. An older agent connects to their `/ready`.
     private var check: Fields {
         var check: Fields = self.criticalTime.isEmpty ? [:] : ["DeregisterCriticalServiceAfter": self.criticalTime]
-        if self.kind.acceptsOutsideClients, self.agentReportsConnections {
+        if self.kind.acceptsExternalClients, self.agentReportsConnections {
             check["Name"] = ConnectionChecks.name
             check["TTL"] = GoDuration.format(ConnectionChecks.lifetime)
         } else {
             check["Name"] = "\(self.kind.rawValue) listening"
             var place = self.addresses.firstBound ?? self.lan
-            if self.kind.acceptsOutsideClients { place.port = self.lan.port }
+            if self.kind.acceptsExternalClients { place.port = self.lan.port }
             check["TCP"] = place.reachable.text
             check["Interval"] = "10s"
         }

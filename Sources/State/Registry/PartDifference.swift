@@ -139,7 +139,7 @@ public struct PartialRegistry: Sendable {
         var reader = RowReader(difference)
         guard try reader.number() == version else { throw .badRow("a difference of another version") }
         var next = try reader.number() == 1 ? PartialRegistry() : self
-        try next.takeIndexes(&reader)
+        try next.readIndexes(&reader)
         for _ in 0..<(try reader.count()) {
             guard let table = PartTable(rawValue: try reader.number()) else { throw .badRow("an unknown table") }
             next.unload(ByteKey(try reader.bytes()), from: table)
@@ -155,7 +155,7 @@ public struct PartialRegistry: Sendable {
         self = next
     }
 
-    private mutating func takeIndexes(_ reader: inout RowReader) throws(RegistryError) {
+    private mutating func readIndexes(_ reader: inout RowReader) throws(RegistryError) {
         let applied = try reader.number()
         // Commands are tried out at the next index.
         guard applied < .max else { throw .badRow("a difference of entry \(applied), which no log reaches") }

@@ -252,7 +252,7 @@ public struct RowStreamDecoder: Sendable {
 
     /// The next complete row; nil when more bytes are needed, or at the end of the stream.
     public mutating func next() throws(RegistryError) -> Row? {
-        guard !self.hasEnded, try self.takeHeading(), let length = try self.peekNumber(at: self.offset) else {
+        guard !self.hasEnded, try self.readHeading(), let length = try self.peekNumber(at: self.offset) else {
             return nil
         }
         if length.value == 0 {
@@ -280,7 +280,7 @@ public struct RowStreamDecoder: Sendable {
         guard self.offset == self.buffer.count else { throw .badRow("bytes after the end of the stream") }
     }
 
-    private mutating func takeHeading() throws(RegistryError) -> Bool {
+    private mutating func readHeading() throws(RegistryError) -> Bool {
         if self.hasHeading { return true }
         guard self.buffer.count >= heading.count else { return false }
         guard self.buffer.starts(with: heading) else { throw .badRow("this is no row stream of a known version") }

@@ -55,11 +55,11 @@ extension Replica {
             self.refuseProposals(into: &directives)
             self.duties = nil
         }
-        if leads, self.duties == nil { self.takeUpDuties(at: now) }
+        if leads, self.duties == nil { self.beginDuties(at: now) }
         self.wasLeader = leads
     }
 
-    private mutating func takeUpDuties(at now: Instant) {
+    private mutating func beginDuties(at now: Instant) {
         self.duties = LeaderDuties(term: self.raft.term, since: now, nextSweep: now)
         self.grantFullLeases(at: now)
     }

@@ -100,12 +100,12 @@ extension Invariants {
         self.lostTail(
             slot: slot, last: last, quarantine: quarantine.rawValue,
             restartsAfterSnapshot: restored.firstIndex > restored.lastIndex ? restored.snapshot : nil)
-        self.takeOlderEntries(slot: slot, restored)
+        self.adoptOlderEntries(slot: slot, restored)
     }
 
     /// If a write-ahead log ends too early, it shows an older state of the log. That may contain entries that were
     /// later truncated and replaced in a newer term. But each entry must be one that someone wrote.
-    private func takeOlderEntries(slot: Int, _ restored: RestoredState) {
+    private func adoptOlderEntries(slot: Int, _ restored: RestoredState) {
         let log = self.subjects[slot].durable
         let first = max(log.baseIndex + 1, restored.firstIndex.rawValue)
         guard first <= log.lastIndex else { return }

@@ -34,10 +34,10 @@ import Testing
         let (mine, other) = (ConnectFixture(), ConnectFixture())
         for each in [mine, other] { #expect(await each.fixture.get("/v1/connect/ca/roots").status == 200) }
         let before = try #require(mine.authority.activeRoot)
-        #expect(try await mine.authority.takeUp(after: before) == nil)
+        #expect(try await mine.authority.adoptRestoredState(after: before) == nil)
         let backup = try #require(other.fixture.cluster.currentView).registry
         mine.fixture.cluster.replace(backup)
-        let root = try #require(try await mine.authority.takeUp(after: before))
+        let root = try #require(try await mine.authority.adoptRestoredState(after: before))
         #expect(root != before && root != other.authority.activeRoot && root == mine.authority.activeRoot)
         // A backup with the same CA causes no message.
         #expect(await mine.fixture.put("/v1/snapshot", "state").short == "200 ")

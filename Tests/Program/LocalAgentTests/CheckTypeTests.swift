@@ -289,7 +289,7 @@ private func check(_ name: String = "c", _ change: (inout CheckDefinition) -> Vo
         settings.aliasPause = .milliseconds(5)
         let agent = LocalAgent(
             settings: settings, cluster: cluster, catalog: self.bench.cluster, store: self.bench.store,
-            facilities: TestFacilities(), logger: logger)
+            process: TestProcessControl(), logger: logger)
         try await agent.start()
         self.bench.cluster.apply(
             registration(node: "n2") {

@@ -62,7 +62,7 @@ final class MemoryCluster: FakeServer, CatalogReader {
     func setDelay(_ delay: Duration) { self.state.withLock { $0.delay = delay } }
 
     /// Accepts outputs. Each `life` stands for another server.
-    func takeOutputs(life: UInt64) { self.state.withLock { $0.life = life } }
+    func acceptOutputs(life: UInt64) { self.state.withLock { $0.life = life } }
     /// The outputs of a check that the server with this `life` has received, in order.
     func outputs(of check: String, life: UInt64) -> [String] {
         self.state.withLock { $0.outputs.filter { $0.life == life && $0.check == check }.map(\.output) }
@@ -213,7 +213,7 @@ final class MemoryStore: LocalStateStore {
     }
 }
 
-struct TestFacilities: AgentFacilities {
+struct TestProcessControl: ProcessControlAPI {
     func members(wide: Bool) async -> [Member] {
         [Member(name: wide ? "n1.dc1" : "n1", address: "10.0.0.1", port: 8301, tags: [], status: .alive)]
     }
@@ -266,7 +266,7 @@ struct Bench {
         logger.logLevel = .critical
         return LocalAgent(
             settings: settings, cluster: self.cluster, catalog: self.cluster, store: self.store,
-            facilities: TestFacilities(), logger: logger)
+            process: TestProcessControl(), logger: logger)
     }
 }
 

@@ -63,7 +63,7 @@ import Units
     }
 
     @Test func anOutputThatNoServerTakesAnyMoreIsWritten() async throws {
-        self.bench.cluster.takeOutputs(life: 1)
+        self.bench.cluster.acceptOutputs(life: 1)
         let agent = try await self.bench.agent {
             $0.outputInterval = .milliseconds(10)
             $0.checkUpdateInterval = .milliseconds(100)
@@ -74,13 +74,13 @@ import Units
         try await agent.updateCheck("c", status: "passing", output: "two")
         try await eventually("the output is known") { self.bench.cluster.outputs(of: "c", life: 1).last == "two" }
         // This is like a server of an older version.
-        self.bench.cluster.takeOutputs(life: 0)
+        self.bench.cluster.acceptOutputs(life: 0)
         try await eventually("the output is in the catalog") { self.bench.cluster.check("c")?.output == "two" }
         await agent.stop()
     }
 
     @Test func withoutAnIntervalEachOutputIsWrittenAtOnce() async throws {
-        self.bench.cluster.takeOutputs(life: 1)
+        self.bench.cluster.acceptOutputs(life: 1)
         let agent = try await self.bench.agent {
             $0.outputInterval = .milliseconds(10)
             $0.checkUpdateInterval = .zero

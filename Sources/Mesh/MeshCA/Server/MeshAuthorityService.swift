@@ -289,7 +289,7 @@ public final class MeshAuthorityService: Sendable {
     /// Call this after a backup was restored, because it contains its own CA. If no server here can sign with that CA,
     /// a new one is created immediately.
     /// - Returns: the id of the active root if it has changed. Nil if it is the same, or if there is no mesh.
-    public func takeUp(after before: String?) async throws(ClusterError) -> String? {
+    public func adoptRestoredState(after before: String?) async throws(ClusterError) -> String? {
         let registry = try await self.cluster.view(.default, timeout: .seconds(10)).registry
         guard registry.hasDocuments else { return nil }
         try await self.maintain()

@@ -65,7 +65,7 @@ struct AgentMesh: NodePart {
         }
     }
 
-    func prepareReload(to new: AgentConfiguration) -> ReloadStep? { { self.vault?.takeLogin(of: new.meshVault) } }
+    func prepareReload(to new: AgentConfiguration) -> ReloadStep? { { self.vault?.reloadLogin(of: new.meshVault) } }
 
     func stop(_ stage: StopStage) async {
         guard stage == .resources else { return }

@@ -28,7 +28,7 @@ struct LocalPart: NodePart {
             case .agent(let link): AgentCatalog(link: link)
             }
         return LocalAgent(
-            settings: settings, cluster: node.role.cluster, catalog: catalog, store: store, facilities: control,
+            settings: settings, cluster: node.role.cluster, catalog: catalog, store: store, process: control,
             logger: node.logger)
     }
 

@@ -15,7 +15,7 @@ import Transport
 import Units
 
 /// Implements the HTTP API's requests that concern the whole process.
-final class ProcessControl: AgentFacilities, NodePart {
+final class ProcessControl: ProcessControlAPI, NodePart {
     private let role: NodeRole
     private let configuration: AgentConfiguration
     /// A reload may change it.

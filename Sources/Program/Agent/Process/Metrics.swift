@@ -65,7 +65,7 @@ struct Metrics: NodePart {
         self.gauge("consul.raft.last_index", status.lastIndex)
         self.gauge("serai.raft.term", status.term)
         self.gauge("consul.raft.peers", ServerHealth.all(status).count)
-        self.gauge("serai.raft.expected_peers", server.raftStanding.expectedVoters)
+        self.gauge("serai.raft.expected_peers", server.raftServerStatus.expectedVoters)
         self.gauge("serai.raft.last_contact", server.lastLeaderContact.rawValue / 1_000_000)
         let elections = server.elections
         self.counter("consul.raft.state.candidate", elections.stoodFor)

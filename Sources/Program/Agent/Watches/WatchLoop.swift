@@ -34,7 +34,7 @@ public struct WatchProgress: Sendable {
             throw WatchFailure("\(error)")
         }
         self.failures = 0
-        if self.kind == .event { return try self.takeEvents(answer) }
+        if self.kind == .event { return try self.parseNewEvents(answer) }
         self.index = BlockingQuery.index(after: self.index, answered: answer.index)
         self.hash = answer.hash
         let json = isMissing ? Array("null".utf8) : try self.result(answer)
@@ -44,7 +44,7 @@ public struct WatchProgress: Sendable {
     }
 
     /// Reports each event once. Indexes of events have no order, and their times begin anew after a restore.
-    private mutating func takeEvents(_ answer: AgentReply) throws(WatchFailure) -> (index: UInt64, json: [UInt8])? {
+    private mutating func parseNewEvents(_ answer: AgentReply) throws(WatchFailure) -> (index: UInt64, json: [UInt8])? {
         self.index = answer.index
         let events: [(id: String, json: JSONValue)]
         do throws(JSONError) {

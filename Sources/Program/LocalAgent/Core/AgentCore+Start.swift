@@ -5,7 +5,7 @@ import Units
 
 extension AgentCore {
     /// Starts the agent with the registrations from its disk. Checks are critical until the catalog is read, which gives them
-    /// their last status (see `takeStatuses`), or until their first result. A TTL check whose last report is still valid keeps
+    /// their last status (see `adoptStatuses`), or until their first result. A TTL check whose last report is still valid keeps
     /// its status for the rest of its time.
     /// - Parameters:
     ///   - rows: the contents of the disk, in any order.

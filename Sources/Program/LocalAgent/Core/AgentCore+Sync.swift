@@ -186,7 +186,7 @@ extension AgentCore {
     }
 
     private mutating func compare(with catalog: CatalogNode?, at now: Instant) {
-        let statusesChanged = catalog.map { self.rows.takeStatuses(from: $0) } ?? false
+        let statusesChanged = catalog.map { self.rows.adoptStatuses(from: $0) } ?? false
         if statusesChanged { self.stateChanged(at: now) }
         let comparison = self.rows.compare(
             with: catalog, comparesOutput: self.settings.checkUpdateInterval == .zero)

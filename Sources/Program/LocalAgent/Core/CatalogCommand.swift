@@ -249,7 +249,7 @@ extension LocalRows {
     /// After the agent's start, each check gets its status from the catalog until it has a result. So a restart does not make
     /// services critical.
     /// - Returns: true if a status has changed.
-    mutating func takeStatuses(from catalog: CatalogNode) -> Bool {
+    mutating func adoptStatuses(from catalog: CatalogNode) -> Bool {
         var isChanged = false
         for row in catalog.checks {
             let key = ByteKey(row.id)

@@ -189,12 +189,8 @@ struct DebugSnapshot: AsyncParsableCommand {
             throw CommandFailure("Error! there is no folder \(path)")
         }
         do {
-            return try SnapshotInspector.summaries(try SnapshotStore(directory: path)).map { summary in
-                SnapshotDocument(
-                    SnapshotSummary(
-                        name: summary.name, index: summary.meta?.index, term: summary.meta?.term,
-                        servers: summary.meta.map { EntryText.of($0.configuration) } ?? "", bytes: summary.bytes,
-                        rows: summary.rows.map { ($0.table, $0.rows) }, flaw: summary.flaw))
+            return try SnapshotInspector.summaries(try SnapshotStore(directory: path)).map {
+                SnapshotDocument(SnapshotSummary($0))
             }
         } catch {
             throw CommandFailure("Error! \(error)")

@@ -51,7 +51,7 @@ final class ReplicaNode: SimulatedNode {
     private(set) var clock = NodeClock()
     private var wallSkew: UInt64 = 0
     private var readRequests: [Int: ClientRequest] = [:]
-    private var standing: StandingQueries
+    private var standing: WaitingQueries
 
     static let directory = "data"
     private static let disksMade = Mutex(0)
@@ -61,7 +61,7 @@ final class ReplicaNode: SimulatedNode {
         self.slot = slot
         self.id = id
         self.disk = Self.newDisk(seed: world.nodeRandom.next())
-        self.standing = StandingQueries(options: world.options)
+        self.standing = WaitingQueries(options: world.options)
     }
 
     /// SQLite needs a name for each disk that is unique in the process. Nothing else depends on it.
@@ -127,7 +127,7 @@ final class ReplicaNode: SimulatedNode {
         self.clock = NodeClock(startingIn: self.world)
         self.nextTick = .start
         self.wallSkew = Self.epoch + self.world.nodeRandom.within(0...self.world.options.wallSkew)
-        self.standing = StandingQueries(options: self.world.options)
+        self.standing = WaitingQueries(options: self.world.options)
         self.world.clients.started(slot: self.slot)
         let seed = self.world.nodeRandom.next()
         self.startAsPlanned {

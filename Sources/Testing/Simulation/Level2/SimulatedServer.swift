@@ -93,7 +93,7 @@ final class SimulatedServer: @unchecked Sendable {
     func tick() { self.pending.expire(at: self.time.now) }
 
     /// Passes the waiting requests to the replica.
-    private func takeItems() {
+    private func deliverItems() {
         self.itemsAreDue = false
         // The rest stays in `items`, so that a crash in between releases it.
         for _ in 0..<self.items.count {
@@ -216,7 +216,7 @@ extension SimulatedServer: RouterPorts, ServerAPI {
         self.items.append(item)
         if !self.itemsAreDue {
             self.itemsAreDue = true
-            self.time.soon { self.takeItems() }
+            self.time.soon { self.deliverItems() }
         }
         return true
     }

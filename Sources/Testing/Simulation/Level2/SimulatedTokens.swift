@@ -17,12 +17,12 @@ struct SimulatedTokens {
     static let need = AccessQuestion.write(.key, "key")
 
     /// What a token may do from an index on.
-    enum Standing { case unknown, denied, allowed }
+    enum TokenStatus { case unknown, denied, allowed }
 
     private struct Token {
         var exists = false
         var isAllowed = false
-        var standings: [(index: UInt64, standing: Standing)] = [(0, .unknown)]
+        var standings: [(index: UInt64, standing: TokenStatus)] = [(0, .unknown)]
     }
 
     private var tokens = Array(repeating: Token(), count: Self.count)
@@ -66,7 +66,7 @@ struct SimulatedTokens {
             default: continue
             }
             let token = self.tokens[number]
-            let standing = !token.exists ? Standing.unknown : token.isAllowed ? .allowed : .denied
+            let standing = !token.exists ? TokenStatus.unknown : token.isAllowed ? .allowed : .denied
             if standing != token.standings.last?.standing {
                 self.tokens[number].standings.append((index, standing))
             }
@@ -76,11 +76,11 @@ struct SimulatedTokens {
     // MARK: - What is true
 
     /// What a token may do in the state after an entry.
-    func standing(_ number: Int, at index: UInt64) -> Standing {
+    func standing(_ number: Int, at index: UInt64) -> TokenStatus {
         self.tokens[number].standings.last { $0.index <= index }?.standing ?? .unknown
     }
 
-    func standing(_ number: Int) -> Standing { self.standing(number, at: .max) }
+    func standing(_ number: Int) -> TokenStatus { self.standing(number, at: .max) }
 
     /// True if the token may use the key in this state.
     static func isAllowed(_ number: Int, in registry: Registry) -> Bool {
@@ -101,7 +101,7 @@ struct SimulatedTokens {
     }
 
     /// What a caller says about the token.
-    static func standing(_ caller: Caller?) -> Standing {
+    static func standing(_ caller: Caller?) -> TokenStatus {
         guard let caller, caller.kind == .token else { return .unknown }
         return caller.permits(Self.need) ? .allowed : .denied
     }

@@ -82,7 +82,7 @@ struct AgentFixture {
         func node(_ name: String) async throws -> CatalogNode? { CatalogNode(name, in: self.registry) }
     }
 
-    private struct Surroundings: LocalStateStore, AgentFacilities {
+    private struct Surroundings: LocalStateStore, ProcessControlAPI {
         func load() async throws -> [StoredRow] { [] }
         func apply(_ changes: [StoredChange]) async throws {}
         func members(wide: Bool) async -> [Member] { [] }
@@ -111,7 +111,7 @@ struct AgentFixture {
         self.link = Link(fixture, isServer: isServer)
         self.agent = LocalAgent(
             settings: settings, cluster: self.link, catalog: self.link, store: Surroundings(),
-            facilities: Surroundings(),
+            process: Surroundings(),
             logger: logger)
         self.api = HTTPAPI(
             cluster: fixture.cluster, routes: .complete(agent: self.agent, snapshot: fixture.snapshot),

@@ -11,7 +11,7 @@ import Units
 
 // What `serai doctor` needs of a server. Nothing here waits for the replica's thread or the disk, because they may hang.
 extension Server {
-    public var raftStanding: ServerStatus {
+    public var raftServerStatus: ServerStatus {
         let now: Instant = SystemClock.now()
         let published: Published = self.loop.published.withLock { $0 }
         let configuration: Configuration = self.currentConfiguration

@@ -3,7 +3,7 @@ import Units
 
 /// I14: checks what clients see that wait for changes on one server. Each query runs forever. After each publication it
 /// is evaluated again, as a waiting client would do, and compared with its previous answer.
-struct StandingQueries {
+struct WaitingQueries {
     private var keys: [Answer<KVEntry?>] = []
     private var locks: [Answer<KVEntry?>] = []
     private var tree: Answer<[KVEntry]>?
