@@ -17,6 +17,8 @@ final class OpenedLog: @unchecked Sendable {
     private let settings: StorageSettings
     let snapshots: SnapshotStore
     private var storage: LogStorage?
+    /// The storage owns the lock, also after `take`.
+    private weak var lock: (any FileLock)?
     private(set) var recovery: Recovery
 
     init(directory: String, settings: StorageSettings) throws(StorageError) {
@@ -27,6 +29,7 @@ final class OpenedLog: @unchecked Sendable {
         self.settings = settings
         self.snapshots = snapshots
         self.storage = storage
+        self.lock = storage.lock
     }
 
     /// Uses the storage on the calling thread.
@@ -35,10 +38,14 @@ final class OpenedLog: @unchecked Sendable {
         return try body(storage)
     }
 
-    /// Reads everything from disk again, because that is what a restart would find.
-    func reopen() throws(StorageError) {
+    /// Reads everything from disk again, because that is what a restart would find. The directory stays locked meanwhile.
+    /// - Parameter end: ends the thread that has taken the storage.
+    func reopen(after end: () -> Void = {}) throws(StorageError) {
+        let lock: (any FileLock)? = self.lock
+        end()
         self.storage = nil
-        let storage = try LogStorage(directory: self.directory, settings: self.settings)
+        let storage = try LogStorage(directory: self.directory, settings: self.settings, lock: lock)
+        self.lock = storage.lock
         self.recovery = try storage.recover(snapshots: self.snapshots)
         self.storage = storage
     }

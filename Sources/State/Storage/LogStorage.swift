@@ -17,7 +17,7 @@ public final class LogStorage {
     public let settings: StorageSettings
     let fileSystem: any FileSystem
     let promiseFile: PromiseFile
-    private let lock: any FileLock
+    public let lock: any FileLock
 
     private(set) var file: SQLiteFile
     private(set) var statements: LogStatements
@@ -48,15 +48,17 @@ public final class LogStorage {
     static let applicationID = 0x5345_5241
 
     /// Opens the directory and creates it if necessary. Call `recover` next.
+    /// - Parameter lock: the directory's lock, if an earlier storage has left it to the caller.
     public init(
-        directory: String, settings: StorageSettings = StorageSettings(), fileSystem: any FileSystem = PosixFileSystem()
+        directory: String, settings: StorageSettings = StorageSettings(),
+        fileSystem: any FileSystem = PosixFileSystem(), lock: (any FileLock)? = nil
     ) throws(StorageError) {
         if let complaint = settings.complaint { throw .invalid(complaint) }
         self.directory = directory
         self.settings = settings
         self.fileSystem = fileSystem
         try fileSystem.createDirectory(directory)
-        self.lock = try fileSystem.lock("\(directory)/lock")
+        self.lock = if let lock { lock } else { try fileSystem.lock("\(directory)/lock") }
         PrivateFiles.restrict(in: directory, fileSystem)
         self.promiseFile = PromiseFile(path: "\(directory)/promise", fileSystem: fileSystem)
 

@@ -14,6 +14,7 @@ import Raft
 import Registry
 import Replica
 import Server
+import Storage
 import Testing
 import Transport
 import Units
@@ -119,6 +120,23 @@ private struct OnlyCallers: ServerServices {
             #expect(hasAccessControl ? response.error.hasPrefix("Permission denied") : response.error.isEmpty)
             let registry = try await server.view(.default, timeout: .seconds(20)).registry
             #expect((registry.node(named: "n1").value == nil) == hasAccessControl)
+        }
+    }
+
+    @Test func theDirectoryStaysLockedWhileTheClusterIsCreated() async throws {
+        let directory = Self.freshDirectory()
+        try await self.withServer(directory: directory) { server in
+            let wasFree = await withCheckedContinuation { continuation in
+                Thread.detachNewThread {
+                    let end = Date() + 20
+                    var wasFree = false
+                    while !wasFree, !server.isLeader, Date() < end {
+                        wasFree = (try? PosixFileSystem().lock("\(directory)/raft/lock")) != nil
+                    }
+                    continuation.resume(returning: wasFree)
+                }
+            }
+            #expect(!wasFree)
         }
     }
 

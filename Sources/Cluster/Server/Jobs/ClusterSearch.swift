@@ -74,8 +74,7 @@ struct ClusterSearch: ServerJob {
         }
         guard let threads else { return false }
         try await self.server.files.run {
-            self.server.endThreads(threads)
-            try self.log.reopen()
+            try self.log.reopen { self.server.endThreads(threads) }
             self.server.loop.reset()
         }
         if self.log.isEmpty { return true }
