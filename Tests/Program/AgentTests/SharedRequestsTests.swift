@@ -31,6 +31,15 @@ struct SharedRequestsTests {
         await serving
     }
 
+    @Test(arguments: [0, 20])
+    func aClientThatGoesAwayNoLongerWaits(milliseconds: Int) async throws {
+        let requests = SharedRequests<Int>()
+        let client = Task { await requests.ask() }
+        if milliseconds > 0 { try await Task.sleep(for: .milliseconds(milliseconds)) }
+        client.cancel()
+        #expect(await client.value == nil)
+    }
+
     @Test func aStopEndsTheRequestsThatNobodyServes() async throws {
         let requests = SharedRequests<Int>()
         async let waiting = requests.ask()

@@ -6,7 +6,7 @@ import LocalAgent
 import NIOPosix
 import Storage
 
-/// The node's own services and checks. It starts before the listeners, because clients would take services that are not
+/// The node's own services and checks. It starts before all ports open, because clients would take services that are not
 /// loaded yet for lost ones.
 struct LocalPart: NodePart {
     private let agent: LocalAgent
