@@ -286,7 +286,7 @@ let modules: [Module] = [
         imports: [
             "Units", "JSON", "APIModel", "Protocol", "Registry", "MeshPolicy", "Certificates", "ClusterAPI",
             "LocalAgent",
-        ], optimized: false),
+        ]),
     // The other routes, by topic. The tests of AllRoutes test all of them together.
     Module(
         path: "FrontEnds/ACLRoutes",
