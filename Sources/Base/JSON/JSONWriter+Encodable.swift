@@ -59,7 +59,7 @@ public struct JSONPiece: Codable, Sendable {
 
 /// Passes each value on to a writer as it arrives.
 private final class OrderedEncoder: Encoder, SingleValueEncodingContainer, UnkeyedEncodingContainer {
-    var writer = JSONWriter()
+    var writer = JSONWriter(capacity: 0)
     /// The bracket that ends the present value. Nil if that is no object and no array.
     private var closing: UInt8?
 
@@ -104,9 +104,11 @@ private final class OrderedEncoder: Encoder, SingleValueEncodingContainer, Unkey
         self.closing = outer
     }
 
-    func encode(_ value: some Encodable, named name: String) {
+    func encode(_ value: some Encodable, named name: String) { self.named(name).encode(value) }
+
+    private func named(_ name: String) -> OrderedEncoder {
         self.writer.key(text: name)
-        self.encode(value)
+        return self
     }
 
     func nestedContainer<Key: CodingKey>(keyedBy keys: Key.Type) -> KeyedEncodingContainer<Key> {
@@ -127,6 +129,13 @@ private final class OrderedEncoder: Encoder, SingleValueEncodingContainer, Unkey
 
         func encodeNil(forKey key: Key) { self.encoder.encode(Bool?.none, named: key.stringValue) }
         func encode(_ value: some Encodable, forKey key: Key) { self.encoder.encode(value, named: key.stringValue) }
+
+        // These only skip the way through the value's own `encode`.
+        func encode(_ value: String, forKey key: Key) { self.encoder.named(key.stringValue).encode(value) }
+        func encode(_ value: Bool, forKey key: Key) { self.encoder.named(key.stringValue).encode(value) }
+        func encode(_ value: Int, forKey key: Key) { self.encoder.named(key.stringValue).writer.number(value) }
+        func encode(_ value: UInt64, forKey key: Key) { self.encoder.named(key.stringValue).writer.number(value) }
+
         func nestedUnkeyedContainer(forKey: Key) -> any UnkeyedEncodingContainer {
             self.encoder.nestedUnkeyedContainer()
         }

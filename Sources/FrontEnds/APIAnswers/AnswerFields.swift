@@ -19,6 +19,11 @@ extension KeyedEncodingContainer {
     mutating func encode<Value>(_ field: WriteOnly<Value>, forKey key: Key) throws {
         try self.encodeIfPresent(field.wrappedValue, forKey: key)
     }
+
+    /// Most fields are texts, and the container has a shorter way for those.
+    mutating func encode(_ field: WriteOnly<String>, forKey key: Key) throws {
+        if let text = field.wrappedValue { try self.encode(text, forKey: key) }
+    }
 }
 
 extension Collection {
