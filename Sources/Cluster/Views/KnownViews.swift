@@ -289,20 +289,35 @@ public struct KnownViews: Sendable {
         return self.lastNumber
     }
 
-    /// Removes the least recently used views until the rest is within the limits. The most recently used one stays,
-    /// whatever its size. Otherwise each use would request it again.
+    /// Removes the least recently used views until the rest is within the limits. If there are too many, those of names that
+    /// don't exist go first, because anybody can ask for any number of them. The most recently used view stays, whatever its
+    /// size. Otherwise each use would request it again.
     private mutating func makeRoom() {
         var bytes: Int = self.size.bytes
         var (bytesMax, viewsMax): (Int, Int) = (self.settings.bytesMax.rawValue, self.settings.viewsMax)
         func fits() -> Bool { bytes <= bytesMax && self.views.count <= viewsMax }
         if fits() { return }
+        let areTooMany: Bool = self.views.count > viewsMax
         // An eighth is freed at once, so that the next views need no search.
         (bytesMax, viewsMax) = (bytesMax - bytesMax / 8, viewsMax - viewsMax / 8)
-        let byUse: [(topic: ViewTopic, rank: (Instant, UInt64))] = self.views
-            .map { ($0.key, ($0.value.lastUse, $0.value.number)) }
-        for (topic, _) in byUse.sorted(by: { $0.rank < $1.rank }).dropLast() where !fits() {
+        let byUse = self.views.map { (topic: $0.key, rank: ($0.value.lastUse, $0.value.number)) }.sorted {
+            $0.rank < $1.rank
+        }
+        let older: [ViewTopic] = byUse.dropLast().map(\.topic)
+        let unknown: [ViewTopic] = areTooMany ? older.filter(self.namesNothing) : []
+        for topic in unknown + older where !fits() && self.views[topic] != nil {
             bytes -= self.views[topic]?.rows.bytes ?? 0
             self.remove(topic)
+        }
+    }
+
+    /// True if a server has said that the topic's service or node does not exist.
+    private func namesNothing(_ topic: ViewTopic) -> Bool {
+        guard let view = self.views[topic], view.shown != nil else { return false }
+        return switch topic {
+        case .service, .node: view.rows.registry.catalogCounts.nodes == 0
+        case .meshService(let name): view.rows.registry.health(ofMeshService: name.description).value.isEmpty
+        case .nodes, .services, .checks, .keys, .documents, .meshNames: false
         }
     }
 

@@ -18,8 +18,8 @@ private final class Agent {
     private var saves: [Nanoseconds] = []
 
     /// An agent with a server, whose catalog has the node `n1`.
-    init() throws {
-        self.views = KnownViews(ViewSettings())
+    init(_ settings: ViewSettings = ViewSettings()) throws {
+        self.views = KnownViews(settings)
         var level: LogCommand = LogCommand()
         level.setFeatureLevel.level = Registry.documentsLevel
         try self.apply(level)
@@ -172,6 +172,24 @@ private final class Agent {
         try self.agent.answer(.nodes, held: 12, contact: 2)
         #expect(self.agent.look() == "n1 n2" && self.agent.age == .seconds(10))
         #expect(self.agent.found()?.unconfirmed == .seconds(8))
+    }
+
+    @Test(arguments: 0..<3)
+    func namesThatDontExistPushOutNoOtherViews(kind: Int) throws {
+        func unknown(_ name: String) -> ViewTopic {
+            [.service(named: name), .node(named: name), .meshService(named: name)][kind]
+        }
+        var settings = ViewSettings()
+        settings.viewsMax = 16
+        let agent = try Agent(settings)
+        let real: [ViewTopic] = [.service(named: "web"), .node(named: "n1"), .documents("service-intentions")]
+        for topic in real { try agent.follow(topic) }
+        for number in 1...100 {
+            agent.pass(1)
+            try agent.follow(unknown("none-\(number)"))
+        }
+        #expect(agent.views.size.views <= 16)
+        for topic in real + [unknown("none-100")] { #expect(agent.found(topic) != nil, "\(topic)") }
     }
 
     @Test func aServerCantHaveHeldAQuestionForLongerThanItWasUnderWay() throws {
