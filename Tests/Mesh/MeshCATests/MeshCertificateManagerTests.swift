@@ -44,6 +44,7 @@ private final class MeshWorld: MeshStore {
         var hosts: [String] = []
         var disk: [UInt8]?
         var tokens: [String] = []
+        var gone: Set<String> = []
     }
 
     private let state: Mutex<State>
@@ -83,13 +84,19 @@ private final class MeshWorld: MeshStore {
     func load() async throws -> [UInt8]? { self.disk }
     func save(_ bytes: [UInt8]) async throws { self.state.withLock { $0.disk = bytes } }
 
+    func set(_ service: String, isRegistered: Bool) {
+        self.state.withLock { $0.gone = isRegistered ? $0.gone.subtracting([service]) : $0.gone.union([service]) }
+    }
+
     func manager(mostLeaves: Int = 512) -> MeshCertificateManager {
         // Pauses are short to make the tests fast. Deadlines use the real clock.
         let surroundings = ClusterSurroundings(
             now: { SystemClock.now() }, pause: { _ in try await Task.sleep(for: .milliseconds(3)) }, random: { _ in 0 },
             executor: nil)
         return MeshCertificateManager(
-            store: self, isRegistered: { !$0.hasPrefix("stranger") }, clock: { self.state.withLock { $0.now } },
+            store: self,
+            isRegistered: { name in !name.hasPrefix("stranger") && !self.state.withLock { $0.gone.contains(name) } },
+            clock: { self.state.withLock { $0.now } },
             surroundings: surroundings, mostLeaves: mostLeaves,
             logger: Logger(label: "test", factory: { _ in Warnings.Handler(warnings: self.log) }),
             servers: ForwardedMeshQuestions { request, _ throws(ClusterError) in try await self.answer(request) })
@@ -366,6 +373,28 @@ private final class MeshWorld: MeshStore {
         #expect(kind.status == 429)
         #expect(await manager.certificates().filter { $0.kind == .leaf }.map(\.name) == ["a", "b", "c", "d"])
         await manager.stop()
+    }
+
+    @Test(arguments: [4, 32])
+    func theLeavesOfServicesThatHaveLeftGiveWayFirst(mostLeaves: Int) async throws {
+        let world = try MeshWorld()
+        let manager = world.manager(mostLeaves: mostLeaves)
+        let first = try await manager.leaf(of: "stays", after: 0, timeout: self.long)
+        for number in 1...70 {
+            _ = try await manager.leaf(of: "job-\(number)", after: 0, timeout: self.long)
+            world.set("job-\(number)", isRegistered: false)
+        }
+        #expect(try await manager.leaf(of: "stays", after: 0, timeout: self.long).serial == first.serial)
+        // A service that comes back soon needs no server.
+        world.set("job-70", isRegistered: true)
+        _ = try await manager.leaf(of: "job-70", after: 0, timeout: self.long)
+        #expect(world.signed.count == 71)
+        await manager.stop()
+        let later = world.manager()
+        await later.start()
+        let saved = await later.certificates().filter { $0.kind == .leaf }.map(\.name)
+        #expect(saved.contains("stays") && saved.contains("job-70") && saved.count <= 12)
+        await later.stop()
     }
 
     @Test func aLeafThatCantBeHadIsOneWarningHoweverOftenAClientAsks() async throws {

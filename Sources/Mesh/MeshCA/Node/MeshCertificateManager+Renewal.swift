@@ -54,7 +54,7 @@ extension MeshCertificateManager {
             self.wakeAll()
             return self.save()
         }
-        self.entries[name]?.isUnregistered = !isRegistered
+        self.note(name, isRegistered: isRegistered)
         do throws(ClusterError) {
             self.store(try await self.request(name, token: token), for: name)
         } catch {

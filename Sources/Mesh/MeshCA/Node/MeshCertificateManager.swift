@@ -24,7 +24,7 @@ public actor MeshCertificateManager: MeshCredentials {
         var shortages = 0
         /// The token of the last client that has asked over HTTP, and when it did.
         var client: (token: String, askedAt: UnixSeconds)?
-        /// True if only that token entitles this agent to the leaf. Such a leaf is not saved.
+        /// True if the service is not registered here, or no longer. Such a leaf is not saved.
         var isUnregistered = false
     }
 
@@ -48,6 +48,8 @@ public actor MeshCertificateManager: MeshCredentials {
     /// Why a service has no new leaf, as the log has said it. It outlives the entries, because clients ask again and again.
     var warnings: [String: String] = [:]
     private var hasWarnedOfLimit = false
+    /// The number of registered services' entries at which the next new one looks for services that have left.
+    private var nextSweep: Int = 0
     private var following: Task<Void, Never>?
     /// Runs only while there are entries, so that an agent without services in the mesh does not wake up for it.
     var renewing: Task<Void, Never>?
@@ -156,7 +158,7 @@ public actor MeshCertificateManager: MeshCredentials {
             self.entries[name]?.nextAttempt = .start
         }
         self.entries[name]?.client = (token, self.clock())
-        self.entries[name]?.isUnregistered = !isRegistered
+        self.note(name, isRegistered: isRegistered)
         return try await self.leaf(name, token: token, isRegistered: isRegistered, after: index, timeout: timeout)
     }
 
@@ -166,8 +168,9 @@ public actor MeshCertificateManager: MeshCredentials {
         self.beUsed()
         self.waiting[name, default: 0] += 1
         defer { self.waiting[name] = self.waiting[name].flatMap { $0 > 1 ? $0 - 1 : nil } }
-        if token == nil { self.entries[name]?.isUnregistered = false }
+        if token == nil { self.note(name, isRegistered: true) }
         let deadline = self.surroundings.now() + timeout
+        if self.entries[name] == nil { await self.sweepIfDue() }
         while true {
             guard self.use(name, isRegistered: isRegistered) else {
                 throw .refused(
@@ -234,6 +237,28 @@ public actor MeshCertificateManager: MeshCredentials {
     func valid(_ name: String) -> MeshLeaf? {
         guard let leaf = self.entries[name]?.cached?.leaf, self.clock() < leaf.notAfter else { return nil }
         return leaf
+    }
+
+    /// The file has only the leaves of registered services, so it must follow a change.
+    func note(_ name: String, isRegistered: Bool) {
+        guard let entry = self.entries[name], entry.isUnregistered == isRegistered else { return }
+        self.entries[name]?.isUnregistered = !isRegistered
+        if entry.cached != nil { self.save() }
+    }
+
+    /// Finds the services that have left. Their leaves give way first, and the newest stay for a service that comes back in
+    /// an outage. It looks again when the entries have doubled, so that the cost for each stays the same.
+    private func sweepIfDue() async {
+        let names: [String] = self.entries.filter { !$0.value.isUnregistered }.keys.sorted()
+        guard names.count >= min(self.nextSweep, self.mostLeaves) else { return }
+        self.nextSweep = 2 * names.count + 8
+        for name in names {
+            if await !self.isRegistered(name), self.waiting[name] == nil { self.note(name, isRegistered: false) }
+        }
+        let unregistered = self.entries.filter(\.value.isUnregistered)
+        self.nextSweep = 2 * (self.entries.count - unregistered.count) + 8
+        let idle = unregistered.filter { self.waiting[$0.key] == nil }.sorted { $0.value.lastUse < $1.value.lastUse }
+        for (name, _) in idle.prefix(max(0, unregistered.count - self.mostUnregistered)) { self.entries[name] = nil }
     }
 
     /// - Returns: false if there is no room for the entry of a service that is not registered here.
