@@ -203,7 +203,7 @@ let modules: [Module] = [
         imports: [
             "Units", "Protocol", "Raft", "Registry", "AccessPolicy", "Replica", "Diagnosis", "Files", "Threads",
             "Cryptography", "Storage", "Certificates", "Transport", "ClusterAPI", "Audit", "Admission", "Journal",
-            "Authentication", "RaftRecovery", "KeyRotation", "Views", "Leases", "NodeParts",
+            "Authentication", "RaftRecovery", "KeyRotation", "Views", "Leases", "NodeParts", "MeshPolicy",
         ], products: [nioCore, nioPosix, logging, protobuf]),
     Module(
         path: "Cluster/AgentLink",

@@ -5,7 +5,7 @@ import Units
 extension DNSServer {
     private static let mostAttempts: UInt64 = 64
 
-    /// Assigns a permanent virtual address to a service of the mesh. If several servers do this at the same time, the
+    /// Assigns a virtual address to a service of the mesh. If several servers do this at the same time, the
     /// first one decides, and all of them find its address.
     func assignVirtualAddress(to service: String, at server: any ServerAPI) async throws(ClusterError) {
         let timeout = self.listener.viewTimeout

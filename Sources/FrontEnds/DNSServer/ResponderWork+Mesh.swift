@@ -50,9 +50,7 @@ extension ResponderWork {
     private func isInMesh(_ service: String, port: String?) -> Bool {
         let endpoints = self.seen(self.registry.meshEndpoints(of: service).value, of: service)
         if let port { return endpoints.contains { $0.service.meshPort(named: port) != nil } }
-        // A name without instances may lead to another service.
-        let kinds = [ConfigEntry.Kind.serviceResolver, .serviceRouter, .serviceSplitter]
         return !endpoints.isEmpty
-            || !self.seen(kinds.compactMap { self.registry.configEntry($0, service).value }).isEmpty
+            || !self.seen(VirtualAddress.entryKinds.compactMap { self.registry.configEntry($0, service).value }).isEmpty
     }
 }

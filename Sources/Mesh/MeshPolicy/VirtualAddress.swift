@@ -1,12 +1,14 @@
 import HCL
 import Registry
 
-/// An address in 240.0.0.0/4, a range that no host uses. It stands for one service of the mesh as long as the cluster exists.
+/// An address in 240.0.0.0/4, a range that no host uses. It stands for one service of the mesh.
 ///
 /// It is stored as a document with the service's name. The address is the document's alias, so an address can't belong
 /// to two services. The service's name determines which address is tried first.
 public struct VirtualAddress: Sendable, Equatable {
     public static let kind = "virtual-address"
+    /// A name with such an entry has an address even without instances, because it may lead to another service.
+    public static let entryKinds: [ConfigEntry.Kind] = [.serviceResolver, .serviceRouter, .serviceSplitter]
 
     /// Four bytes.
     public let bytes: [UInt8]

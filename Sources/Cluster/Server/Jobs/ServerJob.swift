@@ -48,6 +48,7 @@ extension Server {
             NewerKeyFollower(server: self),
             OverdueServiceRemover(server: self),
             ExpiredTokenRemover(server: self),
+            UnusedAddressRemover(server: self),
             SecretSealer(server: self),
             Autopilot(server: self),
             OwnTokenRecorder(server: self),
