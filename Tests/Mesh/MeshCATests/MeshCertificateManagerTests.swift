@@ -397,6 +397,20 @@ private final class MeshWorld: MeshStore {
         await later.stop()
     }
 
+    @Test func aClientThatAsksBeforeTheStartGetsTheSavedLeaf() async throws {
+        let world = try MeshWorld()
+        let earlier = world.manager()
+        let saved = try await earlier.leaf(of: "web", after: 0, timeout: self.long)
+        await earlier.stop()
+        world.setDown(true)
+        let manager = world.manager()
+        async let early = manager.leaf(of: "web", token: "t", after: 0, timeout: self.long)
+        try await Task.sleep(for: .milliseconds(50))
+        await manager.start()
+        #expect(try await early.serial == saved.serial)
+        await manager.stop()
+    }
+
     @Test func aLeafThatCantBeHadIsOneWarningHoweverOftenAClientAsks() async throws {
         let world = try MeshWorld()
         world.refuse("ACL not found")

@@ -40,11 +40,12 @@ extension MeshCertificateManager {
             self.logger.warning("the saved mesh certificates have an unknown format: requesting new ones")
             return
         }
-        self.cached = saved.roots
-        self.lastIndex = saved.lastIndex
-        for leaf in saved.leaves.prefix(self.mostLeaves) where self.entries[leaf.leaf.service] == nil {
-            self.entries[leaf.leaf.service] = Entry(cached: leaf, lastUse: 0)
+        self.cached = self.cached ?? saved.roots
+        self.lastIndex = max(self.lastIndex, saved.lastIndex)
+        for leaf in saved.leaves.prefix(self.mostLeaves) where self.entries[leaf.leaf.service]?.cached == nil {
+            self.entries[leaf.leaf.service, default: Entry(lastUse: 0)].cached = leaf
         }
+        self.wakeAll()
     }
 
     /// Saves soon. Changes during a write are part of the next one.

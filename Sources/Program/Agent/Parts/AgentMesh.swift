@@ -54,7 +54,7 @@ struct AgentMesh: NodePart {
         self.vault = authority.map { VaultAuthority($0, own: configuration.meshVault) }
     }
 
-    /// The node's services must be registered before.
+    /// Reads the saved certificates. The node's services must be loaded before, and the listeners must open afterwards.
     func start() async {
         await self.manager.start()
         guard let authority, let vault else { return }
