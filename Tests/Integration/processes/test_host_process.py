@@ -46,6 +46,26 @@ def test_only_the_signals_that_end_consul_end_a_node(folder):
         stays(lambda: node.put("/v1/kv/alive", "x"), seconds=1)
 
 
+def test_a_signal_in_the_first_moment_is_not_lost(folder):
+    cluster = Cluster(folder, OPEN)
+    node = cluster.servers[0]
+    node.folder.mkdir(exist_ok=True)
+    for _ in range(8):
+        node.start(wait=False)
+        status, end = pathlib.Path(f"/proc/{node.pid}/status"), time.monotonic() + 30
+        try:
+            # The signal comes as soon as the process has taken SIGTERM from the kernel, in either way.
+            while time.monotonic() < end:
+                lines = status.read_text().splitlines()
+                masks = [line.split()[1] for line in lines if line[:6] in ("SigIgn", "SigCgt")]
+                if any(int(mask, 16) >> (signal.SIGTERM - 1) & 1 for mask in masks):
+                    break
+            node.send(signal.SIGTERM)
+            assert node.process.child.wait(30) == 0
+        finally:
+            node.kill()
+
+
 def test_the_log_goes_to_a_folder_and_to_a_new_file_after_logrotate(folder):
     (folder / "logs").mkdir()
     with Cluster(folder, OPEN, {"log_file": str(folder / "logs")}) as cluster:

@@ -1,28 +1,31 @@
 import AgentConfig
 import Dispatch
 import Glibc
+import Processes
 import Synchronization
 
 /// Converts SIGTERM, SIGINT and SIGHUP to requests for the agent. A second SIGTERM or SIGINT while the agent stops ends
 /// the process immediately.
 final class Signals: Sendable {
-    // Unchecked: it never changes after `init`, and dispatch sources may be used from any thread.
-    private struct Sources: @unchecked Sendable {
-        var all: [any DispatchSourceSignal] = []
+    private final class Flag: Sendable {
+        let isSet: Atomic<Bool> = Atomic(false)
     }
 
-    private let sources: Sources
+    private let sources: [SignalSource]
     private static let realTime: [Int32] = Array(__libc_current_sigrtmin()...__libc_current_sigrtmax())
-    private let impatient = Atomic(false)
+    private let impatient: Flag = Flag()
 
     init(_ configuration: AgentConfiguration, to requests: LifecycleRequests) {
-        let terminate = Ending.stop(leaving: configuration.leaveOnTerminate)
-        let interrupt = Ending.stop(leaving: !configuration.skipLeaveOnInterrupt)
-        var sources = Sources()
-        let queue = DispatchQueue(label: "serai.signals")
-        for number in [SIGTERM, SIGINT, SIGHUP] {
-            signal(number, SIG_IGN)
-            sources.all.append(DispatchSource.makeSignalSource(signal: number, queue: queue))
+        let endings: [(Int32, Ending)] = [
+            (SIGTERM, .stop(leaving: configuration.leaveOnTerminate)),
+            (SIGINT, .stop(leaving: !configuration.skipLeaveOnInterrupt)), (SIGHUP, .reload),
+        ]
+        let queue: DispatchQueue = DispatchQueue(label: "serai.signals")
+        self.sources = endings.map { [impatient = self.impatient] number, ending in
+            SignalSource(number, on: queue) {
+                if case .stop = ending, impatient.isSet.load(ordering: .relaxed) { _exit(1) }
+                requests.yield(ending)
+            }
         }
         signal(SIGPIPE, SIG_IGN)
         // Without this, the kernel would end the process when a file reaches the size limit. Instead the write fails,
@@ -32,19 +35,11 @@ final class Signals: Sendable {
         for number in [SIGUSR1, SIGUSR2, SIGALRM, SIGVTALRM, SIGPROF, SIGXCPU, SIGIO, SIGPWR] + Self.realTime {
             if let handler = signal(number, SIG_IGN) { signal(number, handler) }
         }
-        self.sources = sources
-        for (source, ending) in zip(sources.all, [terminate, interrupt, .reload]) {
-            source.setEventHandler { [weak self] in
-                if case .stop = ending, self?.impatient.load(ordering: .relaxed) == true { _exit(1) }
-                requests.yield(ending)
-            }
-            source.resume()
-        }
     }
 
-    func endAtOnceFromNowOn() { self.impatient.store(true, ordering: .relaxed) }
+    func endAtOnceFromNowOn() { self.impatient.isSet.store(true, ordering: .relaxed) }
 
     func stop() {
-        for source in self.sources.all { source.cancel() }
+        for source in self.sources { source.cancel() }
     }
 }
