@@ -142,6 +142,7 @@ public struct AgentSelf: Decodable, Sendable {
         public var NodeName: String
         public var Datacenter: String
         public var Version: String?
+        public var Revision: String?
     }
 
     public struct XDS: Decodable, Sendable {

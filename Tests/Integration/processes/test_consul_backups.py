@@ -95,6 +95,15 @@ def files_of(folder):
     }
 
 
+def restore_foreign_files(cluster, consul):
+    """Returns what our command does with files that are not Consul's, and whether Consul answers afterwards."""
+    junk, ours, server = consul.folder / "junk", consul.folder / "serai.snap", consul.servers[0]
+    junk.write_text("junk")
+    cluster.any_server().serai("snapshot", "save", ours)
+    done = [server.serai("snapshot", "restore", file, check=False) for file in (junk, ours)]
+    return done, server.ask("/v1/kv/app/lock?consistent").status
+
+
 @pytest.fixture(scope="module")
 def old(cluster):
     """A Consul that was saved as the guide says, and has stopped since."""
@@ -106,6 +115,7 @@ def old(cluster):
         with Terminal.at(consul.servers[0], consul.folder) as terminal:
             terminal.run(f"ln -s {consul.program} {terminal.own}/bin")
             consul.inspected = terminal.run(PAGE.block("snapshot save").code)
+        consul.restores = restore_foreign_files(cluster, consul)
     consul.archive = (consul.folder / "consul.snap").read_bytes()
     return consul
 
@@ -151,6 +161,12 @@ def test_a_damaged_backup_is_refused_with_the_cause_and_changes_nothing(cluster,
             assert done.returncode == 1 and cause in done.stderr
         assert server.ask("/v1/snapshot", "PUT", archive).status == 400
     assert server.ask("/v1/kv/own?raw").text == "stays"
+
+
+def test_consul_gets_no_file_that_would_destroy_it(old):
+    restores, status = old.restores
+    assert all(done.returncode == 1 and "the agent is Consul's" in done.stderr for done in restores)
+    assert status == 200
 
 
 def test_records_of_later_versions_are_named_before_anything_is_written(cluster, old, folder):

@@ -1,3 +1,4 @@
+import APIAnswers
 import APIClient
 import AWS
 import ArgumentParser
@@ -126,6 +127,15 @@ struct SnapshotRestore: AsyncParsableCommand {
         }
     }
 
+    /// False if the agent does not tell. Each version of Serai gives its name as the revision.
+    private func isConsul(_ client: APIClient) async -> Bool {
+        let answer: AgentReply? = try? await client.respond(
+            .GET, "/v1/agent/self", query: [], body: nil, timeout: .seconds(30))
+        guard let answer, answer.status == 200, let revision = try? answer.decoded(AgentSelf.self).Config.Revision
+        else { return false }
+        return revision != "serai"
+    }
+
     /// The comparison has a route of its own: an older server would pass over a parameter of the restore, and restore.
     /// - Returns: nil after a warning, if the restore may work without a comparison.
     private func preview(_ backup: BackupInput, _ client: APIClient) async throws -> RestorePreview? {
@@ -143,6 +153,15 @@ struct SnapshotRestore: AsyncParsableCommand {
         let status = try await client.respond(.POST, path, query: [], body: nil, timeout: .seconds(30)).status
         if status == 404 || status == 405 {
             reason = "the agent or its server has an older version of Serai. Ask an upgraded server"
+        }
+        if await self.isConsul(client) {
+            // Consul checks only the archive. It stores what is in it, crashes, and does not start again.
+            guard (try? await backup.isOfConsul()) == true else {
+                throw CommandFailure(
+                    "Error! Nothing was restored: the agent is Consul's, and the file is no backup of Consul. It would destroy "
+                        + "that cluster. Check -http-addr and CONSUL_HTTP_ADDR")
+            }
+            reason = "the agent is Consul's"
         }
         let text = "the backup can't be compared with the present state: \(reason)"
         if self.isDryRun { throw CommandFailure("Error! Nothing was restored, and \(text)") }
