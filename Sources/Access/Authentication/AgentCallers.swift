@@ -91,10 +91,7 @@ public final class AgentCallers: CallerDirectory {
         switch finding {
         case .known(let caller, nil): return caller
         case .known(let caller, let question?):
-            Task.detached {
-                let answer: Result<Caller, ClusterError> = await self.ask(question, about: secret, client: client)
-                self.change { $0.refreshed(question, answer, at: $1) }
-            }
+            self.refresh(question, about: secret, client: client)
             return caller
         case .ask(let question) where wasAway && !awaitsReturn:
             self.state.withLock { $0.abandon(question) }
@@ -123,9 +120,19 @@ public final class AgentCallers: CallerDirectory {
                 self.state.withLock { $0.abandon(question) }
                 return try await self.find(token, from: sender, awaitsReturn: awaitsReturn)
             }
-            return try self.change { state, moment throws(CallerFailure) in
-                try state.answered(question, answer, at: moment)
+            let (caller, again): (Caller, KnownCallers.Question?) = try self.change {
+                state, moment throws(CallerFailure) in
+                (try state.answered(question, answer, at: moment), state.repetition(of: question, at: moment))
             }
+            if let again { self.refresh(again, about: secret, client: client) }
+            return caller
+        }
+    }
+
+    private func refresh(_ question: KnownCallers.Question, about secret: String, client: String) {
+        Task.detached {
+            let answer: Result<Caller, ClusterError> = await self.ask(question, about: secret, client: client)
+            self.change { $0.refreshed(question, answer, at: $1) }
         }
     }
 

@@ -244,6 +244,17 @@ public struct KnownCallers: Sendable {
         }
     }
 
+    /// An answer is not kept if rights have changed since its question. The token would then not work in an outage, so it is
+    /// asked for once more in the background. Call this after `answered` has returned a caller.
+    public mutating func repetition(of question: Question, at moment: Moment) -> Question? {
+        guard question.epoch != self.epoch, self.entries[question.token] == nil, self.open[question.token] == nil,
+            self.reach == .server, self.loss == nil
+        else { return nil }
+        let again: Question = self.question(question.token, question.hash, at: moment)
+        self.open[question.token]?.isRefreshing = true
+        return again
+    }
+
     /// Like `answered`, for a question in the background.
     public mutating func refreshed(_ question: Question, _ answer: Result<Caller, ClusterError>, at moment: Moment) {
         self.open[question.token]?.isRefreshing = false

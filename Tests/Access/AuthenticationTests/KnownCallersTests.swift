@@ -56,6 +56,10 @@ private final class Agent {
         try? self.callers.answered(question, answer, at: self.moment).accessor
     }
 
+    func repeatIfDue(_ question: KnownCallers.Question) {
+        if let again = self.callers.repetition(of: question, at: self.moment) { self.refreshes.append(again) }
+    }
+
     func learn(_ secret: String = "s", _ answer: Result<Caller, ClusterError> = rights("old")) throws {
         self.answer(try self.ask(secret), answer)
     }
@@ -261,6 +265,17 @@ private let silence: Result<Caller, ClusterError> = .failure(.noServers)
         #expect(self.agent.use() == "waits" && self.agent.restarted().use() == "waits")
         try self.agent.learn("s", rights("new"))
         #expect(self.agent.use() == "new")
+    }
+
+    @Test(arguments: [false, true])
+    func aTokenThatWasAskedForDuringAChangeWorksInAnOutage(isDeleted: Bool) throws {
+        let question = try self.agent.ask()
+        self.agent.hear(change: 7)
+        #expect(self.agent.answer(question, rights("old")) == "old")
+        #expect(self.agent.restarted().use() == "waits")
+        for _ in 0..<2 { self.agent.repeatIfDue(question) }
+        try self.agent.refresh(isDeleted ? deleted : rights("new"))
+        #expect(self.agent.restarted().use() == (isDeleted ? "waits" : "new"))
     }
 
     @Test func overlappingAnswersThatAgreeAreKept() throws {
