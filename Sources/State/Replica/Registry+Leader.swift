@@ -10,9 +10,11 @@ extension Registry {
         self.check(id, onNode: node)?.status == .critical
     }
 
-    /// True for a node that is alive although its check is not passing: the check is critical or missing.
+    /// True for a node that is alive although its check is not passing: the check is critical or missing. A node
+    /// with neither an id nor the check was registered by hand. An agent that has the same name says nothing about it.
     func isMisjudged(_ id: String, aliveNode node: String) -> Bool {
-        self.check(id, onNode: node)?.status != .passing && self.node(named: node).value != nil
+        if let check = self.check(id, onNode: node) { return check.status != .passing }
+        return self.node(named: node).value?.id.isEmpty == false
     }
 
     func hasSession(_ id: String) -> Bool { self.session(id).value != nil }

@@ -5,7 +5,7 @@ import re
 import shutil
 
 import pytest
-from harness import PRODUCTION, Token, eventually
+from harness import PRODUCTION, Token, eventually, stays
 from newcomers import REFUSALS, catalog_id, enter, impostor, newcomer, node_id, token_of
 
 SETTING = PRODUCTION.sized(servers=3, agents=1)
@@ -98,6 +98,8 @@ def test_a_name_that_is_registered_by_hand_while_its_agent_is_away_needs_the_ope
     eventually(lambda: agent.logged("serai force-leave -prune"))
     assert agent.ask("/v1/agent/connect/ca/leaf/till", token=Token()).status == 403
     assert places(cluster, "till") == [("shop", "")]
+    # With a passing check from the agent's lease, the node could not be removed.
+    stays(lambda: server.get("/v1/health/node/shop") == [], seconds=2)
     server.serai("force-leave", "-prune", "shop")
     eventually(lambda: catalog_id(cluster, "shop") == own)
 

@@ -252,11 +252,23 @@ import Units
         #expect(cluster.leaderRegistry.node(named: "agent-1").value?.id == NodeID(8).uuid)
     }
 
+    @Test func aNodeThatWasRegisteredByHandGetsNoHealthCheckFromAnAgentOfItsName() throws {
+        let cluster = ReplicaCluster(servers: 1)
+        cluster.electLeader()
+        var command = LogCommand()
+        (command.register.node.name, command.register.node.address) = ("shop", "192.0.2.8")
+        cluster.propose(command)
+        cluster.step(try #require(cluster.leader), .leasesHeld(names: ["shop"]))
+        cluster.run(milliseconds: 12_000)
+        #expect(cluster.leaderRegistry.node(named: "shop").value != nil)
+        #expect(cluster.leaderRegistry.checks(onNode: "shop").value.isEmpty)
+    }
+
     @Test func anAgentsNodeGetsItsHealthCheckFromItsLease() {
         let cluster = ReplicaCluster(servers: 1)
         cluster.electLeader()
         var command = LogCommand()
-        command.register.node.name = "agent-1"
+        (command.register.node.name, command.register.node.id) = ("agent-1", NodeID(7).uuid)
         command.register.node.address = "10.0.0.1"
         cluster.propose(command)
         guard let leader = cluster.leader else { return }
