@@ -1,4 +1,5 @@
 import AccessPolicy
+import ClusterAPI
 import DNSCodec
 import Registry
 import Synchronization
@@ -54,10 +55,8 @@ extension DNSRecordData {
     }
 }
 
-/// Caches each prepared answer as long as the catalog that it was made from is unchanged. On a client agent, that is one view.
-/// Changes of nodes, services, checks and documents (such as queries and config entries) count, but writes of keys and
-/// sessions don't. Callers with the same rights for nodes and services share their answers.
-/// If an answer would exceed the size limit, the cache is emptied, so the limit always holds.
+/// Caches each prepared answer as long as the rows that it was made from are unchanged: those of one service or one view, or else
+/// the whole catalog. Callers with the same rights for nodes and services share their answers.
 final class AnswerCache: Sendable {
     struct Key: Hashable, Sendable {
         enum Kind: Hashable, Sendable {
@@ -86,57 +85,51 @@ final class AnswerCache: Sendable {
         }
     }
 
-    /// The hashes of the four tables, which the replica maintains with every write. They distinguish states even after
-    /// a restore, when indexes go back.
-    private struct Catalog: Equatable {
-        var nodes: UInt128
-        var services: UInt128
-        var checks: UInt128
-        var documents: UInt128
+    /// An answer is valid while this value is the same.
+    private enum Stamp: Equatable {
+        /// The indexes of one service, and of the last restore.
+        case service(UInt64, UInt64)
+        /// The hashes of tables. They tell states apart even if an agent has added its own rows, or if indexes have gone back.
+        case tables(nodes: UInt128, services: UInt128, checks: UInt128, documents: UInt128)
 
-        init(_ registry: Registry) {
-            let hashes = registry.hashes
-            self.nodes = hashes.nodes
-            self.services = hashes.services
-            self.checks = hashes.checks
-            self.documents = hashes.documents
+        init(_ kind: Key.Kind, in registry: Registry, isWhole: Bool) {
+            var readsDocuments: Bool = false
+            switch kind {
+            case .addresses(let service, _) where isWhole, .locations(let service, _) where isWhole:
+                self = .service(registry.serviceIndex(service), registry.restoreIndex)
+                return
+            case .addresses, .locations, .names: break
+            case .query, .mesh: readsDocuments = true
+            }
+            let hashes: StateHashes = registry.hashes
+            self = .tables(
+                nodes: hashes.nodes, services: hashes.services, checks: hashes.checks,
+                documents: readsDocuments ? hashes.documents : 0)
         }
-    }
-
-    private struct Entry {
-        let catalog: Catalog
-        let answer: PreparedAnswer
-        let bytes: Int
-    }
-
-    private struct State {
-        var entries: [Key: Entry] = [:]
-        var bytes = 0
     }
 
     private let limit: Int
-    private let state = Mutex(State())
+    private let entries: Mutex<SizedCache<Key, (stamp: Stamp, answer: PreparedAnswer)>>
 
-    init(limit: ByteCount) { self.limit = limit.rawValue }
+    init(limit: ByteCount) {
+        self.limit = limit.rawValue
+        self.entries = Mutex(SizedCache(limit: limit.rawValue))
+    }
 
-    func answer(_ key: Key, for caller: Caller, in registry: Registry, make: () -> PreparedAnswer) -> PreparedAnswer {
+    func answer(_ key: Key, for asker: DNSAsker, in registry: Registry, make: () -> PreparedAnswer) -> PreparedAnswer {
         if self.limit <= 0 { return make() }
-        let catalog = Catalog(registry)
+        let stamp: Stamp = Stamp(key.kind, in: registry, isWhole: asker.hasWholeState)
         var key: Key = key
-        key.rights = caller.catalogRights
-        if let found = self.state.withLock({ $0.entries[key] }), found.catalog == catalog {
-            return found.answer
-        }
+        key.rights = asker.caller.catalogRights
+        if let found = self.entries.withLock({ $0.value(for: key) }), found.stamp == stamp { return found.answer }
         let made = make()
         if made.isSorted || made.dependsOnAgent || made.dependsOnClient || made.dependsOnToken { return made }
         let bytes = made.bytes + key.bytes + key.rights.count
         // Don't cache a very large answer. It would push out all others.
         if bytes > self.limit / 4 { return made }
-        self.state.withLock { state in
-            if state.bytes + bytes > self.limit { state = State() }
-            let entry: Entry = Entry(catalog: catalog, answer: made, bytes: bytes)
-            state.bytes += bytes - (state.entries.updateValue(entry, forKey: key)?.bytes ?? 0)
-        }
+        self.entries.withLock { $0.store((stamp, made), for: key, bytes: bytes, isMinor: !made.isThere) }
         return made
     }
+
+    func removeUnused() { self.entries.withLock { $0.removeUnused() } }
 }

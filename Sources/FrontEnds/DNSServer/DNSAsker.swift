@@ -21,6 +21,8 @@ struct DNSAsker: Sendable {
     var server: (any ServerAPI)?
     /// Learns whether the caller may not see something that the question is about. Nil if nobody wants to know.
     var hidden: HiddenRows?
+    /// False if the question is answered from a client agent's view.
+    var hasWholeState: Bool = false
 }
 
 extension SocketAddress? {

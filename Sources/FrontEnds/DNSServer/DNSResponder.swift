@@ -19,7 +19,10 @@ public struct DNSResponder: Sendable {
         self.cache = AnswerCache(limit: settings.answerCache)
     }
 
+    func removeUnusedAnswers() { self.cache.removeUnused() }
+
     /// - Parameters:
+    ///   - view: a server's whole state.
     ///   - agent: the node that received the question.
     ///   - client: the client's address, 4 or 16 bytes. Empty if it is unknown.
     ///   - seed: determines the order of the instances. Use a new one for each question.
@@ -29,7 +32,7 @@ public struct DNSResponder: Sendable {
         packet: [UInt8], overTCP: Bool, view: ReadView, agent: String = "", client: [UInt8] = [],
         caller: Caller = .everybody, seed: UInt64, wallTime: UInt32
     ) -> [UInt8] {
-        let asker = DNSAsker(agent: agent, address: client, caller: caller)
+        let asker = DNSAsker(agent: agent, address: client, caller: caller, hasWholeState: true)
         return
             switch self.begin(
                 packet: packet, overTCP: overTCP, view: view, asker: asker, seed: seed, wallTime: wallTime)

@@ -78,7 +78,9 @@ extension DNSServer {
     private func begin(
         _ packet: [UInt8], overTCP: Bool, _ asker: DNSAsker, _ view: ReadView
     ) -> DNSResponder.PartialAnswer {
-        self.responder.begin(
+        var asker: DNSAsker = asker
+        asker.hasWholeState = true
+        return self.responder.begin(
             packet: packet, overTCP: overTCP, view: view, asker: asker, seed: self.seed(), wallTime: self.wallTime())
     }
 

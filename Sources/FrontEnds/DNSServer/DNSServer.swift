@@ -91,6 +91,9 @@ public final class DNSServer: Sendable {
         self.present.withLock { $0 = responder }
     }
 
+    /// Frees the answers that nobody has asked for since the last call.
+    public func removeUnusedAnswers() { self.responder.removeUnusedAnswers() }
+
     // MARK: - Life cycle
 
     /// Binds both sockets. If it throws, neither of them is open.

@@ -114,7 +114,7 @@ extension ResponderWork {
 
     private func cached(_ kind: AnswerCache.Key.Kind, make: (ResponderWork) -> PreparedAnswer) -> PreparedAnswer {
         let key: AnswerCache.Key = AnswerCache.Key(kind: kind, domain: self.domain)
-        let prepared: PreparedAnswer = self.cache.answer(key, for: self.asker.caller, in: self.registry) {
+        let prepared: PreparedAnswer = self.cache.answer(key, for: self.asker, in: self.registry) {
             var work: ResponderWork = self
             let hidden: HiddenRows = HiddenRows()
             work.asker.hidden = hidden

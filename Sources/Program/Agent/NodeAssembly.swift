@@ -62,6 +62,7 @@ struct NodeAssembly: Sendable {
             HTTPListeners(node, http: http, inherited: succession.sockets),
             Job(until: .serving) { await PublishedAuthority.write(role, node.logger) },
             Job(until: .serving) { await statsd.run { await local.metrics() + http.metrics } },
+            AnswerSweeper(http: http, names: names).job,
             ConfiguredServices(agent: local, configuration: configuration),
             access,
             access.uses.map { AccessUseReporter(node, $0, agent: local, callers: callers) },

@@ -187,7 +187,8 @@ extension Registry {
 
     /// The service's own index. For a service without instances: the index at which any service last lost its last
     /// instance, or the catalog's index if that has never happened.
-    func serviceIndex(_ name: ByteKey) -> UInt64 {
+    /// - Parameter name: in ASCII lower case.
+    public func serviceIndex(_ name: ByteKey) -> UInt64 {
         let index = self.serviceIndexes.get(name) ?? self.tableIndexes.serviceExtinction
         return index > 0 ? index : max(self.tableIndexes.nodes, self.tableIndexes.services, self.tableIndexes.checks)
     }

@@ -6,7 +6,7 @@ import Synchronization
 import Units
 
 /// A cache for the bodies of lists, each with the index of its answer. A body is valid as long as the index is the
-/// same. When the cache would exceed its limit, it is emptied.
+/// same.
 ///
 /// The output of a check can change without a new index, and in a large cluster some output changes all the time. So a
 /// body that shows outputs is valid for one second, or longer if no output has changed at all. This is not much older
@@ -14,7 +14,8 @@ import Units
 ///
 /// Bodies count for the limit as they are. Those that were compressed, too, need a little more memory.
 ///
-/// Callers with the same rights for nodes and services share their bodies. Those for a part of the catalog are dropped first.
+/// Callers with the same rights for nodes and services share their bodies. Unused ones give way first, and then those for a
+/// part of the catalog.
 final class AnswerCache: Sendable {
     private struct Entry {
         var index: UInt64
@@ -26,10 +27,6 @@ final class AnswerCache: Sendable {
         var headerRules: HeaderRules
         /// See `ReadHeaders`.
         var isFiltered: Bool
-
-        func bytes(with key: [UInt8]) -> Int {
-            (self.body == nil ? 0 : self.size) + key.count + 128
-        }
     }
 
     /// The version of all outputs when the body was written, and the time when that version was read. The version is 0
@@ -55,21 +52,23 @@ final class AnswerCache: Sendable {
 
     private struct State {
         /// By bytes, because `String` treats some texts with different bytes as equal.
-        var entries: [[UInt8]: Entry] = [:]
-        var bytes = 0
+        var entries: SizedCache<[UInt8], Entry>
         /// A request that began before this time may have a state of an earlier history.
         var historyBegan: Instant = .start
     }
 
     private let limit: Int
-    private let state = Mutex(State())
+    private let state: Mutex<State>
 
-    init(limit: ByteCount) { self.limit = limit.rawValue }
+    init(limit: ByteCount) {
+        self.limit = limit.rawValue
+        self.state = Mutex(State(entries: SizedCache(limit: limit.rawValue)))
+    }
 
     /// - Parameter outputs: the current version and time.
     func body(_ key: [UInt8], index: UInt64, _ outputs: Outputs) -> (body: CachedBody, isFiltered: Bool)? {
         self.state.withLock { state in
-            guard let entry = state.entries[key], entry.index == index,
+            guard let entry = state.entries.value(for: key), entry.index == index,
                 entry.outputs.version == outputs.version || outputs.time.since(entry.outputs.time) < Self.outputsAge
             else { return nil }
             return entry.body.map { ($0, entry.isFiltered) }
@@ -78,17 +77,17 @@ final class AnswerCache: Sendable {
 
     /// Nil if there is no body for this key, with any index.
     func headerRules(of key: [UInt8]) -> HeaderRules? {
-        self.state.withLock { $0.entries[key].flatMap { $0.body == nil ? nil : $0.headerRules } }
+        self.state.withLock { $0.entries.value(for: key).flatMap { $0.body == nil ? nil : $0.headerRules } }
     }
 
     /// True if the last body for this key, with any index, was small enough to be written within microseconds.
     func isSmall(_ key: [UInt8]) -> Bool {
-        self.state.withLock { $0.entries[key].map { $0.size <= Self.smallBody } ?? false }
+        self.state.withLock { $0.entries.value(for: key).map { $0.size <= Self.smallBody } ?? false }
     }
 
     /// True if there was a larger body for this key, with any index.
     func isLarge(_ key: [UInt8]) -> Bool {
-        self.state.withLock { $0.entries[key].map { $0.size > Self.smallBody } ?? false }
+        self.state.withLock { $0.entries.value(for: key).map { $0.size > Self.smallBody } ?? false }
     }
 
     /// In bytes.
@@ -102,29 +101,32 @@ final class AnswerCache: Sendable {
     ) -> CachedBody? {
         if self.limit <= 0 { return nil }
         // One very large body would displace all others.
-        let cached = body.readableBytes <= self.limit / 8 ? CachedBody(body) : nil
+        let cached = body.readableBytes <= self.limit / 8 ? CachedBody(Self.fitted(body)) : nil
         let entry = Entry(
             index: cached == nil ? .max : index, outputs: outputs, body: cached, size: body.readableBytes,
             headerRules: headerRules, isFiltered: isFiltered)
+        let bytes: Int = (cached == nil ? 0 : body.readableBytes) + key.count + 256
         self.state.withLock { state in
-            let bytes: Int = entry.bytes(with: key)
-            if began < state.historyBegan || bytes > self.limit / 2 { return }
-            state.bytes -= state.entries.removeValue(forKey: key)?.bytes(with: key) ?? 0
-            if state.bytes + bytes > self.limit {
-                state.entries = state.entries.filter { !$0.value.headerRules.isPartial }
-                state.bytes = state.entries.reduce(0) { $0 + $1.value.bytes(with: $1.key) }
-                if state.bytes > self.limit / 2 { (state.entries, state.bytes) = ([:], 0) }
+            if began >= state.historyBegan {
+                state.entries.store(entry, for: key, bytes: bytes, isMinor: headerRules.isPartial)
             }
-            state.entries[key] = entry
-            state.bytes += bytes
         }
         return cached
     }
 
-    /// In another history, the same index may stand for another body.
-    func beginHistory(at now: Instant) { self.state.withLock { $0 = State(historyBegan: now) } }
+    /// A filter may leave most of a buffer empty.
+    private static func fitted(_ body: ByteBuffer) -> ByteBuffer {
+        body.storageCapacity > 4 * body.readableBytes + 1024 ? ByteBuffer(bytes: body.readableBytesView) : body
+    }
 
-    var bytes: Int { self.state.withLock { $0.bytes } }
+    /// In another history, the same index may stand for another body.
+    func beginHistory(at now: Instant) {
+        self.state.withLock { $0 = State(entries: SizedCache(limit: self.limit), historyBegan: now) }
+    }
+
+    func removeUnused() { self.state.withLock { $0.entries.removeUnused() } }
+
+    var bytes: Int { self.state.withLock { $0.entries.bytes } }
 }
 
 extension APIRequest {
@@ -168,6 +170,12 @@ extension [UInt8] {
 }
 
 extension HTTPAPI {
+    /// Frees the bodies that nobody has asked for since the last call.
+    public func removeUnusedAnswers() {
+        self.answerCache.removeUnused()
+        self.receivedBodies.removeUnused()
+    }
+
     /// True if the answer is probably a cached body, which takes only microseconds.
     func isCached(_ request: APIRequest) -> Bool {
         request.method == .get
@@ -256,10 +264,13 @@ extension HTTPAPI {
             if examinesAll || self.answerCache.isLarge(key) { return .undecided }
             return try await self.read(request, isCatalog: isCatalog, quick: quick, query, write)
         }
-        let view = try await self.firstView(request, options)
-        if let response = self.cachedAnswer(key, headerRules, request, options, view) { return response }
+        // A request that waits must not keep this state, with all its rows.
+        var first: ReadView? = try await self.firstView(request, options)
+        if let response = first.flatMap({ self.cachedAnswer(key, headerRules, request, options, $0) }) {
+            return response
+        }
         return try await withTaskExecutorPreference(self.elsewhere) { () async throws(APIError) -> APIResponse in
-            try await self.read(request, isCatalog: isCatalog, from: view, quick: quick, query, write)
+            try await self.read(request, isCatalog: isCatalog, from: first.take(), quick: quick, query, write)
         }
     }
 }

@@ -70,14 +70,14 @@ extension HTTPAPI {
     /// - quick: returns an answer from a later state if that takes little work.
     /// - query: called once for each state.
     public func read<Value: AccessFiltered>(
-        _ request: APIRequest, isCatalog: Bool = false, from first: ReadView? = nil,
+        _ request: APIRequest, isCatalog: Bool = false, from first: consuming ReadView? = nil,
         quick: QuickAnswer? = nil, _ query: (Registry) throws(APIError) -> Answer<Value>,
         _ reply: (Value, ReadHeaders) throws(APIError) -> APIResponse
     ) async throws(APIError) -> APIResponse {
         let options = try ReadOptions(request.query, self.settings)
         if request.onlyParks { return try self.parked(request, options, quick, query) ?? .undecided }
         var view: ReadView
-        if let first { view = first } else { view = try await self.firstView(request, options) }
+        if let first = first.take() { view = first } else { view = try await self.firstView(request, options) }
         var answer = try query(view.registry)
         if options.index > 0 && answer.index <= options.index {
             var pause =

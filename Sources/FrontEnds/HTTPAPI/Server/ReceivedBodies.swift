@@ -7,23 +7,23 @@ import Units
 /// The long lists that a client agent has got from servers. A server does not send the same bytes again. It still decides each
 /// request by its token and its state, so a copy never reaches a client that the server would not have sent it to.
 final class ReceivedBodies: Sendable {
-    private struct State {
-        var bodies: [String: CachedBody] = [:]
-        var bytes: Int = 0
-    }
-
     /// In bytes. A shorter body costs less than its tag saves.
     static let shortest: Int = 2048
 
     private let limit: Int
-    private let state: Mutex<State> = Mutex(State())
+    private let bodies: Mutex<SizedCache<String, CachedBody>>
 
-    init(limit: ByteCount) { self.limit = limit.rawValue }
+    init(limit: ByteCount) {
+        self.limit = limit.rawValue
+        self.bodies = Mutex(SizedCache(limit: limit.rawValue))
+    }
+
+    func removeUnused() { self.bodies.withLock { $0.removeUnused() } }
 
     /// Tells the server which body this agent has for the target.
     /// - Returns: that body, for `complete`.
     func offer(in request: inout PeerHTTPRequest) -> CachedBody? {
-        let known: CachedBody? = self.state.withLock { $0.bodies[request.target] }
+        let known: CachedBody? = self.bodies.withLock { $0.value(for: request.target) }
         request.headers.append(PeerHeader(ForwardedHeader.body, known?.tag ?? ""))
         return known
     }
@@ -38,10 +38,6 @@ final class ReceivedBodies: Sendable {
         if size > self.limit / 8 { return }
         let body: CachedBody = CachedBody(response.body, tag: tag)
         response.cached = body
-        self.state.withLock { state in
-            if state.bytes + size > self.limit { state = State() }
-            let earlier: CachedBody? = state.bodies.updateValue(body, forKey: target)
-            state.bytes += size - (earlier.map { $0.plain.readableBytes + target.utf8.count } ?? 0)
-        }
+        self.bodies.withLock { $0.store(body, for: target, bytes: size) }
     }
 }

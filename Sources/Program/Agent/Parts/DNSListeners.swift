@@ -43,6 +43,8 @@ struct DNSListeners: NodePart {
         return { for server in self.all { server.reload(settings) } }
     }
 
+    func removeUnusedAnswers() { for server in self.all { server.removeUnusedAnswers() } }
+
     func metrics() -> [Metric] { [Metric(name: "consul.dns.domain_query", self.times.summary)] }
 
     func stop(_ stage: StopStage) async {
