@@ -122,7 +122,8 @@ extension KnownViews {
             let saved: SavedViews.View = SavedViews.View(
                 topic: topic, rows: view.rows, index: view.index, lastContact: age.lastContact(at: now),
                 unconfirmed: age.unconfirmed(at: now))
-            return (saved, (topic.isOfDocuments ? 0 : 1, now.since(view.lastUse), view.number))
+            let worth: Int = topic.isOfDocuments ? 0 : self.namesNothing(topic) ? 2 : 1
+            return (saved, (worth, now.since(view.lastUse), view.number))
         }
         return SavedViews(position: self.position, views: ranked.sorted { $0.rank < $1.rank }.map(\.view))
     }

@@ -198,6 +198,8 @@ public struct KnownViews: Sendable {
         case .failed(let error):
             (view.failure, view.failures) = (error, view.failures + 1)
             pause = .milliseconds(min(view.failures * 50, 1000))
+            // A server that can't hold another request still answers the next question, which does not wait.
+            if case .overloaded = error { pause = .seconds(1) }
         }
         self.views[topic] = view
         if now.since(view.lastUse) > self.settings.idleTime, view.isFollowed || view.shown == nil {
@@ -304,19 +306,27 @@ public struct KnownViews: Sendable {
             $0.rank < $1.rank
         }
         let older: [ViewTopic] = byUse.dropLast().map(\.topic)
-        let unknown: [ViewTopic] = areTooMany ? older.filter(self.namesNothing) : []
+        let unknown: [ViewTopic] = areTooMany ? older.filter(self.isWorthless) : []
         for topic in unknown + older where !fits() && self.views[topic] != nil {
             bytes -= self.views[topic]?.rows.bytes ?? 0
             self.remove(topic)
         }
     }
 
+    /// True if the view names nothing, or if it has no rows and none are under way.
+    private func isWorthless(_ topic: ViewTopic) -> Bool {
+        guard let view = self.views[topic], view.shown == nil else { return self.namesNothing(topic) }
+        return !self.hasServer || view.failures > 0
+    }
+
     /// True if a server has said that the topic's service or node does not exist.
-    private func namesNothing(_ topic: ViewTopic) -> Bool {
+    func namesNothing(_ topic: ViewTopic) -> Bool {
         guard let view = self.views[topic], view.shown != nil else { return false }
         return switch topic {
         case .service, .node: view.rows.registry.catalogCounts.nodes == 0
-        case .meshService(let name): view.rows.registry.health(ofMeshService: name.description).value.isEmpty
+        case .meshService(let name):
+            view.rows.registry.health(ofMeshService: name.description).value.isEmpty
+                && !view.rows.registry.hasTerminatingGateway(naming: name.description)
         case .nodes, .services, .checks, .keys, .documents, .meshNames: false
         }
     }

@@ -28,9 +28,6 @@ public actor ViewCache {
         var mark: [UInt128]
         var newest: Version
         var older: [Version] = []
-        /// Differences to the newest version, by the digest of the version that they start from. Nil if the difference
-        /// is too large.
-        var differences: [[UInt8]: [UInt8]?] = [:]
         var lastUse: UInt64
         /// How many differences were sent in the newest round that had any, and in the one before.
         var sent: (round: UInt64, count: Int, before: Int) = (0, 0, 0)
@@ -40,7 +37,18 @@ public actor ViewCache {
         var rows: Int { self.older.reduce(self.newest.part.rowCount) { $0 + $1.part.rowCount } }
     }
 
+    private struct Step: Hashable {
+        let topic: ViewTopic
+        /// The digests of the two versions. The first is empty for a difference with all rows.
+        let digests: [[UInt8]]
+        let applied: LogIndex
+    }
+
     private let settings: Settings
+    /// A difference is nil if it is too large.
+    private var differences: SizedCache<Step, [UInt8]?> = SizedCache(limit: 64 << 20)
+    /// The value of `uses` at a time. Each topic that an agent follows has been used since then within `idleTime`.
+    private var swept: (uses: UInt64, at: Instant) = (0, .start)
     private var entries: [ViewTopic: Entry] = [:]
     public private(set) var rows = 0
     private var uses: UInt64 = 0
@@ -50,6 +58,9 @@ public actor ViewCache {
 
     /// The length of a round, in nanoseconds.
     private static let round: UInt64 = 250_000_000
+
+    /// This is longer than a server holds a request.
+    private static let idleTime: Nanoseconds = .seconds(660)
 
     public init(settings: Settings = Settings()) { self.settings = settings }
 
@@ -102,13 +113,13 @@ public actor ViewCache {
             }
             entry.newest = Version(part: part, digest: digest)
             entry.mark = mark
-            entry.differences = [:]
             self.keep(entry, topic)
             return entry.newest
         }
         let part = registry.part(topic)
         let version = Version(part: part, digest: part.digest)
-        self.keep(Entry(mark: mark, newest: version, lastUse: self.uses), topic)
+        // Anybody can ask for any number of names that don't exist, and their rows are found at once.
+        if part.rowCount > 0 { self.keep(Entry(mark: mark, newest: version, lastUse: self.uses), topic) }
         return version
     }
 
@@ -126,16 +137,25 @@ public actor ViewCache {
             if round <= sent.round + 1, sent.count + sent.before >= 64 { self.entries[topic]?.quietRound = round + 40 }
         }
         let entry = self.entries[topic]
-        let isNewest =
-            entry?.newest.digest == version.digest
-            && entry?.newest.part.appliedIndex == version.part.appliedIndex
         let known = (entry.map { [$0.newest] } ?? []) + (entry?.older ?? [])
         let older = digest.isEmpty ? nil : known.first { $0.digest == digest }
-        let name = older == nil ? [] : digest
-        if isNewest, let made = entry?.differences[name] { return made }
+        let step: Step = Step(
+            topic: topic, digests: [older?.digest ?? [], version.digest], applied: version.part.appliedIndex)
+        if let made = self.differences.value(for: step) { return made }
         let made = version.part.difference(from: older?.part, bytesMax: self.settings.differenceBytesMax)
-        if isNewest { self.entries[topic]?.differences[name] = .some(made) }
+        if entry != nil {
+            self.differences.store(made, for: step, bytes: (made?.capacity ?? 0) + topic.key.count + 256)
+        }
         return made
+    }
+
+    /// Call it about once a minute. A topic goes 11 to 22 minutes after its last follower.
+    public func removeUnused(at now: Instant) {
+        self.differences.removeUnused()
+        guard now.since(self.swept.at) >= Self.idleTime else { return }
+        self.entries = self.entries.filter { $0.value.lastUse > self.swept.uses }
+        self.rows = self.entries.values.reduce(0) { $0 + $1.rows }
+        self.swept = (self.uses, now)
     }
 
     private func keep(_ entry: Entry, _ topic: ViewTopic) {

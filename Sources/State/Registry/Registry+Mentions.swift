@@ -15,6 +15,11 @@ extension Registry {
         return self.changes(ofDocuments: kind).map { keys.sorted().compactMap { self.documents.indexed($0) } }
     }
 
+    /// True if the entry of a terminating gateway has this name. A wildcard does not count.
+    public func hasTerminatingGateway(naming service: String) -> Bool {
+        !self.documents(ViewTopic.gatewayKind, mentioning: [service]).value.isEmpty
+    }
+
     /// The index and the watch of `documents(kind)`. Reads no document.
     public func changes(ofDocuments kind: String) -> Answer<Void> {
         Answer(

@@ -110,8 +110,7 @@ extension Registry {
             ]
         case .keys:
             return [self.kv.hash, self.tombstones.hash, UInt128(indexes.kv), UInt128(indexes.restore)]
-        case .documents:
-            return [self.documents.hash, self.documentIndexes.hash, UInt128(indexes.restore)]
+        case .documents(let kinds): return kinds.map { UInt128(self.documentIndex($0)) }
         case .meshNames: return [self.meshNameIndex.rows.hash]
         case .meshService: return self.mark(of: .services) + self.mark(of: .documents(ViewTopic.gatewayKind))
         }

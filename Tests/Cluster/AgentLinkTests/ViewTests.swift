@@ -307,6 +307,19 @@ extension PeerResponse {
         }
     }
 
+    @Test func aServerForgetsTheTopicsThatNobodyFollows() async {
+        let source = Source()
+        for key in ["a/1", "b/1", "b/2"] { source.put(key, "x") }
+        _ = await source.cache.version(of: .keys(ByteKey("b/")), in: source.registry)
+        var rows: [Int] = []
+        for minutes in [10, 20, 30, 40] as [UInt64] {
+            _ = await source.cache.version(of: self.topic, in: source.registry)
+            await source.cache.removeUnused(at: .start + .seconds(60 * minutes))
+            rows.append(await source.cache.rows)
+        }
+        #expect(rows == [3, 3, 3, 1])
+    }
+
     @Test func aSlowFollowerOfABusyTopicGetsOnlyTheDifference() async throws {
         let source = Source()
         for number in 0..<50 { source.put("a/\(number)", String(repeating: "x", count: 100)) }

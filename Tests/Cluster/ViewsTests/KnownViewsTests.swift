@@ -192,6 +192,40 @@ private final class Agent {
         for topic in real + [unknown("none-100")] { #expect(agent.found(topic) != nil, "\(topic)") }
     }
 
+    @Test func inAnOutageNewNamesPushOutNoViewsWithRows() throws {
+        var settings = ViewSettings()
+        settings.viewsMax = 16
+        let agent = try Agent(settings)
+        try agent.follow(.service(named: "web"))
+        agent.take(.lost)
+        agent.take(.away)
+        for number in 1...100 {
+            agent.pass(1)
+            #expect(agent.look(.service(named: "none-\(number)")) == "failed")
+        }
+        #expect(agent.look(.service(named: "web")) == "n1")
+    }
+
+    @Test func aServiceBehindATerminatingGatewayIsNoUnknownName() throws {
+        var settings = ViewSettings()
+        settings.viewsMax = 16
+        let agent = try Agent(settings)
+        var command = LogCommand()
+        (command.documentPut.kind, command.documentPut.name) = ("terminating-gateway", "out")
+        command.documentPut.body = .init(#"{"Name":"out","Services":[{"Name":"Billing"}]}"#.utf8)
+        try agent.apply(command)
+        for name in ["billing"] + (1...100).map({ "none-\($0)" }) {
+            agent.pass(1)
+            try agent.follow(.meshService(named: name))
+        }
+        #expect(agent.found(.meshService(named: "billing")) != nil)
+    }
+
+    @Test func aServerThatCantHoldAQuestionIsLeftAloneForASecond() throws {
+        try self.agent.answer(.nodes, with: .success(.failure(.tooMany, "too many watches")))
+        #expect(self.agent.questions[.nodes]?.pause == .seconds(1))
+    }
+
     @Test func aServerCantHaveHeldAQuestionForLongerThanItWasUnderWay() throws {
         self.agent.pass(1)
         try self.agent.answer(.nodes, held: 100)

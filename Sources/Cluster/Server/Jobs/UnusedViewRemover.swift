@@ -1,0 +1,11 @@
+import ClusterAPI
+import Units
+import Views
+
+/// Frees the rows of topics that no agent follows, and the differences that all have got.
+struct UnusedViewRemover: RepeatedJob {
+    let server: Server
+    var pause: Nanoseconds? { .seconds(30) }
+
+    func work() async { await self.server.viewCache.removeUnused(at: SystemClock.now()) }
+}
