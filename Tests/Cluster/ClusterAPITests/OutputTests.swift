@@ -171,6 +171,24 @@ private struct Catalog {
         #expect(self.outputStore.version == version)
     }
 
+    @Test func outputsGoWithTheirRowsButWaitForRowsThatAreToCome() throws {
+        var catalog = Catalog()
+        for node in ["n1", "n2"] {
+            try catalog.write("passing", "one", on: node)
+            _ = self.outputStore.store([Self.output("two", status: "passing")], ofNode: node, in: catalog.registry)
+        }
+        try catalog.write("critical", "gone", on: "n2")
+        let others = [Self.output("x", on: "left", modifyIndex: 2), Self.output("x", on: "coming", modifyIndex: 9)]
+        self.outputStore.store(passedOn: others, in: catalog.registry)
+        #expect(self.outputStore.size.outputs == 4)
+        self.outputStore.removeOutdated(in: catalog.registry)
+        #expect(self.outputStore.size.outputs == 2 && self.shown(catalog.registry) == "two")
+        var outbox = OutputOutbox<OutputKey>()
+        outbox.add(["n1", "n2"].map { OutputKey(node: $0, check: "c") })
+        outbox.keep(where: self.outputStore.isOwn)
+        #expect(outbox.take().map(\.node) == ["n1"])
+    }
+
     @Test func aChangeOfStatusWinsAlsoWhenItOvertakesAnOutput() throws {
         var catalog = Catalog()
         try catalog.write("passing", "one")

@@ -22,6 +22,7 @@ public struct OutputOutbox<Key: Hashable & Sendable>: Sendable {
     public mutating func add(_ key: Key) { self.due.insert(key) }
     public mutating func add(_ keys: some Sequence<Key>) { self.due.formUnion(keys) }
     public mutating func remove(_ key: Key) { self.due.remove(key) }
+    public mutating func keep(where isKept: (Key) -> Bool) { self.due = self.due.filter(isKept) }
 
     /// Call this once a round, which is about once a second. Returns true when a report is due.
     /// - Parameter hasOutputs: true if there are any outputs that a new receiver would need.

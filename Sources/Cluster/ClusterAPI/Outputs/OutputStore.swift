@@ -99,8 +99,18 @@ public final class OutputStore: Sendable {
         }
     }
 
+    /// Removes the outputs whose rows have changed or gone. Those whose rows this state may not have yet stay.
+    public func removeOutdated(in registry: Registry) {
+        // Readers must not wait for the look-ups.
+        let outdated: [(key: OutputKey, modifyIndex: UInt64)] = self.table.withLock { $0.rowVersions }.filter {
+            $1 <= registry.shownIndex && registry.check($0.check, onNode: $0.node)?.modifyIndex != $1
+        }
+        self.table.withLock { $0.remove(outdated) }
+    }
+
     // MARK: - Forwarding
 
+    public func isOwn(_ key: OutputKey) -> Bool { self.table.withLock { $0[key]?.isOwn == true } }
     public func takeNews() -> Set<OutputKey> { self.table.withLock { $0.takeNews() } }
     public var own: [OutputKey] { self.table.withLock { $0.own } }
     public var hasOwn: Bool { self.table.withLock { $0.hasOwn } }

@@ -100,6 +100,17 @@ public struct OutputTable: Sendable {
     public var own: [OutputKey] { self.entries.filter(\.value.output.isOwn).map(\.key) }
     public var hasOwn: Bool { self.entries.contains(where: \.value.output.isOwn) }
 
+    /// The version of the row that each output belongs to.
+    var rowVersions: [(key: OutputKey, modifyIndex: UInt64)] {
+        self.entries.map { ($0.key, $0.value.output.modifyIndex) }
+    }
+
+    /// Removes these outputs, unless they belong to a newer row by now.
+    mutating func remove(_ outputs: [(key: OutputKey, modifyIndex: UInt64)]) {
+        for (key, modifyIndex) in outputs where self[key]?.modifyIndex == modifyIndex { self.remove(key) }
+        self.shrink()
+    }
+
     private mutating func remove(_ key: OutputKey) {
         guard let entry = self.entries.removeValue(forKey: key) else { return }
         self.bytes -= Self.bytes(key, entry.output)

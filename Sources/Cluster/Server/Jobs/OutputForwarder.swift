@@ -14,6 +14,7 @@ struct OutputForwarder: RepeatedJob {
     var outboxes: [NodeID: Outbox] = [:]
     /// The number of rounds in which no member had an address.
     var unused: [String: Int] = [:]
+    var round: Int = 0
 
     mutating func work() async {
         let news = self.server.outputStore.takeNews()
@@ -22,7 +23,16 @@ struct OutputForwarder: RepeatedJob {
         self.outboxes = self.outboxes.filter { others.contains($0.key) }
         for id in others { self.outboxes[id, default: Outbox()].add(news) }
         self.closeUnused(others)
+        self.round += 1
+        if self.round.isMultiple(of: 60) { self.removeOutdated() }
         await self.passAll()
+    }
+
+    /// The outbox of a server that is down would otherwise keep each check that there ever was.
+    private mutating func removeOutdated() {
+        let store: OutputStore = self.server.outputStore
+        if let registry = self.server.currentView?.registry { store.removeOutdated(in: registry) }
+        for id in self.outboxes.keys { self.outboxes[id]?.keep(where: store.isOwn) }
     }
 
     /// How long another server has to answer, and how many rounds to skip after a failure.
