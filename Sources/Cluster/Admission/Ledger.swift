@@ -162,7 +162,7 @@ public struct Ledger: Sendable {
     /// How many joins, how many bindings, and how many tokens are kept before old ones go.
     public static let recordsMax = 50_000
 
-    /// The oldest records beyond the limit, at most 1,000 of each sort. The first joins and the bindings of nodes in the catalog
+    /// The oldest records beyond the limit of their sort. The first joins and the bindings of nodes in the catalog
     /// stay, and so do tokens that have not expired.
     public func surplus(of kind: String, now: UnixSeconds, limit: Int = Self.recordsMax) -> [Document] {
         let all: [Document] = self.registry.documents(kind).value
@@ -180,6 +180,6 @@ public struct Ledger: Sendable {
             }
             return KnownToken(document).map { $0.terms.expiry <= now.rawValue } ?? false
         }
-        return Array(needless.prefix(min(all.count - limit, 1000)))
+        return Array(needless.prefix(all.count - limit))
     }
 }

@@ -48,14 +48,27 @@ extension Registry {
     private func prefixAnswer<Value: Sendable>(_ value: Value, _ prefix: ByteKey, _ highest: UInt64) -> Answer<Value> {
         var index = self.tableIndexes.kv
         if !prefix.isEmpty {
-            var under = highest
-            self.tombstones.forEach(prefix: prefix) { _, tombstone in
-                under = max(under, tombstone.index)
-                return true
-            }
+            let under: UInt64 = self.lastDeletion(below: prefix, orLater: highest)
             if under > 0 { index = max(under, self.tableIndexes.restore) }
         }
         return Answer(value: value, index: index, watch: [WatchKey(table: .kv, key: prefix, isPrefix: true)])
+    }
+
+    /// The larger of `lowest` and the index of the prefix's newest tombstone. A prefix under which jobs come and go has far
+    /// more tombstones than keys, and one of them is among the newest of all.
+    private func lastDeletion(below prefix: ByteKey, orLater lowest: UInt64) -> UInt64 {
+        var (index, count): (UInt64, Int) = (lowest, 0)
+        self.tombstones.forEach(prefix: prefix) { _, tombstone in
+            (index, count) = (max(index, tombstone.index), count + 1)
+            guard count == 256, let newest = self.tombstoneQueue.last?.key.index else { return true }
+            let start: UInt64 = max(index, newest - min(newest, 256))
+            self.tombstoneQueue.forEach(from: TombstonePosition(index: start, key: ByteKey([]))) { position, _ in
+                if position.key.hasPrefix(prefix) { index = position.index }
+                return true
+            }
+            return index < start
+        }
+        return index
     }
 
     private static func cut(_ key: ByteKey, after separator: ByteKey, from start: Int) -> ByteKey {

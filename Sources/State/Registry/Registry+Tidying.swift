@@ -17,6 +17,31 @@ extension Registry {
     /// Each entry may bring a new client, and it takes two rounds to remove one.
     static let clientsAtOnceFromSteadyLevel = 64
 
+    /// So many expired tombstones, and as many lock delays, may wait for the next writes.
+    static let overdueMax: Int = 256
+
+    /// How many entries the log needs now only to remove expired rows; at most 256.
+    /// - Parameter now: the time that a new entry would have.
+    public func entriesToTidy(at now: UInt64) -> Int {
+        var (tombstones, lockDelays): (Int, Int) = (0, 0)
+        self.tombstoneQueue.forEach(from: TombstonePosition(index: 0, key: ByteKey([]))) { position, _ in
+            guard self.hasExpired(position, at: now) else { return false }
+            tombstones += 1
+            return tombstones < 256 * Self.tombstonesAtOnce
+        }
+        if tombstones > Self.overdueMax { return tombstones / Self.tombstonesAtOnce }
+        self.lockDelays.rows.forEach(from: ByteKey([])) { _, delay in
+            if !delay.row.isInForce(at: now) { lockDelays += 1 }
+            return lockDelays <= Self.overdueMax
+        }
+        return lockDelays > Self.overdueMax ? min(self.lockDelays.count / Self.lockDelaysAtOnce, 256) : 0
+    }
+
+    private func hasExpired(_ position: TombstonePosition, at now: UInt64) -> Bool {
+        self.tombstones.indexed(position.key).map { distance(now, $0.wallTime) >= Self.tombstonesOutlive.rawValue }
+            ?? false
+    }
+
     mutating func tidy(_ context: ApplyContext) {
         self.tidyTombstones(context)
         if !self.lockDelays.isEmpty { self.tidyLockDelays(context) }
@@ -28,9 +53,7 @@ extension Registry {
 
     private mutating func tidyTombstones(_ context: ApplyContext) {
         for _ in 0..<Self.tombstonesAtOnce {
-            guard let turn = self.tombstoneQueue.first?.key, let tombstone = self.tombstones.indexed(turn.key),
-                distance(context.now, tombstone.wallTime) >= Self.tombstonesOutlive.rawValue
-            else { return }
+            guard let turn = self.tombstoneQueue.first?.key, self.hasExpired(turn, at: context.now) else { return }
             self.tombstoneQueue.remove(turn)
             self.tombstones.remove(turn.key)
         }

@@ -188,6 +188,41 @@ struct KVIndexTests {
         #expect(sizes == [24, 8, 0, 0])
     }
 
+    @Test(arguments: [true, false]) func entriesWithoutEffectRemoveWhatIsOverdue(deletes: Bool) throws {
+        var world = World()
+        try world.register(service: Make.service("web"))
+        try world.session("s", delaySeconds: deletes ? 0 : 60, behavior: deletes ? .sessionDelete : .sessionRelease)
+        for number in 0..<5000 { try world.acquire("a/\(number)", by: "s") }
+        try world.destroy("s")
+        #expect(world.tombstoneCount + world.lockDelayCount == 5000)
+        #expect(world.registry.entriesToTidy(at: world.now) == 0)
+        world.pass(seconds: 900)
+        var written = 0
+        while written < 2000, case let count = world.registry.entriesToTidy(at: world.now), count > 0 {
+            for _ in 0..<count { try world.run(.sessionDestroy(LogSessionDestroy())) }
+            written += count
+        }
+        #expect(written <= 5000 / 8 && world.tombstoneCount + world.lockDelayCount <= 256)
+    }
+
+    @Test func aPrefixWithManyTombstonesHasTheIndexOfItsLastChange() throws {
+        var world = World()
+        var random = SplitMix64(seed: 7)
+        var last: [String: UInt64] = [:]
+        for step in 0..<3000 {
+            // Each prefix rests for a while, so that none of its tombstones is among the newest.
+            let prefix = ["a/", "b/", "c/"][step / 500 % 3]
+            let key = prefix + "\(random.next() % 100_000)"
+            try world.put(key, "\(step)")
+            if random.next() % 10 > 0 { try world.delete(key) }
+            last[prefix] = world.registry.appliedIndex.rawValue
+            guard step.isMultiple(of: 7) else { continue }
+            for (prefix, index) in last {
+                try #require(world.registry.kvKeys(prefix: ByteKey(prefix)).index == index, "step \(step)")
+            }
+        }
+    }
+
     @Test func aClockThatWentBackDoesNotKeepTombstonesForEver() throws {
         var world = World()
         try world.put("a/1")

@@ -61,10 +61,7 @@ struct AdmissionKeeper: RepeatedJob {
 
     private func removeOldRecords(_ registry: Registry) async {
         for kind in [Join.kind, KnownToken.kind] {
-            let old = Ledger(registry).surplus(of: kind, now: .now()).map { ($0.name, $0.modifyIndex) }
-            if old.isEmpty { continue }
-            let command = DocumentStore.deletion(of: kind, old)
-            _ = try? await self.server.propose(command, identity: self.server.identity.nodeName, timeout: .seconds(10))
+            await self.server.remove(Ledger(registry).surplus(of: kind, now: .now()), of: kind)
         }
     }
 }

@@ -1,0 +1,40 @@
+import ClusterAPI
+import Protocol
+import Registry
+import Units
+
+/// Each log entry removes a few expired tombstones and lock delays. Transactions can make them faster than that, and an idle
+/// cluster has no entries. So the leader writes entries without effect while many rows are overdue.
+struct ExpiredRowRemover: RepeatedJob {
+    let server: Server
+    /// The newest time in the log, and when this job first saw it. The log's clock runs on from there.
+    var seen: (logTime: UInt64, at: Instant) = (0, .start)
+    var pause: Nanoseconds? { .seconds(5) }
+
+    mutating func work() async {
+        while !Task.isCancelled, self.server.isLeader, case let count = self.entriesNeeded(), count > 0 {
+            guard await self.write(count) else { return }
+        }
+    }
+
+    private mutating func entriesNeeded() -> Int {
+        guard let registry = self.server.currentView?.registry else { return 0 }
+        let now: Instant = SystemClock.now()
+        if registry.newestWallTime != self.seen.logTime { self.seen = (registry.newestWallTime, now) }
+        return registry.entriesToTidy(at: self.seen.logTime &+ now.since(self.seen.at).rawValue)
+    }
+
+    /// - Returns: false if a write has failed. The next round tries again.
+    private func write(_ count: Int) async -> Bool {
+        await withTaskGroup(of: Bool.self) { [server = self.server] group in
+            for _ in 0..<count {
+                group.addTask {
+                    var command: LogCommand = LogCommand()
+                    command.sessionDestroy = LogSessionDestroy()
+                    return (try? await server.propose(command, identity: "leader", timeout: .seconds(10))) != nil
+                }
+            }
+            return await group.allSatisfy { $0 }
+        }
+    }
+}
