@@ -5,7 +5,7 @@ import NIOCore
 /// times a minute, usually with the same result.
 public final class LogThrottle: Sendable {
     private static let interval = TimeAmount.minutes(10)
-    private static let addressesMax = 8192
+    private static let addressesMax = 32_768
     /// Limits the texts for each address, because they may contain data from a stranger that differs each time.
     private static let textsMax = 8
 
@@ -17,7 +17,7 @@ public final class LogThrottle: Sendable {
     /// many other texts.
     public func isNew(_ text: String, of address: String, now: NIODeadline = .now()) -> Bool {
         self.logged.withLockedValue { logged in
-            if logged.count >= Self.addressesMax, logged[address] == nil { logged.removeAll() }
+            if logged[address] == nil { Self.makeRoom(&logged) }
             var texts = (logged[address] ?? [:]).filter { now - $0.value < Self.interval }
             let isNew = texts[text] == nil && texts.count < Self.textsMax
             if isNew { texts[text] = now }
@@ -30,9 +30,16 @@ public final class LogThrottle: Sendable {
     /// the latest and only line.
     func isChange(to text: String, of address: String, now: NIODeadline = .now()) -> Bool {
         self.logged.withLockedValue { logged in
-            if logged.count >= Self.addressesMax, logged[address] == nil { logged.removeAll() }
+            if logged[address] == nil { Self.makeRoom(&logged) }
             let before = logged.updateValue([text: now], forKey: address)
             return before?[text] == nil || before?.count != 1
         }
+    }
+
+    /// A full table forgets the quarter of its addresses whose last lines are the oldest.
+    private static func makeRoom(_ logged: inout [String: [String: NIODeadline]]) {
+        guard logged.count >= Self.addressesMax else { return }
+        let byAge: [(String, NIODeadline)] = logged.map { ($0.key, $0.value.values.max() ?? .distantPast) }
+        for (address, _) in byAge.sorted(by: { $0.1 < $1.1 }).prefix(Self.addressesMax / 4) { logged[address] = nil }
     }
 }

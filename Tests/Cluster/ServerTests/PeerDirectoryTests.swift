@@ -22,6 +22,17 @@ import Units
         #expect(peers.address(of: self.one) == "new:1")
     }
 
+    @Test func onlyTheLastServersThatHaveLeftAreRemembered() {
+        let peers = PeerDirectory()
+        peers.introduce(self.one, at: "new:1", level: 3)
+        for number in 10..<200 as Range<UInt64> {
+            peers.introduce(NodeID(number), at: "gone:\(number)", level: 3)
+            peers.follow(Self.configuration("old:1"))
+        }
+        #expect(peers.addresses.count { $0.hasPrefix("gone") } <= 33)
+        #expect(peers.address(of: self.one) == "new:1" && peers.address(of: NodeID(199)) == "gone:199")
+    }
+
     @Test func aNewerConfigurationCountsBeforeWhatWasSaidLongAgo() {
         let peers = PeerDirectory()
         peers.introduce(self.one, at: "old:1", level: 3)

@@ -22,7 +22,15 @@ public final class PeerDirectory: Sendable {
         var reached: [NodeID: Instant] = [:]
         /// The time of the last call from each server.
         var called: [NodeID: Instant] = [:]
+
+        mutating func forget(_ id: NodeID) {
+            (self.levels[id], self.said[id], self.moved[id]) = (nil, nil, nil)
+            (self.configured[id], self.reached[id], self.called[id]) = (nil, nil, nil)
+        }
     }
+
+    /// So many servers that are no members are remembered. Each search calls them all.
+    private static let formerMax: Int = 32
 
     private let state = Mutex(State())
     private let start = SystemClock.now()
@@ -67,6 +75,12 @@ public final class PeerDirectory: Sendable {
                 if isNews, !state.fresh.contains(member.id) { state.moved[member.id] = nil }
             }
             state.fresh.removeAll()
+            guard max(state.configured.count, state.said.count) > members.count + Self.formerMax else { return }
+            let former: Set<NodeID> = Set(state.configured.keys).union(state.said.keys).subtracting(members.map(\.id))
+            let byContact: [(Instant, NodeID)] = former.map {
+                (max(state.reached[$0] ?? .start, state.called[$0] ?? .start), $0)
+            }
+            for (_, id) in byContact.sorted(by: <).dropLast(Self.formerMax) { state.forget(id) }
         }
     }
 
@@ -87,7 +101,7 @@ public final class PeerDirectory: Sendable {
     /// Nil when the server has not introduced itself yet.
     func featureLevel(of id: NodeID) -> UInt32? { self.state.withLock { $0.levels[id] } }
 
-    /// All addresses at which servers were ever reported, because a missing one may return there.
+    /// All addresses at which the remembered servers were reported, because a missing one may return there.
     public var addresses: [String] {
         self.state.withLock { state in
             Set([state.said, state.configured, state.moved].flatMap(\.values)).sorted()
