@@ -10,7 +10,7 @@ import tarfile
 
 import pages
 import pytest
-from harness import OPEN, PRODUCTION, SERAI, Cluster, Token, eventually, run, stays
+from harness import OPEN, PRODUCTION, SERAI, Cluster, Token, Workload, eventually, free_port, run, stays
 from harness.consuls import ConsulCluster
 from terminal import Terminal
 
@@ -167,6 +167,15 @@ def test_consul_gets_no_file_that_would_destroy_it(old):
     restores, status = old.restores
     assert all(done.returncode == 1 and "the agent is Consul's" in done.stderr for done in restores)
     assert status == 200
+
+
+def test_an_agent_that_does_not_describe_itself_gets_no_restore(cluster, folder):
+    cluster.any_server().serai("snapshot", "save", folder / "own.snap")
+    with Workload(free_port(), lambda request: (500, "busy") if "agent/self" in request.path else (405, "")) as agent:
+        address = f"-http-addr=http://127.0.0.1:{agent.port}"
+        done = run(SERAI, "snapshot", "restore", address, folder / "own.snap", check=False)
+    assert done.returncode == 1 and "does not describe itself" in done.stderr
+    assert "PUT" not in [request.method for request in agent.requests]
 
 
 def test_records_of_later_versions_are_named_before_anything_is_written(cluster, old, folder):

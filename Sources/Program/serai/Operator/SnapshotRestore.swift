@@ -127,11 +127,15 @@ struct SnapshotRestore: AsyncParsableCommand {
         }
     }
 
-    /// False if the agent does not tell. Each version of Serai gives its name as the revision.
-    private func isConsul(_ client: APIClient) async -> Bool {
-        let answer: AgentReply? = try? await client.respond(
+    /// False if the token may not ask. Each version of Serai gives its name as the revision.
+    /// - Throws: if the agent does not answer, because it may be Consul's.
+    private func isConsul(_ client: APIClient) async throws -> Bool {
+        let answer: AgentReply = try await client.respond(
             .GET, "/v1/agent/self", query: [], body: nil, timeout: .seconds(30))
-        guard let answer, answer.status == 200, let revision = try? answer.decoded(AgentSelf.self).Config.Revision
+        if answer.status >= 500 {
+            try answer.demandSuccess(failing: "Error! Nothing was restored, because the agent does not describe itself")
+        }
+        guard answer.status == 200, let revision = try? answer.decoded(AgentSelf.self).Config.Revision
         else { return false }
         return revision != "serai"
     }
@@ -154,7 +158,7 @@ struct SnapshotRestore: AsyncParsableCommand {
         if status == 404 || status == 405 {
             reason = "the agent or its server has an older version of Serai. Ask an upgraded server"
         }
-        if await self.isConsul(client) {
+        if try await self.isConsul(client) {
             // Consul checks only the archive. It stores what is in it, crashes, and does not start again.
             guard (try? await backup.isOfConsul()) == true else {
                 throw CommandFailure(
