@@ -544,7 +544,7 @@ for module in modules where wanted?.contains(module.name) ?? true {
     if module.tested, named?.contains(module.name) ?? true {
         let own = Target.Dependency(stringLiteral: module.name)
         let fakes = (module.imports + [module.name]).contains("ClusterAPI") ? ["FakeServer"] : []
-        let more = module.imports + module.testImports + ["TestSupport"] + fakes
+        let more = Set(module.imports + module.testImports + ["TestSupport"] + fakes).sorted()
         targets.append(
             .testTarget(
                 name: "\(module.name)Tests",
