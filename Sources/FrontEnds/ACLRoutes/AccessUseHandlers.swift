@@ -69,8 +69,8 @@ enum AccessUseHandlers {
         let silent = self.silent(in: registry, all.nodes ?? [:])
         return .json(request, capacity: unused.count * 200 + 256) { writer in
             writer.object { writer in
-                writer.field("RecordedSince", RFC3339.format(tokens.since * 1_000_000_000))
-                writer.field("IsComplete", tokens.since <= first && missing.isEmpty && silent.isEmpty && !tokens.isFull)
+                writer.field("RecordedSince", RFC3339.format(tokens.completeSince * 1_000_000_000))
+                writer.field("IsComplete", tokens.completeSince <= first && missing.isEmpty && silent.isEmpty)
                 writer.field("MissingServers", missing)
                 writer.field("SilentNodes", silent)
                 writer.array("Tokens", unused) { writer, token in
@@ -125,7 +125,7 @@ enum AccessUseHandlers {
             }
             all.uses += report.uses
             all.lost += report.lost
-            if let tokens = report.tokens { all.tokens?.join(tokens) }
+            if let tokens = report.tokens { all.tokens?.join(tokens, at: self.now) }
             all.nodes?.merge(report.nodes ?? [:]) { max($0, $1) }
         }
         return (all, missing)

@@ -1,3 +1,4 @@
+import AccessPolicy
 import Certificates
 import ClusterAPI
 import Diagnosis
@@ -65,7 +66,10 @@ final class AgentNotices: Sendable {
 
     func record(_ notice: AgentNotice, of agent: String) {
         let entry: Entry = Entry(notice: notice, received: SystemClock.now())
-        self.entries.withLock { if $0.count < Self.most || $0[agent] != nil { $0[agent] = entry } }
+        self.entries.withLock { entries in
+            entries.dropOldestEighth(for: agent, ifAt: Self.most, by: \.received)
+            entries[agent] = entry
+        }
     }
 
     /// Forgets the agents that have gone. One that only paused sends its next notice within an hour, so the last one must last.

@@ -131,8 +131,8 @@ import Units
         second.note("a", at: Self.start + 5 * Self.hour)
         second.note("b", at: Self.start)
         var (one, other) = (first, second)
-        one.join(second)
-        other.join(first)
+        one.join(second, at: Self.start)
+        other.join(first, at: Self.start)
         #expect(one == other && one.since == Self.start)
         var tokens = ["a", "b", "c", "new"].map { id in
             var token = AccessToken()
@@ -143,7 +143,49 @@ import Units
         #expect(one.unused(among: tokens, since: Self.start + 2 * Self.hour).map(\.id) == ["b", "c"])
         // Within the hour of the last use, the token counts as used.
         #expect(one.unused(among: tokens, since: Self.start + 10).map(\.id) == ["c"])
-        one.keep { $0 == "a" }
+        one.forget(["b"])
         #expect(one.hours.keys.sorted() == ["a"])
+    }
+
+    @Test("The last uses of 170,000 tokens are all known, and travel in parts that fit into a request")
+    func manyTokens() {
+        var uses = TokenUses(since: Self.start)
+        for number in 0..<170_000 { uses.note("10000000-0000-4000-8000-\(100_000_000_000 + number)", at: Self.start) }
+        #expect(uses.hours.count == 170_000 && uses.completeSince == Self.start)
+        var (other, report) = (TokenUses(since: Self.start), AccessUseReport())
+        let parts = uses.parts
+        for part in parts { other.join(part, at: Self.start) }
+        report.tokens = parts.first
+        #expect(other == uses && report.bytes.count < 2 << 20)
+    }
+
+    @Test("A full record of 0.4.0 is incomplete up to now, also after tokens were deleted")
+    func fullOldRecord() throws {
+        let file = #"{"uses":[],"lost":0,"tokens":{"hours":{"a":500000},"since":7,"isFull":true}}"#
+        var uses = TokenUses(since: Self.start)
+        uses.join(try #require(AccessUseReport(bytes: Array(file.utf8))?.tokens), at: Self.start + 5)
+        uses.forget(["a"])
+        var other = TokenUses(since: 7)
+        other.join(uses, at: Self.start + 99)
+        #expect(uses.completeSince == Self.start + 5 && other.completeSince == Self.start + 5)
+    }
+
+    @Test("Callers without a token get a quarter of a full record, and what gives way counts as lost")
+    func roomWithoutToken() {
+        var day = AccessDay(limit: 64)
+        for number in 0..<64 { day.add(self.use("k", by: "t\(number)"), count: 1, at: Self.start + UInt64(number)) }
+        for number in 0..<30 {
+            day.add(AccessUse(AccessUser(.dns, node: "n\(number)"), .read(.node, "n")), count: 1, at: Self.start + 99)
+        }
+        let (rows, lost) = day.rows(since: 0)
+        #expect(rows.count { $0.accessor == nil } == 16 && rows.count == 64 && lost == 30)
+        #expect(rows.compactMap(\.accessor).sorted() == (16..<64).map { "t\($0)" })
+    }
+
+    @Test("The file has one row for a right that was used in each hour, and the rows of 0.4.0 are read too")
+    func oneRow() {
+        var day = AccessDay()
+        day.add(stored: (0..<24).map { AccessUseRow(self.use("x"), count: 2, last: Self.start + $0 * Self.hour) })
+        #expect(day.stored.map(\.count) == [48])
     }
 }

@@ -1,7 +1,7 @@
 import Units
 
 /// The rights that were used in the last day. The record has a limit: many keys of one folder become one row, and
-/// uses that do not fit are only counted.
+/// uses that do not fit are only counted. Callers without a token can always have a quarter of it.
 public struct AccessDay: Sendable {
     private struct Entry {
         /// The hours in which there were uses, oldest first, with their numbers.
@@ -40,6 +40,8 @@ public struct AccessDay: Sendable {
 
     private var entries: [AccessUse: Entry] = [:]
     private var keys: [Group: Keys] = [:]
+    /// The number of entries of callers without a token.
+    private var tokenless: Int = 0
     private let limit: Int
     private let mostKeys: Int
     /// The number of uses that did not fit, with the time of the last one.
@@ -63,11 +65,34 @@ public struct AccessDay: Sendable {
         if self.entries[use] == nil, self.entries.count >= self.limit {
             if time / 3600 > self.searchedHour { self.forget(before: time) }
             self.searchedHour = max(self.searchedHour, time / 3600)
+            if use.user.accessor.isEmpty { self.makeRoomForTokenless() }
             if self.entries.count >= self.limit { return self.lost.add(count, at: time) }
         }
         let isNew = self.entries[use] == nil
         self.entries[use, default: Entry()].add(count, at: time)
+        if isNew, use.user.accessor.isEmpty { self.tokenless += 1 }
         if isNew, let group = self.group(of: use) { self.noteNewKey(in: group) }
+    }
+
+    /// The number of different uses.
+    public var count: Int { self.entries.count }
+
+    /// The rights of tokens that were used longest ago give way, many at once. They count as lost.
+    private mutating func makeRoomForTokenless() {
+        guard self.entries.count >= self.limit, self.tokenless < self.limit / 4 else { return }
+        let oldest: [(key: AccessUse, value: Entry)] = self.entries.lazy.filter { !$0.key.user.accessor.isEmpty }
+            .sorted { $0.value.last < $1.value.last }
+        for (use, entry) in oldest.prefix(max(1, self.limit / 16)) {
+            self.entries[use] = nil
+            self.lost.add(entry)
+        }
+        self.countKeys()
+    }
+
+    /// Forgets the uses by deleted tokens. No policy can refuse them any more.
+    public mutating func forget(_ accessors: Set<String>) {
+        self.entries = self.entries.filter { !accessors.contains($0.key.user.accessor) }
+        self.keys = self.keys.filter { !accessors.contains($0.key.user.accessor) }
     }
 
     public mutating func noteLost(_ count: UInt64, at time: UInt64) {
@@ -93,6 +118,7 @@ public struct AccessDay: Sendable {
             entry.hours.removeAll { $0.hour < first }
             self.entries[use] = entry.hours.isEmpty ? nil : entry
         }
+        self.entries.releaseSpareRoom()
         self.lost.hours.removeAll { $0.hour < first }
         self.countKeys()
     }
@@ -125,6 +151,7 @@ public struct AccessDay: Sendable {
             return name
         }
         let folders = KeyOrFolder.joined(names, most: self.mostKeys).filter { $0.keys != nil }.map(\.name)
+        let before: Int = self.entries.count
         for name in names {
             guard let folder = folders.first(where: { name.hasPrefix($0) }) else { continue }
             let use = AccessUse(group.user, AccessQuestion(group.action, .key, .named(name)))
@@ -132,6 +159,7 @@ public struct AccessDay: Sendable {
             self.entries[Self.joined(group.user, group.action, folder), default: Entry()].add(entry)
             self.keys[group]?.count -= 1
         }
+        if group.user.accessor.isEmpty { self.tokenless -= before - self.entries.count }
         self.keys[group]?.folders += folders
         // Keys in many folders stay apart. Trying again for each new key would take long.
         let left = self.keys[group]?.count ?? 0
@@ -141,7 +169,9 @@ public struct AccessDay: Sendable {
     private mutating func countKeys() {
         var counts: [Group: Int] = [:]
         var folders: [Group: [ByteKey]] = [:]
+        self.tokenless = 0
         for use in self.entries.keys {
+            if use.user.accessor.isEmpty { self.tokenless += 1 }
             if let group = self.group(of: use) {
                 counts[group, default: 0] += 1
             } else if use.isJoined, case .beneath(let folder) = use.question.scope {
@@ -158,17 +188,28 @@ public struct AccessDay: Sendable {
 }
 
 extension AccessDay {
-    /// The content by hours, for a file. `add(stored:)` reads it.
+    /// The content for a file, one row for each use. `add(stored:)` reads it.
     public var stored: [AccessUseRow] {
-        self.entries.flatMap { use, entry in
-            entry.hours.map { part in
-                let isLast = entry.last / 3600 == part.hour
-                return AccessUseRow(use, count: part.count, last: isLast ? entry.last : part.hour * 3600)
+        self.entries.map { use, entry in
+            var counts: [UInt64] = [0]
+            for part in entry.hours where entry.last / 3600 - part.hour <= Self.hours {
+                let age: Int = Int(entry.last / 3600 - part.hour)
+                counts += repeatElement(0, count: max(0, age + 1 - counts.count))
+                counts[age] = part.count
             }
+            var row: AccessUseRow = AccessUseRow(use, count: counts.reduce(0, &+), last: entry.last)
+            row.byHour = counts.count > 1 ? counts : nil
+            return row
         }
     }
 
     public mutating func add(stored rows: [AccessUseRow]) {
-        for row in rows { if let use = row.use { self.add(use, count: row.count, at: row.last) } }
+        for row in rows {
+            guard let use = row.use else { continue }
+            for (age, count) in zip(0...min(Self.hours, row.last / 3600), row.byHour ?? [row.count])
+            where age == 0 || count > 0 {
+                self.add(use, count: count, at: row.last - age * 3600)
+            }
+        }
     }
 }

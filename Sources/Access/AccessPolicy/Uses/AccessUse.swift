@@ -64,6 +64,8 @@ public struct AccessUseRow: Sendable, Codable, Equatable {
     public var count: UInt64
     /// The time of the last use, in seconds since 1970.
     public var last: UInt64
+    /// Only in the file: the parts of `count` in the hour of `last` and in those before it. Nil if all are in the first.
+    public var byHour: [UInt64]?
 
     public init(_ use: AccessUse, count: UInt64, last: UInt64) {
         func some(_ text: String) -> String? { text.isEmpty ? nil : text }

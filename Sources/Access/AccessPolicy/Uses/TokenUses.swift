@@ -7,10 +7,16 @@ public struct TokenUses: Sendable, Equatable, Codable {
     /// Uses before this time are not known. In seconds since 1970.
     public private(set) var since: UInt64
 
-    /// The largest number of tokens that are recorded. Beyond it, `isFull` is true and says nothing about a token that
-    /// is missing.
-    private static let limit = 100_000
-    public private(set) var isFull = false
+    /// The last time at which a use could not be recorded, in seconds since 1970.
+    private var lastLoss: UInt64?
+    /// Versions up to 0.4.0 need this key, and tell of a loss only by it.
+    private var isFull: Bool = false
+
+    /// The record follows the living tokens. This limit is for reports that name others faster than they are forgotten.
+    private static let limit: Int = 2_000_000
+
+    /// No use after this time is missing. In seconds since 1970.
+    public var completeSince: UInt64 { max(self.since, self.lastLoss ?? 0) }
 
     public init(since: UInt64) { self.since = since }
 
@@ -25,11 +31,17 @@ public struct TokenUses: Sendable, Equatable, Codable {
         if let known = self.hours[accessor] {
             if known >= hour { return false }
         } else if self.hours.count >= Self.limit {
-            self.isFull = true
+            self.noteLoss(at: (hour &+ 1) &* 3600)
             return false
         }
         self.hours[accessor] = hour
         return true
+    }
+
+    /// A use by an unknown token is missing.
+    /// - Parameter time: in seconds since 1970.
+    public mutating func noteLoss(at time: UInt64) {
+        (self.lastLoss, self.isFull) = (max(self.lastLoss ?? 0, time), true)
     }
 
     /// The tokens that are older than a time and were not used since.
@@ -41,16 +53,29 @@ public struct TokenUses: Sendable, Equatable, Codable {
         }
     }
 
-    public mutating func join(_ other: TokenUses) {
+    /// - Parameter time: now, in seconds since 1970.
+    public mutating func join(_ other: TokenUses, at time: UInt64) {
         for (accessor, hour) in other.hours { _ = self.note(accessor, hour: hour) }
         self.since = min(self.since, other.since)
-        self.isFull = self.isFull || other.isFull
+        if other.isFull { self.noteLoss(at: min(other.lastLoss ?? time, time)) }
     }
 
     /// Forgets deleted tokens.
-    public mutating func keep(only isThere: (String) -> Bool) {
-        self.hours = self.hours.filter { isThere($0.key) }
-        self.isFull = self.hours.count >= Self.limit
+    public mutating func forget(_ accessors: Set<String>) {
+        for accessor in accessors { self.hours[accessor] = nil }
+        self.hours.releaseSpareRoom()
+    }
+
+    /// The record in parts that each fit into a request: 20,000 tokens take 1 MB of the 2 MiB that a body may have.
+    public var parts: [TokenUses] {
+        var empty: TokenUses = self
+        empty.hours = [:]
+        var parts: [TokenUses] = [empty]
+        for (accessor, hour) in self.hours {
+            if parts[parts.count - 1].hours.count == 20_000 { parts.append(empty) }
+            parts[parts.count - 1].hours[accessor] = hour
+        }
+        return parts
     }
 }
 

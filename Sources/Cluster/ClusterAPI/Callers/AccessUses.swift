@@ -1,5 +1,6 @@
 import AccessPolicy
 import Protocol
+import Registry
 import Synchronization
 import Units
 
@@ -91,6 +92,8 @@ public final class AccessUseStore: Sendable {
         var tokens: TokenUses
         /// The last report of each node, in seconds since 1970.
         var nodes: [String: UInt64] = [:]
+        /// The accessors that may belong to no token: they are new here, or their tokens have changed.
+        var doubted: Set<String> = []
 
         /// - Parameter last: the time of the last use.
         mutating func add(_ use: AccessUse, count: UInt64, last: UInt64, from node: String?) {
@@ -98,17 +101,32 @@ public final class AccessUseStore: Sendable {
             // A node knows only what it was asked itself.
             if use.user.accessor.isEmpty, let node, use.user.node.isEmpty { use.user.node = node }
             self.day.add(use, count: count, at: last)
-            if !use.user.accessor.isEmpty { self.tokens.note(use.user.accessor, at: last) }
+            let (accessor, known): (String, Int) = (use.user.accessor, self.tokens.hours.count)
+            if !accessor.isEmpty { self.tokens.note(accessor, at: last) }
+            if self.tokens.hours.count > known { self.doubted.insert(accessor) }
+        }
+
+        /// A use that a node could not count may have been the only one of its token.
+        mutating func noteLost(_ count: UInt64, at time: UInt64) {
+            self.day.noteLost(count, at: time)
+            if count > 0 { self.tokens.noteLoss(at: time) }
+        }
+
+        mutating func join(_ other: TokenUses, at time: UInt64) {
+            for accessor in other.hours.keys where self.tokens.hours[accessor] == nil { self.doubted.insert(accessor) }
+            self.tokens.join(other, at: time)
         }
 
         mutating func noteReport(of node: String, at time: UInt64) {
-            if self.nodes[node] != nil || self.nodes.count < AccessUseStore.mostNodes { self.nodes[node] = time }
+            self.nodes.dropOldestEighth(for: node, ifAt: AccessUseStore.mostNodes) { $0 }
+            self.nodes[node] = time
         }
     }
 
     private static let mostNodes = 20_000
 
     private let state: Mutex<State>
+    private let changes: Mutex<DocumentChanges> = Mutex(DocumentChanges(kind: AccessToken.kind))
 
     /// - Parameter time: now, in seconds since 1970.
     public init(at time: UInt64) { self.state = Mutex(State(tokens: TokenUses(since: time))) }
@@ -122,8 +140,8 @@ public final class AccessUseStore: Sendable {
             for row in report.uses {
                 if let use = row.use { state.add(use, count: row.count, last: min(row.last, time), from: node) }
             }
-            state.day.noteLost(report.lost, at: time)
-            if let tokens = report.tokens { state.tokens.join(tokens) }
+            state.noteLost(report.lost, at: time)
+            if let tokens = report.tokens { state.join(tokens, at: time) }
         }
     }
 
@@ -134,7 +152,7 @@ public final class AccessUseStore: Sendable {
         self.state.withLock { state in
             state.noteReport(of: node, at: time)
             for (use, count) in uses { state.add(use, count: count, last: time, from: node) }
-            state.day.noteLost(lost, at: time)
+            state.noteLost(lost, at: time)
         }
     }
 
@@ -151,12 +169,41 @@ public final class AccessUseStore: Sendable {
 
     public var tokens: TokenUses { self.state.withLock { $0.tokens } }
 
-    /// Forgets what is older than a day, and deleted tokens.
-    public func tidy(at time: UInt64, isThere: (String) -> Bool) {
+    /// The number of rights, tokens and nodes in the record.
+    public var size: Int { self.state.withLock { $0.day.count + $0.tokens.hours.count + $0.nodes.count } }
+
+    /// Forgets what is more than a day older than `time`, in seconds since 1970.
+    public func forget(before time: UInt64) {
         self.state.withLock { state in
             state.day.forget(before: time)
-            state.tokens.keep(only: isThere)
             state.nodes = state.nodes.filter { $0.value + 86_400 >= time }
+        }
+    }
+
+    /// Forgets deleted tokens. It looks only at tokens that have changed or were first named since the last call.
+    /// - Parameters:
+    ///   - registry: this server's state. It may lack a new token that was used at another server.
+    ///   - newest: gives a state with all writes before its call, or nil if there is none now.
+    public func forgetDeletedTokens(in registry: Registry, newest: () async -> Registry?) async {
+        let changed: [Document] = self.changes.withLock { $0.takeChanged(from: registry).old }
+        let doubted: Set<String> = self.state.withLock { state in
+            defer { state.doubted = [] }
+            return state.doubted.union(changed.lazy.map(\.name))
+        }
+        func missing(_ accessors: Set<String>, in registry: Registry) -> Set<String> {
+            accessors.filter {
+                $0 != ReservedID.anonymous && registry.document(AccessToken.kind, namedExactly: $0).value == nil
+            }
+        }
+        let absent: Set<String> = missing(doubted, in: registry)
+        if absent.isEmpty { return }
+        guard let newest = await newest() else { return self.state.withLock { $0.doubted.formUnion(absent) } }
+        let deleted: Set<String> = missing(absent, in: newest)
+        self.state.withLock { state in
+            // A token that `registry` never shows would not count as changed when it is deleted.
+            state.doubted.formUnion(absent.subtracting(deleted))
+            state.day.forget(deleted)
+            state.tokens.forget(deleted)
         }
     }
 
@@ -171,10 +218,12 @@ public final class AccessUseStore: Sendable {
         }
     }
 
-    public func restore(_ stored: AccessUseReport) {
+    /// - Parameter time: now, in seconds since 1970.
+    public func restore(_ stored: AccessUseReport, at time: UInt64) {
         self.state.withLock { state in
             state.day.add(stored: stored.uses)
-            if let tokens = stored.tokens { state.tokens.join(tokens) }
+            state.doubted.formUnion(stored.uses.lazy.compactMap(\.accessor))
+            if let tokens = stored.tokens { state.join(tokens, at: time) }
             state.nodes.merge(stored.nodes ?? [:]) { max($0, $1) }
         }
     }

@@ -29,6 +29,8 @@ final class AccessUseReporter: NodePart {
     private let noted = Mutex<Set<[String]>>([])
     /// What no server has taken yet.
     private let waiting = Mutex(AccessUseReport())
+    /// The size of the record in the file.
+    private let savedSize: Atomic<Int>
 
     private static let interval = Nanoseconds.seconds(10)
     /// The periods, in intervals: for the report of an agent that has nothing to tell, for the file of a server, and
@@ -45,7 +47,7 @@ final class AccessUseReporter: NodePart {
         let store = AccessUseStore(at: Self.now)
         if let stored = try? OpenFile(reading: self.path(node)).readToEnd() {
             if let report = AccessUseReport(bytes: stored) {
-                store.restore(report)
+                store.restore(report, at: Self.now)
             } else {
                 node.logger.warning(
                     "can't read the file with the used rights: starting with an empty one",
@@ -62,6 +64,7 @@ final class AccessUseReporter: NodePart {
         self.role = node.role
         self.logger = node.logger
         self.path = Self.path(node)
+        self.savedSize = Atomic(uses.store?.size ?? 0)
         self.files = node.role.server.map { _ in BlockingThread(name: "serai-rights") }
     }
 
@@ -91,7 +94,8 @@ final class AccessUseReporter: NodePart {
         switch self.role {
         case .server(let server):
             self.uses.enter(at: Self.now)
-            if round % Self.saving == Self.saving - 1 { await self.save() }
+            let hasShrunk: Bool = await self.tidy(server, in: round)
+            if hasShrunk || round % Self.saving == Self.saving - 1 { await self.save() }
             if round % Self.rare == Self.rare - 1 { await self.share(through: server) }
         case .agent(let link):
             // Servers take a node for silent after ten minutes.
@@ -143,9 +147,23 @@ final class AccessUseReporter: NodePart {
 
     // MARK: - Servers
 
+    /// - Returns: true once a minute if the file has a third more than the record.
+    private func tidy(_ server: Server, in round: Int) async -> Bool {
+        guard let store = self.uses.store else { return false }
+        if let registry = server.currentView?.registry {
+            await store.forgetDeletedTokens(in: registry) {
+                try? await server.view(.default, timeout: .seconds(2)).registry
+            }
+        }
+        guard round % Self.quiet == Self.quiet - 1 else { return false }
+        store.forget(before: Self.now)
+        return store.size * 4 < self.savedSize.load(ordering: .relaxed) * 3
+    }
+
     private func save() async {
         guard let store = self.uses.store, let files = self.files else { return }
         self.uses.enter(at: Self.now)
+        self.savedSize.store(store.size, ordering: .relaxed)
         do {
             try await files.run { [path = self.path] in try SecretFile.write(store.stored.bytes, to: path) }
         } catch {
@@ -155,14 +173,10 @@ final class AccessUseReporter: NodePart {
 
     /// Each server knows the last uses of all tokens, so none is lost with a server.
     private func share(through server: Server) async {
-        guard let store = self.uses.store else { return }
-        if let registry = server.currentView?.registry {
-            store.tidy(at: Self.now) {
-                $0 == ReservedID.anonymous || registry.document(AccessToken.kind, namedExactly: $0).value != nil
-            }
+        for part in self.uses.store?.tokens.parts ?? [] {
+            var report: AccessUseReport = AccessUseReport()
+            report.tokens = part
+            await server.share(.accessUses(report))
         }
-        var report = AccessUseReport()
-        report.tokens = store.tokens
-        await server.share(.accessUses(report))
     }
 }
