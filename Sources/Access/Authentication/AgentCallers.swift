@@ -22,7 +22,7 @@ public final class AgentCallers: CallerDirectory {
     private let checkNotice: AsyncStream<Void>.Continuation
     private let checks: AsyncStream<Void>
     /// The wait for the next change at a server.
-    private let following: Mutex<Task<Void, Never>?> = Mutex(nil)
+    private let following: Mutex<Task<Int, Never>?> = Mutex(nil)
 
     /// True while the configuration names a token that does not exist. Each new token may be that one.
     private let lacksOwnToken: Atomic<Bool> = Atomic(false)
@@ -34,6 +34,8 @@ public final class AgentCallers: CallerDirectory {
     private let sleep = Mutex<Task<Void, Never>?>(nil)
 
     private static let followingTime = Nanoseconds.seconds(300)
+    /// A server reads each token that a wait names. After so many in a second, the waits of that second are for all tokens.
+    private static let mostNamed: Int = 8_192
 
     /// - Parameters:
     ///   - node: the name of this node.
@@ -143,7 +145,10 @@ public final class AgentCallers: CallerDirectory {
 
     public func handle(_ event: LinkEvent) {
         if case .using = event { self.servers.noteNewServer() }
-        self.change { state, _ in state.handle(event) }
+        self.change { state, moment in
+            state.handle(event)
+            if case .renewed = event { state.tidy(at: moment) }
+        }
         if event == .away { for task in self.asking.withLock({ Array($0.values) }) { task.cancel() } }
     }
 
@@ -207,21 +212,25 @@ public final class AgentCallers: CallerDirectory {
     /// - Parameter ownTokens: their rights are stored even if nobody uses them. An outage may come before their first use.
     public func follow(ownTokens: @escaping @Sendable () -> Set<String> = { [] }) async {
         async let _ = self.checkTokens(ownTokens)
-        var (began, count): (Instant, Int) = (self.now(), 0)
+        var (began, count, named): (Instant, Int, Int) = (self.now(), 0, 0)
         while !Task.isCancelled {
+            if self.now().since(began) > .seconds(1) { (began, count, named) = (self.now(), 0, 0) }
+            count += 1
+            let isBusy: Bool = named > Self.mostNamed
             // Each new token ends the wait. While they come faster than the server's answers, no change would be heard.
-            (began, count) = self.now().since(began) > .seconds(1) ? (self.now(), 1) : (began, count + 1)
             if count > 16 {
-                await self.awaitChange(for: .seconds(1))
+                named += await self.awaitChange(for: .seconds(1), ofAll: isBusy)
                 continue
             }
             // Under the lock, so that a new history either comes before the question or cancels it.
-            let task: Task<Void, Never> = self.following.withLock { following in
-                let task: Task<Void, Never> = Task { await self.awaitChange(for: Self.followingTime) }
+            let task: Task<Int, Never> = self.following.withLock { following in
+                let task: Task<Int, Never> = Task {
+                    await self.awaitChange(for: isBusy ? .seconds(1) : Self.followingTime, ofAll: isBusy)
+                }
                 following = task
                 return task
             }
-            await withTaskCancellationHandler {
+            named += await withTaskCancellationHandler {
                 await task.value
             } onCancel: {
                 task.cancel()
@@ -229,8 +238,9 @@ public final class AgentCallers: CallerDirectory {
         }
     }
 
-    private func awaitChange(for wait: Nanoseconds) async {
-        let ofAll: Bool = self.lacksOwnToken.load(ordering: .relaxed)
+    /// - Returns: the number of tokens that the wait has named.
+    private func awaitChange(for wait: Nanoseconds, ofAll: Bool) async -> Int {
+        let ofAll: Bool = ofAll || self.lacksOwnToken.load(ordering: .relaxed)
         let inquiry: KnownCallers.Inquiry = self.state.withLock {
             $0.nextChange(wait: wait, ofAll: ofAll)
         }
@@ -243,10 +253,11 @@ public final class AgentCallers: CallerDirectory {
             for _ in 0..<25 where self.state.withLock({ $0.isChecking }) {
                 try? await Task.sleep(nanoseconds: 10_000_000)
             }
-            return
+            return inquiry.named
         }
         self.state.withLock { $0.notHeard() }
         try? await Task.sleep(nanoseconds: 1_000_000_000)
+        return inquiry.named
     }
 
     private func checkTokens(_ ownTokens: @Sendable () -> Set<String>) async {
@@ -272,8 +283,8 @@ public final class AgentCallers: CallerDirectory {
     /// - Returns: false if no server knows the token.
     private func keep(_ token: String) async -> Bool {
         let (hash, now): (String, UInt64) = (TokenProof.hash(ofSecret: self.used(token)), self.clock())
-        guard self.isEnabled, self.state.withLock({ $0.stored?.keeps(hash, at: now) }) == false else { return true }
-        guard (try? await self.findSoon(token)) != nil else { return false }
+        guard self.isEnabled, let isKept = self.state.withLock({ $0.stored?.keeps(hash, at: now) }) else { return true }
+        if !isKept, (try? await self.findSoon(token)) == nil { return false }
         self.store(token)
         return true
     }

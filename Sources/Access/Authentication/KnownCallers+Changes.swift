@@ -45,18 +45,19 @@ extension KnownCallers {
     public struct Inquiry: Sendable {
         public let request: PeerHTTPRequest
         let history: UInt64
+        /// The number of tokens that a wait names.
+        var named: Int = 0
     }
 
     /// The request that waits for the next change.
     /// It must end with `heard` or `notHeard`.
     /// - Parameter ofAll: true to hear of new tokens, too.
     public mutating func nextChange(wait: Nanoseconds, ofAll: Bool = false) -> Inquiry {
-        let known: Set<String> = Set(self.proofs.map(\.accessor)).subtracting([""])
-        let accessors: Set<String>? = ofAll || known.count > TokenProof.mostInQuestion ? nil : known
+        let accessors: Set<String>? = ofAll ? nil : Set(self.proofs.map(\.accessor)).subtracting([""])
         (self.changes.wait, self.changes.needsNewWait) = ((Followed(accessors: accessors), false), false)
         return Inquiry(
             request: CallerQuestions.change(after: self.changes.last, of: accessors, wait: wait),
-            history: self.changes.history)
+            history: self.changes.history, named: accessors?.count ?? 0)
     }
 
     /// True if the wait for the next change must begin again, because it lacks a token, or belongs to another server or history.

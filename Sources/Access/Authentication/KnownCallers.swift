@@ -76,6 +76,7 @@ public struct KnownCallers: Sendable {
     private var isInLargeCluster: Bool = false
     private var open: [TokenMark: Open] = [:]
     private var lastNumber: UInt64 = 0
+    private var nextTidying: Instant = .start
 
     public init(settings: AccessSettings, stored: StoredCallers? = nil) {
         self.settings = settings
@@ -107,6 +108,20 @@ public struct KnownCallers: Sendable {
             self.changes = Changes(after: self.changes)
             self.changes.needsNewWait = true
         }
+    }
+
+    /// Forgets the rights that can't count any more, twice a minute at most. Call this only while a server answers: nothing
+    /// grows in an outage, and rights that a wrong clock has removed then would not come back.
+    public mutating func tidy(at moment: Moment) {
+        guard moment.now >= self.nextTidying else { return }
+        self.nextTidying = moment.now + .seconds(30)
+        let life: Nanoseconds = max(
+            self.settings.tokenTTL, self.settings.downPolicy.extends ? self.settings.longestExtension : .zero)
+        self.entries.removeAll { entry in
+            let end: Instant = entry.confirmed.map { max($0.asked, entry.renewableUntil) + life } ?? entry.extendsUntil
+            return entry.caller.isExpired(at: moment.wallTime) || moment.now >= max(end, entry.good.until)
+        }
+        self.stored?.tidy(at: moment)
     }
 
     // MARK: - Requests
@@ -202,9 +217,10 @@ public struct KnownCallers: Sendable {
 
     private static let unrestricted = Caller(.anonymous, rights: AccessRights([], defaultPolicy: .allow))
 
-    /// A proxy uses this token. Its stored rights don't give way to those of other clients.
+    /// A proxy uses this token. For the next hour, its stored rights don't give way to those of other clients.
     public mutating func prefer(_ secret: String, at moment: Moment) {
         let hash: String = TokenProof.hash(ofSecret: secret)
+        defer { self.stored?.noteProxy(hash, at: moment.now) }
         guard self.stored?.isOfProxy(hash) == false, let entry = self.entries[TokenMark(secret)],
             let confirmed = entry.confirmed,
             let proof = entry.proof

@@ -15,6 +15,12 @@ public struct StoredCallers: Sendable {
         var confirmed: UInt64
         /// Nil for the token of a proxy, which has precedence.
         var isOfClient: Bool?
+        /// The token's end, as in `caller`.
+        var expiration: UInt64?
+        /// The last use by a proxy.
+        var preferred: Instant?
+
+        private enum CodingKeys: String, CodingKey { case caller, confirmed, isOfClient }
     }
 
     private static let entriesMax = 1_024
@@ -22,6 +28,8 @@ public struct StoredCallers: Sendable {
     private static let bytesMax: Int = 8 << 20
     /// Unchanged rights are written again only this often during their lifetime: once an hour by default.
     private static let renewals: UInt64 = 24
+    /// A token has precedence for this long after a proxy has used it. A connected proxy does so every 5 s.
+    private static let precedence: Nanoseconds = .seconds(3600)
 
     private let lifetime: Nanoseconds
     private var entries: [String: Entry] = [:]
@@ -37,6 +45,7 @@ public struct StoredCallers: Sendable {
         for (hash, entry) in try JSONDecoder().decode([String: Entry].self, from: Data(bytes)) {
             guard let caller = Caller(wire: [UInt8](entry.caller)) else { continue }
             self.entries[hash] = entry
+            self.entries[hash]?.expiration = caller.expiration
             self.proofsByHash[hash] = TokenProof(caller, secretHash: hash)
         }
     }
@@ -70,9 +79,35 @@ public struct StoredCallers: Sendable {
         } else if !self.makeRoom(forProxy: isOfProxy, at: confirmed) {
             return
         }
-        self.entries[hash] = Entry(caller: Data(caller.wire), confirmed: confirmed, isOfClient: isOfProxy ? nil : true)
+        let preferred: Instant? = self.entries[hash]?.preferred
+        self.entries[hash] = Entry(
+            caller: Data(caller.wire), confirmed: confirmed, isOfClient: isOfProxy ? nil : true,
+            expiration: caller.expiration, preferred: preferred)
         self.proofsByHash[hash] = proof
         self.version += 1
+    }
+
+    mutating func noteProxy(_ hash: String, at now: Instant) {
+        if self.isOfProxy(hash) { self.entries[hash]?.preferred = now }
+    }
+
+    /// Removes the rights that have ended, and takes the precedence from the tokens of proxies that have gone.
+    mutating func tidy(at moment: KnownCallers.Moment) {
+        for (hash, entry) in self.entries {
+            if Self.age(of: entry, at: moment.wallTime) >= self.lifetime.rawValue
+                || entry.expiration ?? .max <= moment.wallTime
+            {
+                self.remove(hash)
+            } else if let preferred = entry.preferred {
+                guard moment.now.since(preferred) >= Self.precedence else { continue }
+                self.entries[hash]?.isOfClient = true
+                self.entries[hash]?.preferred = nil
+                self.version += 1
+            } else {
+                // The file does not say when a proxy was there, so its time begins now.
+                self.noteProxy(hash, at: moment.now)
+            }
+        }
     }
 
     mutating func remove(_ hash: String) {
@@ -88,17 +123,17 @@ public struct StoredCallers: Sendable {
         for (hash, proof) in self.proofsByHash where proofs.contains(proof) { self.remove(hash) }
     }
 
-    /// The entry that was confirmed longest ago gives way. A client's token does not replace one that is in use. Otherwise many
-    /// tokens would keep the disk busy.
+    /// The entry that was confirmed longest ago gives way; among those of proxies, the one that was used longest ago.
+    /// A client's token does not replace one that is in use. Otherwise many tokens would keep the disk busy.
     private mutating func makeRoom(forProxy: Bool, at now: UInt64) -> Bool {
         if self.entries.count < Self.entriesMax,
             forProxy || self.entries.values.reduce(0, { $0 + $1.caller.count }) < Self.bytesMax
         {
             return true
         }
-        func rank(_ entry: Entry) -> (Int, UInt64) {
+        func rank(_ entry: Entry) -> (Int, Instant, UInt64) {
             let isNeeded: Bool = entry.isOfClient == nil && Self.age(of: entry, at: now) < self.lifetime.rawValue
-            return (isNeeded ? 1 : 0, entry.confirmed)
+            return isNeeded ? (1, entry.preferred ?? .start, entry.confirmed) : (0, .start, entry.confirmed)
         }
         guard let (hash, oldest) = self.entries.min(by: { rank($0.value) < rank($1.value) }),
             forProxy || (rank(oldest).0 == 0 && self.isDue(oldest, at: now))

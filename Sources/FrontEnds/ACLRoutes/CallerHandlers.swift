@@ -48,8 +48,8 @@ enum CallerHandlers {
             APIResponse.json(request, mark: mark) { writer in writer.object { _ in } }.with(AccessMode.header, mode)
         }
         guard let believed = request.query.first(AccessMode.parameter), believed != mode else {
-            let lines = request.body.readableBytesView.split(separator: 0x0A, maxSplits: TokenProof.mostInQuestion)
-            guard request.isFromAgent, request.query.has(CallerQuestions.only), lines.count <= TokenProof.mostInQuestion
+            let lines = request.body.readableBytesView.split(separator: 0x0A, maxSplits: TokenProof.mostInWait)
+            guard request.isFromAgent, request.query.has(CallerQuestions.only), lines.count <= TokenProof.mostInWait
             else { return try await api.read(request, { $0.accessChanges }, reply) }
             let accessors: [String] = lines.map { String(decoding: $0, as: UTF8.self) }
             let known: UInt64 = UInt64(request.query["index"]) ?? 0

@@ -28,6 +28,7 @@ private final class Agent {
 
     func take(_ event: LinkEvent) { self.callers.handle(event) }
     func hear(change index: UInt64) { self.callers.hear(change: index) }
+    func tidy() { self.callers.tidy(at: self.moment) }
     func prefer(_ secret: String) { self.callers.prefer(secret, at: self.moment) }
 
     /// What a request gets without a wait: an accessor, "all", "nothing", "unreachable", or else "waits".
@@ -337,7 +338,43 @@ private let silence: Result<Caller, ClusterError> = .failure(.noServers)
         #expect(try self.agent.ask().since == 0)
     }
 
+    @Test func anAgentWithAThousandTokensWaitsOnlyForThose() throws {
+        for number in 0..<1000 { try self.agent.learn("s\(number)", rights("a\(number)")) }
+        let request = self.agent.nextChange().request
+        #expect(request.target.hasSuffix("&only") && request.body.split(separator: 0x0A).count == 1000)
+    }
+
+    @Test func rightsAreForgottenWhenTheyCanNoLongerCountInAnOutage() throws {
+        func known() -> [String] {
+            self.agent.tidy()
+            return String(decoding: self.agent.nextChange().request.body, as: UTF8.self).split(separator: "\n")
+                .map(String.init)
+        }
+        try self.agent.learn("s", rights("idle"))
+        try self.agent.learn("t", rights("short", expiration: self.agent.moment.wallTime + 60_000_000_000))
+        #expect(known() == ["idle", "short"])
+        self.agent.pass(86_399)
+        #expect(known() == ["idle"] && self.agent.restarted().use() == "idle")
+        self.agent.pass(1801)
+        #expect(known() == [])
+        #expect(try self.agent.callers.stored?.bytes() == Array("{}".utf8))
+    }
+
     // MARK: - The disk
+
+    @Test func theTokensOfProxiesThatHaveGoneGiveWayAfterAnHour() throws {
+        for number in 0..<1024 {
+            try self.agent.learn("proxy \(number)")
+            self.agent.prefer("proxy \(number)")
+            if number == 0 { self.agent.pass(1) }
+        }
+        self.agent.pass(3600)
+        self.agent.prefer("proxy 0")
+        self.agent.tidy()
+        try self.agent.learn("client")
+        let later = self.agent.restarted()
+        #expect(later.use("client") == "old" && later.use("proxy 0") == "old")
+    }
 
     @Test func unchangedRightsAreWrittenAgainOnlyOnceAnHour() throws {
         var versions: [UInt64?] = []

@@ -11,6 +11,9 @@ public struct TokenProof: Sendable, Hashable {
 
     /// The most proofs in one question.
     public static let mostInQuestion = 512
+    /// The most tokens that a wait for changes names. An agent knows fewer. Servers up to 0.4.0 answer a wait with more than
+    /// `mostInQuestion` after each change of any token.
+    public static let mostInWait: Int = 10_000
 
     /// - Parameter secretHash: `TokenProof.hash(ofSecret:)`.
     public init(_ caller: Caller, secretHash: String) {
