@@ -161,7 +161,10 @@ let modules: [Module] = [
         products: [logging], testImports: ["Protocol", "Raft"]),
     Module(
         path: "Access/Authentication",
-        imports: ["Cryptography", "Units", "Protocol", "Registry", "PreparedQueries", "AccessPolicy", "ClusterAPI"]),
+        imports: [
+            "Cryptography", "Units", "PersistentMap", "Protocol", "Registry", "PreparedQueries", "AccessPolicy",
+            "ClusterAPI",
+        ]),
     Module(
         path: "Mesh/MeshCA",
         imports: [

@@ -6,7 +6,8 @@ import Units
 /// Tells requests that wait or stream when their token has ended or has other rights.
 ///
 /// One task looks at each token once, however many requests use it: after each change of tokens, policies or roles, and
-/// once a second for tokens that expire. It runs only while something is watched.
+/// once a second for tokens that expire. It runs only while something is watched. A server with many watched tokens looks only
+/// at those that may have changed.
 public final class CallerWatches: Sendable {
     /// Decides whether a request may go on with other rights than it had.
     public typealias Accepts = @Sendable (Caller) -> Bool
@@ -23,6 +24,8 @@ public final class CallerWatches: Sendable {
         var entries: [String: [UInt64: Entry]] = [:]
         var lastID: UInt64 = 0
         var isRunning = false
+        /// The tokens that have got an entry, or lost their last, since the last look.
+        var touched: Set<String> = []
     }
 
     private let callers: any CallerDirectory
@@ -31,6 +34,8 @@ public final class CallerWatches: Sendable {
     private static let longestSleep = Nanoseconds.seconds(1)
     private static let shortestSleep = Nanoseconds.milliseconds(10)
     private static let mostQuestions = 16
+    /// Up to this many tokens, a look at all is cheaper than finding the changes.
+    private static let fewTokens: Int = 256
 
     public init(_ callers: any CallerDirectory) { self.callers = callers }
 
@@ -41,6 +46,7 @@ public final class CallerWatches: Sendable {
         let (id, wasRunning) = self.state.withLock { state in
             state.lastID += 1
             state.entries[token, default: [:]][state.lastID] = Entry(caller: caller, accepts: accepts)
+            state.touched.insert(token)
             defer { state.isRunning = true }
             return (state.lastID, state.isRunning)
         }
@@ -50,17 +56,32 @@ public final class CallerWatches: Sendable {
 
     private func run() async {
         var version: UInt64 = 0
+        var watched: WatchedTokens?
         while true {
             version = await self.callers.nextChange(after: version, timeout: Self.longestSleep)
-            let tokens = self.state.withLock { state in
+            let (count, touched): (Int, Set<String>) = self.state.withLock { state in
                 state.isRunning = !state.entries.isEmpty
-                return Array(state.entries.keys)
+                state.entries.releaseSpareRoom()
+                defer { state.touched = [] }
+                return (state.entries.count, state.touched)
             }
-            if tokens.isEmpty { return }
+            if count == 0 { return }
             let began = SystemClock.now()
+            var due: Set<String>?
+            if let server = self.callers as? ServerCallers, let view = server.cluster.currentView {
+                if watched == nil, count > Self.fewTokens { watched = WatchedTokens() }
+                due = watched?.takeDue(touched, in: view.registry, at: server.clock())
+            } else {
+                watched = nil
+            }
+            let tokens: [String] = self.state.withLock { state in
+                due?.filter { state.entries[$0] != nil }.map { $0 } ?? Array(state.entries.keys)
+            }
             var unknown: [String] = []
             for token in tokens {
-                if let caller = self.callers.known(token) { self.judge(token, caller) } else { unknown.append(token) }
+                let caller: Caller? = self.callers.known(token)
+                watched?.note(token, caller)
+                if let caller { self.judge(token, caller) } else { unknown.append(token) }
             }
             // Each login is a change. Looking at many tokens may take a tenth of one processor.
             let rest = max(Self.shortestSleep, Nanoseconds(SystemClock.now().since(began).rawValue * 9))
@@ -115,7 +136,10 @@ public final class CallerWatches: Sendable {
     fileprivate func remove(_ token: String, _ id: UInt64) -> Entry? {
         self.state.withLock { state in
             let entry = state.entries[token]?.removeValue(forKey: id)
-            if state.entries[token]?.isEmpty == true { state.entries[token] = nil }
+            if state.entries[token]?.isEmpty == true {
+                state.entries[token] = nil
+                state.touched.insert(token)
+            }
             return entry
         }
     }

@@ -1,5 +1,6 @@
 import AccessPolicy
 import ClusterAPI
+import PersistentMap
 import Protocol
 import Registry
 import Units
@@ -8,6 +9,8 @@ import Units
 /// no effect any more, so it is enough to remove them now and then.
 public struct ExpiredTokens: Sendable {
     private var lives = TokenLives()
+    /// The tokens of deleted auth methods that are left of the last search.
+    private var orphans: ArraySlice<String> = []
     private var rulesIndex: [UInt64] = []
 
     public init() {}
@@ -17,25 +20,42 @@ public struct ExpiredTokens: Sendable {
     ///   - now: nanoseconds since 1970.
     ///   - most: how many documents one command removes.
     public mutating func removal(from registry: Registry, at now: UInt64, most: Int = 1024) -> LogCommand? {
-        self.lives.update(from: registry)
-        let methods = self.lives.methods
-        let expired = self.lives.lives.lazy
-            .filter { _, life in
-                life.end.map { $0 <= now } ?? false || life.method.map { !methods.contains($0) } ?? false
-            }
-            .prefix(most).map { (name: $0.key, modifyIndex: $0.value.modifyIndex) }
-        let tokens = Array(expired)
+        self.lives.update(from: registry, at: now)
+        let methods: Set<UInt64> = Set(registry.documents(AuthMethod.kind).value.map(\.createIndex))
+        var tokens: [(name: String, modifyIndex: UInt64)] = self.lives.byEnd.prefix(most)
+            .prefix { $0.key.number <= now }.map { ($0.key.name, $0.value.modifyIndex) }
+        if tokens.isEmpty { tokens = self.takeOrphans(in: registry, methods, most) }
         if !tokens.isEmpty { return DocumentStore.deletion(of: AccessToken.kind, tokens) }
-        return self.rules(in: registry, most)
+        return self.rules(in: registry, methods, most)
+    }
+
+    /// The search reads all tokens, so it runs only if some have lost their method, and lasts for many commands.
+    private mutating func takeOrphans(
+        in registry: Registry, _ methods: Set<UInt64>, _ most: Int
+    ) -> [(name: String, modifyIndex: UInt64)] {
+        func isOrphan(_ document: Document) -> Bool {
+            TokenLives.Life(document).method.map { !methods.contains($0) } ?? false
+        }
+        guard !methods.isSuperset(of: self.lives.all.keys) else {
+            self.orphans = []
+            return []
+        }
+        if self.orphans.isEmpty {
+            self.orphans = registry.documents(AccessToken.kind).value.filter(isOrphan).map(\.name)[...]
+        }
+        defer { self.orphans = self.orphans.dropFirst(most) }
+        // A restore may have brought the method back since the search.
+        return self.orphans.prefix(most).compactMap { registry.document(AccessToken.kind, namedExactly: $0).value }
+            .filter(isOrphan).map { ($0.name, $0.modifyIndex) }
     }
 
     /// Binding rules are few, but they change rarely.
-    private mutating func rules(in registry: Registry, _ most: Int) -> LogCommand? {
+    private mutating func rules(in registry: Registry, _ methods: Set<UInt64>, _ most: Int) -> LogCommand? {
         let index = [registry.documentIndex(BindingRule.kind), registry.documentIndex(AuthMethod.kind)]
         if index == self.rulesIndex { return nil }
         let left = registry.documents(BindingRule.kind).value.filter { document in
             // A rule that only a newer version can read stays.
-            BindingRule(document).map { !self.lives.methods.contains($0.methodIndex) } ?? false
+            BindingRule(document).map { !methods.contains($0.methodIndex) } ?? false
         }
         if left.isEmpty {
             self.rulesIndex = index

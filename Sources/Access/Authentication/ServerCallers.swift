@@ -51,7 +51,7 @@ public final class ServerCallers: CallerDirectory {
         }
     }
 
-    private let cluster: any ServerAPI
+    let cluster: any ServerAPI
     private let secrets: TokenSecrets
     public let settings: AccessSettings
     public let slots: AccessTokenSlots
@@ -60,9 +60,10 @@ public final class ServerCallers: CallerDirectory {
     private let firstSecret: Secret
     private let now: @Sendable () -> Instant
     /// Nanoseconds since 1970.
-    private let clock: @Sendable () -> UInt64
+    let clock: @Sendable () -> UInt64
     private let state = Mutex(State())
     private let wrongTokens = Mutex(WrongTokens())
+    public let logins: Mutex<LoginCounts> = Mutex(LoginCounts())
     private let recovery: Caller
     private static let mostLooks = 100
     private static let readTimeout = Nanoseconds.seconds(5)
@@ -104,6 +105,26 @@ public final class ServerCallers: CallerDirectory {
     /// The clients that keep sending unknown tokens, with the number of their requests.
     public var refusedSenders: [(sender: TokenSender, count: Int)] {
         self.wrongTokens.withLock { $0.recent.all(at: self.now()) }
+    }
+
+    /// The auth methods that are near their `MaxTokens`. The count also lets go of the state that it has last seen.
+    public func crowdedMethods(in registry: Registry) -> [CrowdedMethod] {
+        let hasMethods: Bool = !registry.documents(AuthMethod.kind).value.isEmpty
+        return self.logins.withLock { logins in
+            if hasMethods { return logins.crowded(in: registry, at: self.clock()) }
+            logins = LoginCounts()
+            return []
+        }
+    }
+
+    /// Forgets the rights of tokens that were deleted.
+    public func forgetDeleted(in registry: Registry) {
+        let index: UInt64 = registry.accessIndex
+        // Requests need the lock, so the search runs on a copy.
+        let deleted: Set<String> = Set(
+            self.state.withLock { $0.callers }.values.lazy.filter { $0.index != index && $0.token != 0 }
+                .map(\.caller.accessor).filter { registry.document(AccessToken.kind, namedExactly: $0).value == nil })
+        if !deleted.isEmpty { self.state.withLock { $0.callers.removeAll { deleted.contains($0.caller.accessor) } } }
     }
 
     public func nextChange(after version: UInt64, timeout: Nanoseconds) async -> UInt64 {

@@ -1,8 +1,20 @@
 import AccessPolicy
+import ClusterAPI
+import PersistentMap
 import Registry
 
-/// When tokens end, and which auth methods made them. Between two looks at the state, only changed tokens are read again.
-public struct TokenLives: Sendable {
+/// A key that orders tokens by a number, such as their end.
+struct TokenPlace: Comparable, Sendable {
+    var number: UInt64
+    var name: String = ""
+
+    static func < (left: TokenPlace, right: TokenPlace) -> Bool {
+        left.number != right.number ? left.number < right.number : left.name < right.name
+    }
+}
+
+/// When tokens end, and which auth methods made them. Each look at the state costs as much as has changed since the last.
+struct TokenLives: Sendable {
     struct Life {
         var modifyIndex: UInt64
         /// The token's end in nanoseconds since 1970; nil for no end.
@@ -18,56 +30,87 @@ public struct TokenLives: Sendable {
         }
     }
 
-    /// The lives of the tokens, by accessor. Tokens that can't end by themselves are missing.
-    private(set) var lives: [String: Life] = [:]
+    /// The tokens that have an end, in its order.
+    private(set) var byEnd: PersistentMap<TokenPlace, Life> = PersistentMap()
+    /// The numbers of tokens, by the create index of their method. No number is 0.
+    private(set) var all: [UInt64: Int] = [:]
+    /// Like `all`, for the tokens that have not ended at `time`.
+    private(set) var living: [UInt64: Int] = [:]
+    /// Nanoseconds since 1970.
+    private(set) var time: UInt64 = 0
     private var changes: DocumentChanges = DocumentChanges(kind: AccessToken.kind)
-    private(set) var methods: Set<UInt64> = []
 
-    public init() {}
-
-    mutating func update(from registry: Registry) {
-        self.methods = Set(registry.documents(AuthMethod.kind).value.map(\.createIndex))
-        let (old, new): ([Document], [Document]) = self.changes.take(from: registry)
-        for document in old { self.lives[document.name] = nil }
-        for document in new {
-            let life = Life(document)
-            if life.end != nil || life.method != nil { self.lives[document.name] = life }
+    /// - Parameter now: in nanoseconds since 1970. It may be earlier than the last time.
+    mutating func update(from registry: Registry, at now: UInt64) {
+        let (low, high, step): (UInt64, UInt64, Int) = now < self.time ? (now, self.time, 1) : (self.time, now, -1)
+        var living: [UInt64: Int] = self.living
+        self.byEnd.forEach(from: TokenPlace(number: low &+ 1)) { place, life in
+            if place.number > high { return false }
+            Self.add(step, for: life, to: &living)
+            return true
         }
+        (self.living, self.time) = (living, now)
+        let (old, new): ([Document], [Document]) = self.changes.takeChanged(from: registry)
+        for document in old { self.note(document, isThere: false) }
+        for document in new { self.note(document, isThere: true) }
+    }
+
+    private mutating func note(_ document: Document, isThere: Bool) {
+        let life: Life = Life(document)
+        Self.add(isThere ? 1 : -1, for: life, to: &self.all)
+        if life.end ?? .max > self.time { Self.add(isThere ? 1 : -1, for: life, to: &self.living) }
+        guard let place = life.end.map({ TokenPlace(number: $0, name: document.name) }) else { return }
+        if isThere { self.byEnd.set(place, life) } else { self.byEnd.remove(place) }
+    }
+
+    private static func add(_ step: Int, for life: Life, to counts: inout [UInt64: Int]) {
+        guard let method = life.method else { return }
+        let count: Int = counts[method, default: 0] + step
+        counts[method] = count == 0 ? nil : count
     }
 }
 
-/// How many living tokens each auth method has. Counting visits each token that can end, so logins use a count that is
-/// some seconds old, and add their own tokens to it.
-public struct LoginCounts {
-    private var lives = TokenLives()
-    /// The numbers of tokens, by the create index of the method.
-    private var counts: [UInt64: Int] = [:]
-    /// Nanoseconds since 1970.
-    private var countedAt: UInt64 = 0
+/// How many living tokens each auth method has. Logins use a count that is up to 2 s old, and add their own tokens to it.
+public struct LoginCounts: Sendable {
+    private var lives: TokenLives = TokenLives()
+    /// The numbers of tokens that the last count does not contain, by the create index of the method.
+    private var added: [UInt64: Int] = [:]
 
     public init() {}
 
+    /// The numbers of tokens, by the create index of the method.
     /// - Parameter now: in nanoseconds since 1970.
     public mutating func count(in registry: Registry, at now: UInt64) -> [UInt64: Int] {
-        self.lives.update(from: registry)
-        self.counts = [:]
-        for life in self.lives.lives.values {
-            guard let method = life.method, life.end.map({ $0 > now }) ?? true else { continue }
-            self.counts[method, default: 0] += 1
-        }
-        self.countedAt = now
-        return self.counts
+        self.lives.update(from: registry, at: now)
+        self.added = [:]
+        return self.lives.living
     }
 
     /// True if the method already has `most` tokens.
     public mutating func isFull(_ method: UInt64, most: Int, in registry: Registry, at now: UInt64) -> Bool {
-        let isFresh = now >= self.countedAt && now - self.countedAt < 2_000_000_000
+        let isFresh: Bool = now >= self.lives.time && now - self.lives.time < 2_000_000_000
         if !isFresh { _ = self.count(in: registry, at: now) }
-        return (self.counts[method] ?? 0) >= most
+        return self.lives.living[method, default: 0] + self.added[method, default: 0] >= most
     }
 
     /// Notes a token that the last count does not contain.
-    public mutating func add(to method: UInt64) { self.counts[method, default: 0] += 1 }
+    public mutating func add(to method: UInt64) { self.added[method, default: 0] += 1 }
+
+    /// The methods that have four fifths of their `MaxTokens` or more, in order of their names.
+    public mutating func crowded(in registry: Registry, at now: UInt64) -> [CrowdedMethod] {
+        let counts: [UInt64: Int] = self.count(in: registry, at: now)
+        return registry.authMethods().value
+            .map { CrowdedMethod(name: $0.name, tokens: counts[$0.createIndex] ?? 0, limit: $0.tokenLimit) }
+            .filter { $0.tokens * 5 >= $0.limit * 4 }
+    }
+}
+
+/// An auth method that will soon refuse logins, or does so already.
+public struct CrowdedMethod: Sendable, Equatable {
+    public let name: String
+    public let tokens: Int
+    /// Its `MaxTokens`.
+    public let limit: Int
 }
 
 /// The value of a field with a whole number; nil if there is none. In JSON text, a quotation mark has a backslash before it,

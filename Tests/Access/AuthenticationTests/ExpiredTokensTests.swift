@@ -120,4 +120,59 @@ import Units
         }
         #expect(commands == 3 && self.names.isEmpty)
     }
+
+    @Test("The count follows changed tokens and a clock that goes back, and names a method at four fifths of its limit")
+    mutating func crowded() throws {
+        var method = AuthMethod()
+        (method.id, method.name, method.mostTokens) = ("ci", "ci", 5)
+        try self.store(method)
+        let index = try #require(self.registry.authMethod("ci").value).createIndex
+        var counts = LoginCounts()
+        for (id, end) in [("a", 10), ("b", 20), ("c", 30)] { try self.store(id, until: UInt64(end), method: index) }
+        #expect(counts.crowded(in: self.registry, at: 1).isEmpty)
+        try self.store("d", until: nil, method: index)
+        #expect(counts.crowded(in: self.registry, at: 9).map(\.tokens) == [4])
+        #expect(counts.count(in: self.registry, at: 20) == [index: 2])
+        try self.apply(DocumentStore.deleting(AccessToken.kind, "a"))
+        try self.store("b", until: 40, method: index)
+        #expect(counts.count(in: self.registry, at: 30) == [index: 2])
+        #expect(counts.count(in: self.registry, at: 5) == [index: 3])
+    }
+
+    @Test("The count after a login does not visit the other tokens")
+    mutating func costOfCounting() throws {
+        let method = try self.method("ci")
+        for number in 0..<10_000 { try self.store("t\(number)", until: 1_000 + UInt64(number), method: method) }
+        var counts = LoginCounts()
+        let first = ContinuousClock().measure { _ = counts.count(in: self.registry, at: 1) }
+        var fastest = first
+        for number in 0..<20 {
+            try self.store("new\(number)", until: 500, method: method)
+            fastest = min(fastest, ContinuousClock().measure { _ = counts.count(in: self.registry, at: 2) })
+        }
+        #expect(fastest * 200 < first, "\(fastest) and \(first)")
+    }
+
+    @Test("A server looks only at the watched tokens that have changed or ended, and at all after a change of policies")
+    mutating func watchedTokens() throws {
+        var watched = WatchedTokens()
+        func due(_ touched: Set<String> = [], at now: UInt64 = 1) -> Set<String>? {
+            watched.takeDue(touched, in: self.registry, at: now)
+        }
+        for id in ["a", "b", "c"] { try self.store(id, until: nil) }
+        #expect(due() == nil)
+        for (id, end) in [("a", nil), ("b", 10), ("c", nil)] as [(String, UInt64?)] {
+            let rights = AccessRights([], defaultPolicy: .deny)
+            watched.note("secret \(id)", Caller(.token, accessor: id, expiration: end, rights: rights))
+        }
+        watched.note("unknown", nil)
+        #expect(due(["new"]) == ["new", "unknown"])
+        try self.store("login", until: nil)
+        #expect(due() == [])
+        try self.apply(DocumentStore.deleting(AccessToken.kind, "a"))
+        #expect(due() == ["secret a"])
+        #expect(due(at: 10) == ["secret b"])
+        _ = try self.method("ci")
+        #expect(due() == nil)
+    }
 }

@@ -6,7 +6,9 @@ import signal
 import advice
 import doctor
 from harness import OPEN, PRODUCTION, SERAI, Cluster, Mesh, eventually, run
+from logins import login
 from machines import followers
+from workloads import Signer
 
 
 def test_a_server_and_an_agent_that_have_missed_a_new_key(folder):
@@ -126,6 +128,20 @@ def test_a_replacement_of_the_key_that_has_waited_for_a_node(folder):
         finding = doctor.finds(agent, "key-replacement-unfinished")
         advice.follow(cluster, agent, doctor.finds(agent, "agent-unreachable", away))
         advice.follow(cluster, agent, finding, token=cluster.token('acl = "write"\noperator = "read"'))
+        doctor.is_well(agent)
+
+
+def test_an_auth_method_whose_tokens_have_missed_their_logout(folder):
+    with Cluster(folder, PRODUCTION.sized(1, 1)) as cluster:
+        cluster.expect("is near its MaxTokens")
+        agent, signer = cluster.agent(), Signer(folder)
+        config = {"JWTValidationPubKeys": [signer.pem], "BoundAudiences": ["consul.io"]}
+        agent.put("/v1/acl/auth-method", {"Name": "ci", "Type": "jwt", "MaxTokens": 5, "Config": config})
+        agent.put("/v1/acl/binding-rule", {"AuthMethod": "ci", "BindType": "service", "BindName": "web"})
+        for _ in range(4):
+            assert login(agent, "ci", signer.workload()).ok
+        finding = doctor.finds(agent, "login-tokens-high", "ci")
+        advice.follow(cluster, agent, finding, token=cluster.token('acl = "write"'))
         doctor.is_well(agent)
 
 

@@ -11,6 +11,8 @@ struct ExpiredTokenRemover: RepeatedJob {
     /// Writes one command after the other, so that the leader can do other work in between. The rest has time until the next
     /// round.
     mutating func work() async {
+        // The tokens hold on to the state of the last round.
+        if !self.server.isLeader { self.tokens = ExpiredTokens() }
         for _ in 0..<1000 {
             guard self.server.isLeader, await self.removeSome() else { return }
         }

@@ -14,7 +14,7 @@ struct AuthMethodHandlers {
             request,
             { registry in
                 registry.authMethods().map { methods in
-                    let counts = methods.isEmpty ? [:] : self.logins.tokens(in: registry)
+                    let counts = methods.isEmpty ? [:] : api.loginTokens(in: registry)
                     return methods.map { ShownAuthMethod(method: $0, tokenCount: counts[$0.createIndex] ?? 0) }
                 }
             }
@@ -37,7 +37,7 @@ struct AuthMethodHandlers {
     private func shown(_ name: String, _ api: HTTPAPI, _ registry: Registry) -> Answer<ShownAuthMethod?> {
         registry.authMethod(name).map { method in
             method.map {
-                ShownAuthMethod(method: $0, tokenCount: self.logins.tokens(in: registry)[$0.createIndex] ?? 0)
+                ShownAuthMethod(method: $0, tokenCount: api.loginTokens(in: registry)[$0.createIndex] ?? 0)
             }
         }
     }

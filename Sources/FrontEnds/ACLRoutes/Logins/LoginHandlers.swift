@@ -189,17 +189,17 @@ private struct Login {
         _ = try await self.api.write(self.request, needs: nil) { documents throws(ClusterError) in
             try await documents.put(try token.sealed(secret, secrets).document, ifModifiedAt: 0)
         }
-        self.logins.counts.withLock { $0.add(to: method.createIndex) }
+        self.api.serverCallers?.logins.withLock { $0.add(to: method.createIndex) }
         self.request.auditNote?.identify(self.accessor, by: method.name)
         guard let response = try await self.reply(method) else { throw .deletedMeanwhile }
         return response
     }
 
     private func refuseTooMany(_ method: AuthMethod, _ registry: Registry) throws(APIError) {
-        let isFull = self.logins.counts.withLock {
+        let isFull: Bool? = self.api.serverCallers?.logins.withLock {
             $0.isFull(method.createIndex, most: method.tokenLimit, in: registry, at: SystemClock.wallTime())
         }
-        if !isFull { return }
+        if isFull != true { return }
         throw APIError(
             429, "auth method \"\(method.name)\" has \(method.tokenLimit) tokens, which is its MaxTokens",
             retryAfter: 30)

@@ -1,6 +1,7 @@
 import AccessPolicy
 import Authentication
 import ClusterAPI
+import HTTPAPI
 import Registry
 import Synchronization
 
@@ -8,12 +9,16 @@ import Synchronization
 final class Logins: Sendable {
     /// Checks the credentials.
     let identities: any IdentityProviders
-    let counts = Mutex(LoginCounts())
 
     init(_ identities: any IdentityProviders) { self.identities = identities }
+}
+
+extension HTTPAPI {
+    /// Nil unless this is a server with access control.
+    var serverCallers: ServerCallers? { self.callers as? ServerCallers }
 
     /// The living tokens of each auth method, by the method's create index.
-    func tokens(in registry: Registry) -> [UInt64: Int] {
-        self.counts.withLock { $0.count(in: registry, at: SystemClock.wallTime()) }
+    func loginTokens(in registry: Registry) -> [UInt64: Int] {
+        self.serverCallers?.logins.withLock { $0.count(in: registry, at: SystemClock.wallTime()) } ?? [:]
     }
 }

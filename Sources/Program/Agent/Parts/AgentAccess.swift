@@ -31,12 +31,16 @@ struct AgentAccess: NodePart {
             self.storage = nil
             self.work = {}
         case .server(let server):
-            self.callers = ServerCallers(
+            let callers: ServerCallers = ServerCallers(
                 cluster: server, settings: configuration.access, slots: slots, uses: uses,
                 firstSecret: configuration.initialManagementToken, clock: { SystemClock.wallTime() })
+            self.callers = callers
             self.storage = nil
             let secret = configuration.initialManagementToken
-            self.work = { if !secret.isEmpty { await Self.createFirstToken(secret, server, logger) } }
+            self.work = {
+                if !secret.isEmpty { await Self.createFirstToken(secret, server, logger) }
+                await LoginWatcher(server: server, callers: callers, logger: logger).run()
+            }
         case .agent(let link):
             let file = StoredRightsFile(configuration, logger)
             let callers = AgentCallers(

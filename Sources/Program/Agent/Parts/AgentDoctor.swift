@@ -1,5 +1,6 @@
 import AgentConfig
 import AgentLink
+import Authentication
 import Backups
 import ClusterAPI
 import Diagnosis
@@ -30,6 +31,11 @@ struct AgentDoctor: Sendable {
                 { _ in Remarks(findings: server.keyFindings) },
                 { _ in server.recoveryRemarks },
                 { _ in backups?.status.remarks ?? Remarks() },
+                {
+                    Remarks(
+                        findings: $0.flatMap { (callers as? ServerCallers)?.crowdedMethods(in: $0) }?.map(\.finding)
+                            ?? [])
+                },
             ]
             let examiner: Examiner = Examiner(
                 server, callers: callers, check: check, authority: mesh.authority, checks: checks)
