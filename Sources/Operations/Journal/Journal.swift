@@ -31,6 +31,8 @@ public final class Journal: @unchecked Sendable {
     private var storage: JournalStorage?
     private var digest = JournalDigest()
     private var trimmedAt: UInt64 = 0
+    /// When the newest change has arrived.
+    private var changedAt: Instant = SystemClock.now()
     private var lastProblem = ""
     /// Set while another process locks the file: what the journal gets as soon as the file is free.
     private var waiting: (snapshot: String?, changes: [LoggedChanges])?
@@ -41,7 +43,7 @@ public final class Journal: @unchecked Sendable {
     private static let timeLimit = Nanoseconds.seconds(10)
     /// The number of log entries whose changes wait for a locked file. The newest stay.
     private static let waitingMax = 10_000
-    private static let rowsMax: UInt64 = 100_000
+    private static let rowsMax: Int64 = 100_000
     private static let valuesMax: UInt64 = 20_000
     private static let valueTime: UInt64 = 3600 * JournalDigest.secondNanoseconds
 
@@ -77,7 +79,10 @@ public final class Journal: @unchecked Sendable {
                         return
                     }
                 }
-                if changes.isEmpty { continue }
+                if changes.isEmpty {
+                    self.trimWithoutChanges()
+                    continue
+                }
                 self.write(&changes)
                 usleep(Self.pause)
             }
@@ -147,6 +152,7 @@ public final class Journal: @unchecked Sendable {
         if changes.isEmpty { return }
         defer { changes.removeAll() }
         guard let storage else { return }
+        self.changedAt = SystemClock.now()
         var rows = self.digest.add(changes)
         for position in rows.indices {
             guard let value = rows[position].value else { continue }
@@ -154,22 +160,31 @@ public final class Journal: @unchecked Sendable {
         }
         do throws(StorageError) {
             try storage.write(rows, self.digest.state)
-            try self.trim(storage)
+            try self.trim(storage, at: self.digest.newest)
             self.lastProblem = ""
         } catch {
             self.note(error)
         }
     }
 
+    /// Rows become old without changes, too.
+    private func trimWithoutChanges() {
+        guard let storage else { return }
+        let silence: Nanoseconds = SystemClock.now().since(self.changedAt)
+        guard silence >= .seconds(30) else { return }
+        do throws(StorageError) { try self.trim(storage, at: self.digest.newest + silence.rawValue) } catch {
+            self.note(error)
+        }
+    }
+
     /// Trims the journal once in a minute of the log's time.
-    private func trim(_ storage: JournalStorage) throws(StorageError) {
-        let newest = self.digest.newest
+    private func trim(_ storage: JournalStorage, at newest: UInt64) throws(StorageError) {
         let minute = newest / (60 * JournalDigest.secondNanoseconds)
         if minute == self.trimmedAt { return }
         self.trimmedAt = minute
         let next = self.digest.lastID + 1
         try storage.trim(
-            rowsBefore: next - min(next, Self.rowsMax), rowsBeforeTime: newest - min(newest, self.retention.rawValue),
+            mostRows: Self.rowsMax, rowsBeforeTime: newest - min(newest, self.retention.rawValue),
             valuesBefore: next - min(next, Self.valuesMax), valuesBeforeTime: newest - min(newest, Self.valueTime))
     }
 

@@ -14,6 +14,8 @@ public final class JournalStorage {
     private let putState: SQLiteStatement
 
     public static let format = 1
+    /// The file may keep so many free bytes. Its write-ahead log reaches four times as many between checkpoints.
+    private static let spareBytes: Int64 = 1 << 20
 
     static let tables = [
         """
@@ -45,6 +47,9 @@ public final class JournalStorage {
             _ = try file.text("PRAGMA journal_mode=wal")
             try file.pragma("synchronous", "NORMAL", expecting: "1")
             try file.pragma("trusted_schema", "OFF", expecting: "0")
+            try file.pragma("journal_size_limit", "\(4 * Self.spareBytes)")
+            // `VACUUM` needs no folder for temporary files then.
+            try file.pragma("temp_store", "MEMORY", expecting: "2")
             for table in Self.tables { try file.execute(table) }
             if try Self.present(in: file) != Self.columns {
                 try file.execute("ALTER TABLE journal ADD COLUMN instance TEXT NOT NULL DEFAULT ''")
@@ -107,22 +112,52 @@ public final class JournalStorage {
         }
     }
 
-    /// Removes old rows, and the values of others.
+    /// Removes old rows, and the values of others. Beyond `mostRows`, the most numerous kinds lose their oldest rows.
     public func trim(
-        rowsBefore id: UInt64, rowsBeforeTime time: UInt64, valuesBefore valueID: UInt64,
-        valuesBeforeTime valueTime: UInt64
+        mostRows: Int64, rowsBeforeTime time: UInt64, valuesBefore valueID: UInt64, valuesBeforeTime valueTime: UInt64
     ) throws(StorageError) {
         try self.together {
-            let removal = try self.file.prepare("DELETE FROM journal WHERE id<?1 OR wall_time_ns<?2")
-            removal.bind(1, id)
-            removal.bind(2, time)
+            let removal = try self.file.prepare("DELETE FROM journal WHERE wall_time_ns<?1")
+            removal.bind(1, time)
             try removal.run()
+            try self.cut(to: mostRows)
             let emptying = try self.file.prepare(
                 "UPDATE journal SET value=NULL WHERE value IS NOT NULL AND (id<?1 OR wall_time_ns<?2)")
             emptying.bind(1, valueID)
             emptying.bind(2, valueTime)
             try emptying.run()
         }
+        // A failure loses nothing, and the next call tries again.
+        try? self.shrink()
+    }
+
+    /// Each kind gets an equal share of the rows. What the rare ones leave of theirs goes to the others.
+    private func cut(to most: Int64) throws(SQLiteFailure) {
+        guard try self.file.integer("SELECT count(*) FROM journal") ?? 0 > most else { return }
+        let counting: SQLiteStatement = try self.file.prepare(
+            "SELECT kind,count(*) FROM journal GROUP BY kind ORDER BY 2,1")
+        var kinds: [(name: String, count: Int64)] = []
+        while try counting.step() { kinds.append((counting.text(0), counting.integer(1))) }
+        let removal: SQLiteStatement = try self.file.prepare(
+            "DELETE FROM journal WHERE id IN (SELECT id FROM journal WHERE kind=?1 ORDER BY id LIMIT ?2)")
+        var left: Int64 = most
+        for (place, kind) in kinds.enumerated() {
+            let kept: Int64 = min(kind.count, left / Int64(kinds.count - place))
+            left -= kept
+            if kept == kind.count { continue }
+            removal.bind(1, kind.name)
+            removal.bind(2, kind.count - kept)
+            try removal.run()
+        }
+    }
+
+    /// Gives space back when three quarters of the file are free. Steady changes free less, and use it again.
+    private func shrink() throws(SQLiteFailure) {
+        let free: Int64 = try self.file.integer("PRAGMA freelist_count") ?? 0
+        let all: Int64 = try self.file.integer("PRAGMA page_count") ?? 0
+        guard free * 4096 > Self.spareBytes, free * 4 > all * 3 else { return }
+        try self.file.execute("VACUUM")
+        _ = try self.file.text("PRAGMA wal_checkpoint(TRUNCATE)")
     }
 
     private static func put(_ row: JournalRow, _ statement: SQLiteStatement) throws(SQLiteFailure) {
