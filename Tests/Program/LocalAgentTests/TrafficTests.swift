@@ -1,6 +1,7 @@
 import Foundation
 import LocalAgent
 import Testing
+import Units
 
 @Suite("Who calls whom")
 struct TrafficTests {
@@ -12,9 +13,64 @@ struct TrafficTests {
         return counts
     }
 
-    @Test func aServerKnowsTheLastMinutesAndTheLastDay() {
+    private func job(_ number: UInt64) -> TrafficPair { TrafficPair(source: "job-\(number)", destination: "api") }
+
+    /// Nil if the store writes nothing.
+    private func saved(_ store: TrafficStore) throws -> [UInt8]? {
+        var file: [UInt8]?
+        try store.save { file = $0 }
+        return file
+    }
+
+    private func sources(_ tally: TrafficTally) -> [String] {
+        tally.metrics.filter { $0.name == "serai.mesh.requests" }.map { $0.labels[0].value }
+    }
+
+    @Test func aSeriesEndsSoonAfterItsProxyOrADayAfterItsLastCall() {
+        let tally = TrafficTally()
+        for pair in [self.pair, self.job(1)] { tally.add(self.requests(1), to: pair, at: .start) }
+        for (seconds, left) in [(UInt64(60), ["job-1", "web"]), (300, ["web"]), (86_400, [])] {
+            tally.endIdleSeries(callers: ["web"], at: .start + .seconds(seconds))
+            #expect(self.sources(tally) == left)
+        }
+    }
+
+    @Test func aFullTallyCountsNewPairsAndItsNewsStayBounded() {
+        let tally = TrafficTally(most: 4)
+        for number: UInt64 in 1...9 {
+            tally.add(self.requests(1), to: self.job(number), at: .start + .seconds(number))
+            tally.putBack([self.job(100 + number): self.requests(1)])
+        }
+        #expect(self.sources(tally) == ["job-6", "job-7", "job-8", "job-9"])
+        #expect(tally.takeNews().count == 4)
+    }
+
+    @Test func inAFullHourThePairsWithTheFewestCallsGiveWay() {
         let store = TrafficStore()
-        #expect(store.isEmpty)
+        store.record([self.pair: self.requests(50)], at: 0)
+        for number: UInt64 in 1...20_000 { store.record([self.job(number): self.requests(1)], at: 0) }
+        let traffic: Traffic = store.traffic(ofLast: 3600, at: 0)
+        #expect(traffic[self.pair] == self.requests(50))
+        #expect(traffic[self.job(20_000)] != nil)
+        #expect(traffic.count == 15_001)
+        store.record(traffic, at: 3600)
+        #expect(store.savingPause > .seconds(300))
+    }
+
+    @Test func oldTrafficLeavesTheFileWithoutNewCalls() throws {
+        let store = TrafficStore()
+        #expect(try self.saved(store) == nil)
+        store.record([self.pair: self.requests(1)], at: 0)
+        #expect(throws: CancellationError.self) { try store.save { _ in throw CancellationError() } }
+        #expect(try self.saved(store) != nil)
+        store.expire(at: 60)
+        #expect(try self.saved(store) == nil)
+        store.expire(at: 2 * 86_400)
+        #expect(!String(decoding: try #require(try self.saved(store)), as: UTF8.self).contains("web"))
+    }
+
+    @Test func aServerKnowsTheLastMinutesAndTheLastDay() throws {
+        let store = TrafficStore()
         let noon: UInt64 = 1_800_000_000 / 86_400 * 86_400
         store.record([self.pair: self.requests(1)], at: noon)
         store.record([self.pair: self.requests(10)], at: noon + 600)
@@ -23,7 +79,7 @@ struct TrafficTests {
         #expect(store.traffic(ofLast: 60, at: now)[self.pair] == self.requests(100))
         #expect(store.traffic(ofLast: 86_400, at: now)[self.pair] == self.requests(111))
         let next = TrafficStore()
-        #expect(next.restore(store.stored))
+        #expect(next.restore(try #require(try self.saved(store))))
         #expect(next.traffic(ofLast: 86_400, at: now) == store.traffic(ofLast: 86_400, at: now))
         // A day later, new calls make room.
         store.record([self.pair: self.requests(1000)], at: now + 86_400)
@@ -33,12 +89,11 @@ struct TrafficTests {
 
     @Test func whatWasNotSentComesWithTheNextNews() {
         let tally = TrafficTally(most: 1)
-        tally.add(self.requests(2), to: self.pair)
-        tally.add(self.requests(2), to: TrafficPair(source: "web", destination: "db"))
+        tally.add(self.requests(2), to: self.pair, at: .start)
         let news = tally.takeNews()
         #expect(news == [self.pair: self.requests(2)])
         #expect(tally.takeNews().isEmpty)
-        tally.add(self.requests(3), to: self.pair)
+        tally.add(self.requests(3), to: self.pair, at: .start)
         tally.putBack(news)
         #expect(tally.takeNews() == [self.pair: self.requests(5)])
         #expect(tally.metrics.first { $0.name == "serai.mesh.requests" }?.value == 5)
@@ -54,7 +109,7 @@ struct TrafficTests {
         let older = String(decoding: bytes, as: UTF8.self).replacingOccurrences(of: "Subset", with: "Unknown")
         #expect(TrafficReport(bytes: Array(older.utf8))?.traffic == traffic.withoutSubsets)
         let tally = TrafficTally()
-        for (pair, counts) in traffic { tally.add(counts, to: pair) }
+        for (pair, counts) in traffic { tally.add(counts, to: pair, at: .start) }
         #expect(tally.metrics.filter { $0.name == "serai.mesh.requests" }.map(\.value) == [10])
     }
 

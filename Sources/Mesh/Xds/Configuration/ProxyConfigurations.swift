@@ -54,7 +54,7 @@ actor ProxyConfigurations {
                     self.obey(self.core.resumeFetching(reference, gateway: gateway))
                 }
             case .nameLeaf(let service, let names): Task { await self.world.credentials.want(names, inLeafOf: service) }
-            case .count(let counts, let pair): self.world.tally.add(counts, to: pair)
+            case .count(let counts, let pair): self.world.tally.add(counts, to: pair, at: SystemClock.now())
             case .save: self.isUnsaved = true
             case .log(let level, let text, let details):
                 self.world.logger.log(level: level, "\(text)", metadata: details.mapValues { .string($0) })

@@ -20,8 +20,6 @@ final class TrafficReporter: NodePart {
     private let task: BackgroundTask = BackgroundTask()
 
     private static let interval = Nanoseconds.seconds(10)
-    /// The time between two saves, in intervals.
-    private static let saving = 30
 
     /// Reads the file. This call blocks.
     init(_ node: NodeContext) {
@@ -44,10 +42,15 @@ final class TrafficReporter: NodePart {
 
     func start() {
         self.task.start {
-            for round in 1... {
+            var lastSave: Instant = SystemClock.now()
+            while true {
                 do { try await Task.sleep(nanoseconds: Self.interval.rawValue) } catch { return }
                 await self.pass()
-                if round % Self.saving == 0 { await self.save() }
+                guard let store = self.store else { continue }
+                store.expire(at: Self.now)
+                if SystemClock.now().since(lastSave) < store.savingPause { continue }
+                lastSave = SystemClock.now()
+                await self.save()
             }
         }
     }
@@ -72,10 +75,10 @@ final class TrafficReporter: NodePart {
     }
 
     private func save() async {
-        guard let store = self.store, !store.isEmpty else { return }
+        guard let store = self.store else { return }
         let path = self.path
         do {
-            try await NIOThreadPool.singleton.runIfActive { try SecretFile.write(store.stored, to: path) }
+            try await NIOThreadPool.singleton.runIfActive { try store.save { try SecretFile.write($0, to: path) } }
         } catch {
             self.logger.warning("can't save the calls between services", metadata: ["reason": "\(error)"])
         }

@@ -46,11 +46,21 @@ extension Traffic {
         return sums
     }
 
-    /// - Parameter most: pairs that are not there yet are left out if there are more.
+    /// - Parameter most: if a new pair finds so many, those with the fewest calls give way.
     public mutating func add(_ other: Traffic, upTo most: Int = .max) {
-        for (pair, counts) in other where self.count < most || self[pair] != nil {
+        for (pair, counts) in other {
+            self.makeRoom(for: pair, within: most) { Swift.max($0.requests, $0.connections) }
             self[pair, default: TrafficCounts()] += counts
         }
+    }
+}
+
+extension Dictionary {
+    /// A full dictionary drops the quarter of its values that is worth least, so that it rarely has to sort.
+    mutating func makeRoom(for key: Key, within most: Int, worth: (Value) -> some Comparable) {
+        guard self.count >= most, self[key] == nil else { return }
+        let ordered: [Element] = self.sorted { worth($0.value) > worth($1.value) }
+        self = Dictionary(uniqueKeysWithValues: ordered.prefix(most * 3 / 4).map { ($0.key, $0.value) })
     }
 }
 

@@ -1,23 +1,46 @@
 import Synchronization
+import Units
 
 /// Counts the calls of the services beside this agent.
 public final class TrafficTally: Sendable {
+    private struct Series {
+        var counts: TrafficCounts = TrafficCounts()
+        var lastCall: Instant
+    }
+
     private struct State {
-        var total: Traffic = [:]
+        /// The pairs have no subset.
+        var total: [TrafficPair: Series] = [:]
         var news: Traffic = [:]
     }
 
+    /// A series ends after this time without a call.
+    private static let longestPause: Nanoseconds = .seconds(86_400)
+    /// The series of a caller without a proxy stays for this time after its last call, so that its last value is scraped.
+    private static let grace: Nanoseconds = .seconds(300)
+
     private let state = Mutex(State())
-    /// Further pairs are not counted.
+    /// The limit for the pairs with series, and for those in the news.
     private let most: Int
 
     public init(most: Int = 20_000) { self.most = most }
 
-    public func add(_ counts: TrafficCounts, to pair: TrafficPair) {
+    public func add(_ counts: TrafficCounts, to pair: TrafficPair, at now: Instant) {
+        let whole: TrafficPair = TrafficPair(source: pair.source, destination: pair.destination)
         self.state.withLock { state in
-            if state.total[pair] == nil, state.total.count >= self.most { return }
-            state.total[pair, default: TrafficCounts()] += counts
-            state.news[pair, default: TrafficCounts()] += counts
+            state.total.makeRoom(for: whole, within: self.most) { $0.lastCall }
+            state.total[whole, default: Series(lastCall: now)].counts += counts
+            state.total[whole]?.lastCall = now
+            state.news.add([pair: counts], upTo: self.most)
+        }
+    }
+
+    /// - Parameter callers: the services that have a proxy here, in lower case.
+    public func endIdleSeries(callers: Set<String>, at now: Instant) {
+        self.state.withLock { state in
+            state.total = state.total.filter { pair, series in
+                now.since(series.lastCall) < (callers.contains(pair.source) ? Self.longestPause : Self.grace)
+            }
         }
     }
 
@@ -30,10 +53,10 @@ public final class TrafficTally: Sendable {
     }
 
     /// Adds what could not be sent to the next news.
-    public func putBack(_ news: Traffic) { self.state.withLock { $0.news.add(news) } }
+    public func putBack(_ news: Traffic) { self.state.withLock { $0.news.add(news, upTo: self.most) } }
 
     public var metrics: [Metric] {
-        let total = self.state.withLock { $0.total }.withoutSubsets
+        let total: Traffic = self.state.withLock { $0.total.mapValues(\.counts) }
         let kinds: [(String, KeyPath<TrafficCounts, UInt64>)] = [
             ("requests", \.requests), ("failures", \.failures), ("refusals", \.refusals),
             ("connections", \.connections),
