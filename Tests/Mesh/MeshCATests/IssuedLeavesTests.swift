@@ -10,19 +10,23 @@ struct IssuedLeavesTests {
     @Test func theNewestLeafOfEachNodeCounts() {
         var issued = IssuedLeaves()
         for leaf in [self.leaf("b", until: 10), self.leaf("a", until: 20), self.leaf("b", until: 30)] {
-            issued.note(leaf, of: "Web", at: UnixSeconds(1))
+            issued.note(leaf, of: "Web")
         }
         #expect(issued.leaves(of: "web").map(\.notAfter.rawValue) == [20, 30])
         #expect(issued.leaves(of: "api").isEmpty)
     }
 
-    @Test func endedLeavesMakeRoomForNewOnes() {
-        var issued = IssuedLeaves(most: 2)
-        issued.note(self.leaf("a", until: 10), of: "web", at: UnixSeconds(1))
-        issued.note(self.leaf("b", until: 20), of: "web", at: UnixSeconds(1))
-        issued.note(self.leaf("c", until: 20), of: "web", at: UnixSeconds(1))
-        #expect(issued.leaves(of: "web").map(\.node) == ["a", "b"])
-        issued.note(self.leaf("c", until: 20), of: "web", at: UnixSeconds(10))
-        #expect(issued.leaves(of: "web").map(\.node) == ["b", "c"])
+    @Test func theOldestLeavesMakeRoomForNewOnes() {
+        var issued = IssuedLeaves(newest: 2)
+        for node in ["a", "b", "c", "d", "e"] { issued.note(self.leaf(node, until: 10), of: "web") }
+        #expect(issued.leaves(of: "web").map(\.node) == ["c", "d", "e"])
+    }
+
+    @Test func aLeafIsForgottenADayAfterItsEnd() {
+        var issued = IssuedLeaves()
+        issued.note(self.leaf("a", until: 10), of: "web")
+        issued.note(self.leaf("b", until: 20), of: "web")
+        issued.forgetEnded(at: UnixSeconds(86_410))
+        #expect(issued.leaves(of: "web").map(\.node) == ["b"])
     }
 }

@@ -1,4 +1,5 @@
 import Certificates
+import ClusterAPI
 import Units
 
 /// The newest certificates that this server has signed, by service and node. They are only kept in memory, so that people see when
@@ -16,30 +17,29 @@ public struct IssuedLeaves: Sendable {
         }
     }
 
-    private var leaves: [String: [String: Leaf]] = [:]
-    private var count = 0
-    private let most: Int
-
-    /// - Parameter most: further ones are not kept until old ones have ended.
-    public init(most: Int = 20_000) { self.most = most }
-
-    public mutating func note(_ leaf: Leaf, of service: String, at now: UnixSeconds) {
-        let service = service.asciiLowercased
-        if self.leaves[service]?[leaf.node] == nil {
-            if self.count >= self.most { self.forgetEnded(at: now) }
-            if self.count >= self.most { return }
-            self.count += 1
-        }
-        self.leaves[service, default: [:]][leaf.node] = leaf
+    private struct Holder: Hashable {
+        var service: String
+        var node: String
     }
 
-    private mutating func forgetEnded(at now: UnixSeconds) {
-        self.leaves = self.leaves.mapValues { $0.filter { now < $0.value.notAfter } }.filter { !$0.value.isEmpty }
-        self.count = self.leaves.values.reduce(0) { $0 + $1.count }
+    private var leaves: RecentTable<Holder, (service: String, leaf: Leaf)>
+
+    /// - Parameter newest: at least so many are kept, and at most twice as many. The oldest give way.
+    public init(newest: Int = 20_000) { self.leaves = RecentTable(limit: 2 * newest) }
+
+    public mutating func note(_ leaf: Leaf, of service: String) {
+        let service: String = service.asciiLowercased
+        self.leaves[Holder(service: service, node: leaf.node)] = (service, leaf)
+    }
+
+    /// A leaf stays for a day after its end, so that people see which one was not renewed.
+    public mutating func forgetEnded(at now: UnixSeconds) {
+        self.leaves.removeAll { $0.leaf.notAfter.adding(seconds: 24 * UnixSeconds.hour) <= now }
     }
 
     /// The leaves of a service, in order of the nodes.
     public func leaves(of service: String) -> [Leaf] {
-        (self.leaves[service.asciiLowercased] ?? [:]).values.sorted { $0.node < $1.node }
+        let service: String = service.asciiLowercased
+        return self.leaves.values.filter { $0.service == service }.map(\.leaf).sorted { $0.node < $1.node }
     }
 }

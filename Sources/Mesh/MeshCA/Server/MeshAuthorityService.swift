@@ -151,7 +151,7 @@ public final class MeshAuthorityService: Sendable {
     /// Remembers a signed leaf, for those who want to see when certificates end.
     public func note(_ leaf: MeshSignedLeaf, of service: String, onNode node: String) {
         let leaf = IssuedLeaves.Leaf(node: node, notBefore: leaf.notBefore, notAfter: leaf.notAfter)
-        self.issued.withLock { $0.note(leaf, of: service, at: self.clock()) }
+        self.issued.withLock { $0.note(leaf, of: service) }
     }
 
     /// The newest leaf of a service on each node, as far as this server has signed them since its start.
@@ -304,11 +304,16 @@ public final class MeshAuthorityService: Sendable {
     public func run() async {
         var lastWarning: Instant?
         var lastFailure: ClusterError?
+        var nextTidying: Instant = .start
         while !Task.isCancelled {
             let registry = self.cluster.currentView?.registry
             let isThere = registry?.document(MeshAuthorityState.kind, MeshAuthorityState.name).value != nil
             let pause = isThere || !self.leads() ? Nanoseconds.seconds(5) : .milliseconds(200)
             do { try await self.surroundings.pause(pause) } catch { return }
+            if nextTidying <= self.surroundings.now() {
+                nextTidying = self.surroundings.now() + .seconds(50)
+                self.issued.withLock { $0.forgetEnded(at: self.clock()) }
+            }
             guard self.leads(), let registry, registry.hasDocuments else { continue }
             do throws(ClusterError) {
                 try await self.maintain()
